@@ -130,6 +130,7 @@ public sealed class MoveTests(FlushedCluster cluster)
     {
         using var target = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
         Assert.Equal("+OK", await target.AskAsync("FLUSHALL"));
+        Assert.Equal("+OK", await target.AskAsync("FUNCTION FLUSH"));
         return await RedisClient.ConnectAsync(server.Port);
     }
 }

@@ -58,7 +58,8 @@ public sealed class LoopSignalTests
         var signal = Create(readsSockets);
         signal.Wake();
 
-        await Task.Run(() => signal.Wait(Patience)).WaitAsync(TimeSpan.FromSeconds(60));
+        // A thread that has waited for sockets counts as theirs for good, so it must be none of the pool.
+        await Task.Factory.StartNew(() => signal.Wait(Patience), TaskCreationOptions.LongRunning).WaitAsync(TimeSpan.FromSeconds(60));
     }
 
     private static LoopSignal Create(bool readsSockets) => new(readsSockets && OperatingSystem.IsLinux() ? new Poller() : null);

@@ -57,6 +57,7 @@ public sealed class ScriptConnectionTests(FlushedCluster cluster)
         using var leader = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
         using var follower = await RedisClient.ConnectAsync(cluster.PortOf("follower1"));
         await leader.AskAsync("SET city Soroca");
+        await leader.AskAsync("FUNCTION FLUSH"); // FLUSHALL leaves those of other tests.
         Assert.Equal("$5 towns", await leader.AskAsync(
             "FUNCTION LOAD REPLACE \"#!lua name=towns\nredis.register_function{function_name='town', flags={'no-writes'}, "
             + "callback=function(keys) return redis.call('get', keys[1]) end}\""));

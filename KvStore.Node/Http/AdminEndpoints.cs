@@ -53,6 +53,7 @@ internal static class AdminEndpoints
     {
         context.Response.ContentType = "application/octet-stream";
         using var backup = await loop.CallAsync(static replica => replica.OpenBackup());
+        await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
         await SnapshotFile.WriteAsync(backup, context.Response.Body, share: 0.2, context.RequestAborted);
     }
 

@@ -136,6 +136,7 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
         var read = await loop.ReadWhenAsync(
             raft => raft.ApplicableIndex >= from || lifetime.ApplicationStopping.IsCancellationRequested,
             SilenceMax, replica => replica.FindChanges(from));
+        await Task.Yield(); // It may read the disk; see SocketThreads.
         return read()?.Select(entry => new Change(
             new LogPosition(entry.Term, entry.Index), [.. ElementRow.WritesOf(entry).Select(Describe)])).ToList();
     }

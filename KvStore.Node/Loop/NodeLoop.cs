@@ -98,7 +98,7 @@ internal sealed class NodeLoop : IDisposable
     public Task ProposeAsync(PendingCommand command) => _replica.Commands.AddAsync(command);
 
     /// <summary>Has the loop do something between two steps.</summary>
-    /// <returns>What it returned. The caller goes on in the pool.</returns>
+    /// <returns>What it returned. The caller goes on in the pool, or on its own thread if the loop was quicker.</returns>
     public Task<T> CallAsync<T>(Func<Replica, T> function) => AwaitAsync<T>((replica, end) => end(() => function(replica)));
 
     /// <inheritdoc cref="CallAsync"/>

@@ -6,7 +6,7 @@ namespace KvStore.Raft;
 /// </summary>
 /// <remarks>
 /// 0: version 1.0. 1: users, ends of fields, functions, what producers call the entries of streams; HyperLogLogs as Redis stores them;
-/// entries whose many rows are one block.
+/// entries whose many rows are one block; snapshots that have rows as they are stored.
 /// </remarks>
 public static class Formats
 {

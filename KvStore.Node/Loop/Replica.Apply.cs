@@ -1,5 +1,3 @@
-using System.Runtime.ExceptionServices;
-
 namespace KvStore.Node.Loop;
 
 /// <content>When what is committed and visible moves from the log into the state.</content>
@@ -38,40 +36,13 @@ internal sealed partial class Replica
         var write = _store.BeginApply(target, _options.ApplyEntries, out _isApplying);
         if (_isApplying)
         {
-            _ = ApplyElsewhereAsync(write);
+            RunElsewhere(write, EndApply);
             return TimeSpan.MaxValue;
         }
 
         write();
         EndApply();
         return _store.AppliedIndex < target ? TimeSpan.Zero : TimeSpan.MaxValue;
-    }
-
-    private async Task ApplyElsewhereAsync(Action write)
-    {
-        Exception? fault = null;
-        await _output.RunAsync(
-            () =>
-            {
-                try
-                {
-                    write();
-                }
-                catch (Exception e)
-                {
-                    fault = e;
-                }
-            },
-            isLong: false);
-        Post(replica =>
-        {
-            if (fault is not null)
-            {
-                ExceptionDispatchInfo.Throw(fault); // The disk failed: the node ends.
-            }
-
-            replica.EndApply();
-        });
     }
 
     private void EndApply()

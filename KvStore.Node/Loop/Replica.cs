@@ -1,3 +1,4 @@
+using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
 using KvStore.Node.Store;
 using KvStore.Node.Telemetry;
@@ -24,7 +25,7 @@ internal sealed partial class Replica
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
     private readonly ClusterTime _clock;
-    private readonly Dictionary<string, SnapshotReader> _snapshots = [];
+    private readonly Dictionary<string, SnapshotSender> _snapshots = [];
     private readonly FollowerSpans _spans;
     private readonly Random _random;
 
@@ -175,6 +176,22 @@ internal sealed partial class Replica
         Commands.Flush();
     }
 
+    // If the work fails, the disk has: the node ends.
+    private void RunElsewhere(Action work, Action then) => _ = _output.RunAsync(
+        () =>
+        {
+            try
+            {
+                work();
+                Post(_ => then());
+            }
+            catch (Exception e)
+            {
+                Post(_ => ExceptionDispatchInfo.Throw(e));
+            }
+        },
+        isLong: false);
+
     private static TimeSpan Shorter(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
     private void Tick()
@@ -313,20 +330,11 @@ internal sealed partial class Replica
             if (part.Number == 0)
             {
                 CloseSnapshot(to);
-                _snapshots[to] = _store.OpenSnapshot(_options.Limits.MessageBytes);
+                _snapshots[to] = new(_store.OpenSnapshot(_options.Limits.MessageBytes), RunElsewhere, read => _output.Send(to, read));
             }
 
-            if (_snapshots[to].IsAtEnd)
-            {
-                return; // Only here is it known how many parts there are.
-            }
-
-            var read = _snapshots[to].Read();
-            (part.Payload, part.IsLast) = (read, read.IsLast);
-            if (!part.IsLast)
-            {
-                _snapshots[to].ReadAhead();
-            }
+            _snapshots[to].Send(part);
+            return;
         }
 
         _output.Send(to, message);

@@ -76,6 +76,11 @@ internal interface IStorageView : IDisposable
 
     /// <summary>The same backwards, from the last row before a key on.</summary>
     IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end);
+
+    /// <summary>Shows the rows from a key on without copying them.</summary>
+    /// <param name="visit">Takes a key and its value, and says whether it wants more.</param>
+    /// <returns>The key that would come next; null for none.</returns>
+    byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
 }
 
 /// <summary>The engine failed, or what it holds is not what a replica writes.</summary>

@@ -9,9 +9,19 @@ internal sealed partial class NodeStore
     private const int BackupPartBytes = 32 << 10; // Larger arrays are collected with everything else, which holds up writes.
 
     private readonly List<IdempotencyRow> _incomingKeys = [];
+    private IStorageBatch? _incomingRows;
+    private long _incomingBytes; // In those.
+
+    // They come in the order of their keys, so they are written once, as finished files of the engine.
+    private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(Inactive);
 
     /// <summary>Opens the state at *applied* for a follower.</summary>
-    public SnapshotReader OpenSnapshot(int partBytes) => new(OpenAppliedView(), new SnapshotPart(), [.. Idempotency.Applied], partBytes);
+    public SnapshotReader OpenSnapshot(int partBytes)
+    {
+        var state = _engine.OpenView(_view.Active);
+        var view = new StateView(state, []) { Index = AppliedIndex };
+        return new SnapshotReader(view, new SnapshotPart(), [.. Idempotency.Applied], partBytes) { Stored = Saved.Format >= 1 ? state : null };
+    }
 
     /// <summary>
     /// Takes in the next part of a leader's state; with the last one it takes the place of log and state, in the next
@@ -22,20 +32,21 @@ internal sealed partial class NodeStore
         if (part.Number == 0)
         {
             _incomingKeys.Clear();
+            DropIncomingRows();
             Clear(Inactive);
         }
 
         _incomingKeys.AddRange(part.Idempotency);
-        using (var batch = _engine.CreateBatch())
+        TakeRows(part.Rows);
+        foreach (var block in part.Stored)
         {
-            var buffer = new ArrayBufferWriter<byte>();
-            foreach (var row in part.Rows)
-            {
-                PutState(
-                    batch, batch, Inactive, new StateRow(row.Key.Memory, row.Version, row.Value.Memory, row.ExpiresAtMs, row.Kind), buffer);
-            }
+            TakeStored(block.Span);
+        }
 
-            _engine.Commit(batch, isSynced: false);
+        if (_incomingRows is not null && (part.IsLast || _incomingBytes >= SortedBytesMax))
+        {
+            _engine.Commit(_incomingRows);
+            DropIncomingRows();
         }
 
         if (!part.IsLast)
@@ -82,5 +93,43 @@ internal sealed partial class NodeStore
         }
 
         Commit(saved);
+    }
+
+    private void TakeRows(IEnumerable<SnapshotRow> rows)
+    {
+        using var ends = _engine.CreateBatch();
+        var buffer = new ArrayBufferWriter<byte>();
+        foreach (var row in rows)
+        {
+            PutState(IncomingRows, ends, Inactive, new(row.Key.Memory, row.Version, row.Value.Memory, row.ExpiresAtMs, row.Kind), buffer);
+            _incomingBytes += row.Key.Length + buffer.WrittenCount;
+        }
+
+        _engine.Commit(ends, isSynced: false);
+    }
+
+    private void TakeStored(ReadOnlySpan<byte> block)
+    {
+        _incomingBytes += block.Length;
+        while (!block.IsEmpty)
+        {
+            var key = SnapshotReader.TakeFrom(ref block);
+            var row = SnapshotReader.TakeFrom(ref block);
+            IncomingRows.Put(Inactive, key, row);
+            if (row.IsEmpty)
+            {
+                _hasEnds = true; // Such a row says when a value ends.
+            }
+            else
+            {
+                Changes.Note(StateRow.KindOf(row));
+            }
+        }
+    }
+
+    private void DropIncomingRows()
+    {
+        _incomingRows?.Dispose();
+        (_incomingRows, _incomingBytes) = (null, 0);
     }
 }

@@ -226,6 +226,7 @@ internal sealed partial class NodeStore : IDisposable
     public void Dispose()
     {
         _pending?.Dispose();
+        DropIncomingRows();
         _engine.Dispose();
     }
 
@@ -257,6 +258,12 @@ internal sealed partial class NodeStore : IDisposable
 
     private void Clear(StorageFamily family)
     {
+        using var rows = _engine.OpenView(family);
+        if (!rows.Rows().Any())
+        {
+            return; // The engine would merge the deletion with the files that come next, and so write them again.
+        }
+
         using var batch = _engine.CreateBatch();
         batch.DeleteRange(family, [], AboveAll);
         _engine.Commit(batch, isSynced: false);

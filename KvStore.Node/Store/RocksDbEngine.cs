@@ -240,13 +240,19 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             {
                 rocksdb_sstfilewriter_finish(_writer, out var error);
                 ThrowOn(error);
-                Dispose();
+                Close();
             }
 
             return [.. _paths];
         }
 
         public void Dispose()
+        {
+            Close();
+            _paths.ForEach(File.Delete); // If the database has not taken them.
+        }
+
+        private void Close()
         {
             if (_writer != 0)
             {
@@ -274,6 +280,10 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     // An iterator sees the database as it was when it was made.
     private sealed class View(nint iterator, Use use, bool isInMemory) : IStorageView
     {
+        private ReadOnlySpan<byte> Key => new(rocksdb_iter_key(iterator, out var length), (int)length);
+
+        private ReadOnlySpan<byte> Value => new(rocksdb_iter_value(iterator, out var length), (int)length);
+
         public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int valueBytesMax)
         {
             for (rocksdb_iter_seek(iterator, from.Span, from.Length); IsAtRow(); rocksdb_iter_next(iterator))
@@ -291,6 +301,17 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                     yield return row;
                 }
             }
+        }
+
+        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        {
+            rocksdb_iter_seek(iterator, from, from.Length);
+            for (var isWanted = true; isWanted && IsAtRow(); rocksdb_iter_next(iterator))
+            {
+                isWanted = visit(Key, Value);
+            }
+
+            return IsAtRow() ? Key.ToArray() : null;
         }
 
         public void Dispose()
@@ -318,8 +339,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             return false;
         }
 
-        private (byte[] Key, byte[] Value) Read(int valueBytesMax = int.MaxValue) => (
-            Copy(rocksdb_iter_key(iterator, out var key), key),
-            Copy(rocksdb_iter_value(iterator, out var value), Math.Min(value, valueBytesMax)));
+        private (byte[] Key, byte[] Value) Read(int valueBytesMax = int.MaxValue) =>
+            (Key.ToArray(), Copy(rocksdb_iter_value(iterator, out var length), Math.Min(length, valueBytesMax)));
     }
 }

@@ -31,7 +31,10 @@ internal readonly record struct StateRow(
     /// <summary>From what stands on disk, which must stay as it is.</summary>
     public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row) => new(
         key, BinaryPrimitives.ReadInt64BigEndian(row.Span), row[HeadBytes..],
-        BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]), (ValueKind)row.Span[HeadBytes - 1]);
+        BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]), KindOf(row.Span));
+
+    /// <summary>What that is which stands on disk.</summary>
+    public static ValueKind KindOf(ReadOnlySpan<byte> row) => (ValueKind)row[HeadBytes - 1];
 
     /// <summary>Writes what stands on disk.</summary>
     public void Encode(IBufferWriter<byte> output)

@@ -34,8 +34,14 @@ public sealed class NodeLoopReadTests : IDisposable
     {
         using (var store = NodeStore.Open(_folder.Path, nodeId: null))
         {
-            var row = new SnapshotRow { Key = ByteString.CopyFromUtf8("key"), Value = ByteString.CopyFromUtf8("value"), Version = 1 };
-            store.Restore([new SnapshotPart { Index = 1, Terms = { 1, 1 }, Rows = { row }, IsLast = true }]);
+            // The engine reads both ends of a file that it takes, so the key stands far from them.
+            var rows = ((string[])["a", "key", "y", "z"]).Select(key => new SnapshotRow
+            {
+                Key = ByteString.CopyFromUtf8(key),
+                Value = ByteString.CopyFromUtf8(key == "key" ? "value" : new string('v', 10_000)),
+                Version = 1,
+            });
+            store.Restore([new SnapshotPart { Index = 1, Terms = { 1, 1 }, Rows = { rows }, IsLast = true }]);
         }
 
         using var threads = new SocketThreads(isUsed: false);

@@ -90,6 +90,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
             }
         }
 
+        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
+            Rows(from.ToArray(), int.MaxValue).SkipWhile(row => visit(row.Key, row.Value)).Skip(1).FirstOrDefault().Key;
+
         public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
         {
             for (var at = rows.Find(end.Span) - 1; at >= 0; at--)

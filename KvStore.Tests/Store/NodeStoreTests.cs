@@ -128,11 +128,14 @@ public sealed class NodeStoreTests : IDisposable
         Assert.Contains("damaged", Assert.Throws<StorageException>(Open).Message); // Nor the next time.
     }
 
-    [Fact]
-    public void A_snapshot_takes_the_place_of_log_and_state_at_once()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(Formats.Newest)]
+    public void A_snapshot_takes_the_place_of_log_and_state_at_once(int format)
     {
         using var other = new TemporaryFolder();
         using var leader = NodeStore.Open(other.Path, "leader");
+        leader.Commit(new SavedState(Format: format));
         Append(leader, 1, 50);
         leader.Apply(40, entriesMax: 100);
         using (var store = Open())
@@ -145,6 +148,7 @@ public sealed class NodeStoreTests : IDisposable
             {
                 Assert.Equal(("v2", 2), Read(store, "k2")); // Readers see the old state until the new one is on disk.
                 part = snapshot.Read();
+                Assert.Equal(0, format == 0 ? part.Stored.Count : part.Rows.Count); // Older nodes would find nothing in the former.
                 store.TakeSnapshot(part);
             }
 
@@ -160,6 +164,48 @@ public sealed class NodeStoreTests : IDisposable
         Assert.Equal((40L, 41L, 41L), (again.AppliedIndex, again.Bounds.FirstIndex, again.LastIndex));
         Assert.Equal(["k0=v39@39", "k1=v40@40", "k2=v41@41"], StateOf(again));
         Assert.Equal(17, again.Idempotency.Find("id17")!.Index);
+    }
+
+    [Fact]
+    public void A_snapshot_brings_ends_and_kinds_and_nothing_of_one_that_broke_off()
+    {
+        using var other = new TemporaryFolder();
+        using var leader = NodeStore.Open(other.Path, "leader");
+        leader.Commit(new SavedState(Format: Formats.Newest));
+        Append(leader, WriteOf(1, "ends", term: 1, expiresAtMs: 5), new(WriteOf(2, "set", term: 1, expiresAtMs: 0)) { Kind = ValueKind.Set });
+        leader.Apply(2, entriesMax: 100);
+        using (var store = Open())
+        {
+            // Of these some are in the database already, and some are not yet.
+            for (var number = 0; number < 40; number++)
+            {
+                var row = new SnapshotRow { Key = ByteString.CopyFromUtf8($"gone{number:00}"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
+                store.TakeSnapshot(new SnapshotPart { Index = 1, Number = number, Rows = { row } });
+            }
+
+            using var snapshot = leader.OpenSnapshot(partBytes: 1_000);
+            store.TakeSnapshot(snapshot.Read());
+            store.Commit(null);
+
+            Assert.Equal("ends"u8.ToArray(), Assert.Single(store.FindExpired(nowMs: 5, countMax: 10)));
+            Assert.True(store.Changes.HaveCollections);
+            Assert.Empty(Directory.GetFiles(Path.Combine(_folder.Path, "db", "incoming")));
+        }
+
+        using var again = Open();
+
+        Assert.Equal(["ends=v1@1", "set=v2@2"], StateOf(again));
+    }
+
+    [Fact]
+    public void Thousands_of_keys_that_were_read_are_found_without_the_engine()
+    {
+        var recent = new RecentRows(new KeyChanges());
+        var keys = Enumerable.Range(0, 5_000).Select(number => Encoding.UTF8.GetBytes($"key{number}")).ToList();
+
+        keys.ForEach(key => recent.Keep(key, new ReadResult(key, default), since: 0));
+
+        Assert.Equal(keys.Count, keys.Count(key => recent.TryRead(key, out var found) && found.Value!.Value.Span.SequenceEqual(key)));
     }
 
     [Fact]

@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using KvStore.Tests.Integration;
-using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Crash;
 
@@ -39,7 +38,7 @@ internal sealed class GreedyClient : IAsyncDisposable
         {
             try
             {
-                using var client = await RedisClient.ConnectAsync(_cluster.RedisAddressOf(Cluster.Nodes[i % Cluster.Nodes.Count]).Port);
+                using var client = await _cluster.ConnectRedisAsync(Cluster.Nodes[i % Cluster.Nodes.Count]);
                 foreach (var command in commands)
                 {
                     await client.AskAsync(command).WaitAsync(AnswerLimit, _end.Token);

@@ -4,7 +4,6 @@ using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
 using KvStore.Tests.Integration;
-using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Crash;
 
@@ -20,7 +19,7 @@ internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsy
 
     private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(6);
 
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = AnswerLimit };
+    private readonly HttpClient _http = cluster.CreateClient(AnswerLimit);
     private readonly ConcurrentQueue<Operation> _operations = [];
     private readonly ConcurrentQueue<string> _faults = [];
     private Task _clients = Task.CompletedTask;
@@ -148,7 +147,7 @@ internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsy
     {
         try
         {
-            using var redis = await RedisClient.ConnectAsync(cluster.RedisAddressOf(node).Port);
+            using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(AnswerLimit);
             var reply = await redis.AskAsync($"INCR {key}").WaitAsync(AnswerLimit);
             return reply[0] == ':' ? new(reply[1..], null, null)
                 : new(null, null, null, IsNowhere: reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal), IsOpen: true);

@@ -52,7 +52,11 @@ public sealed class UpgradeTests(ClusterFixture fixture, ITestOutputHelper outpu
             }
 
             await RequireKindsAsync("old-", "mixed-");
-            await Cluster.ReplaceAsync(ThisBuild, [.. Cluster.Nodes]);
+            foreach (var node in Cluster.Nodes)
+            {
+                await Cluster.ReplaceAsync(ThisBuild, node);
+            }
+
             await RequireKindsAsync("old-", "mixed-");
             await Eventually.BecomesAsync(
                 () => AskAsync("HEXPIRE old-hash 100 FIELDS 1 a"), reply => reply == "*1 :1", reply => reply, "what is new to be there");

@@ -11,7 +11,7 @@ public sealed partial class Cluster
     private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ProbeLimit = TimeSpan.FromSeconds(2);
 
-    private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(60) };
+    private readonly HttpClient _client;
 
     /// <summary>Writes a value, and returns the answer, success or not.</summary>
     internal async Task<WriteAnswer> WriteAsync(
@@ -95,12 +95,12 @@ public sealed partial class Cluster
     }
 
     /// <summary>Where a node is.</summary>
-    public Uri AddressOf(string node) => App.GetEndpoint(node);
+    public Uri AddressOf(string node) => _secureAddresses.GetValueOrDefault(node) ?? App.GetEndpoint(node);
 
     /// <summary>Where a node serves Redis clients.</summary>
     public Uri RedisAddressOf(string node) => App.GetEndpoint(node, "redis");
 
-    private Uri AddressOf(string node, string path) => new(App.GetEndpoint(node), path);
+    private Uri AddressOf(string node, string path) => new(AddressOf(node), path);
 
     // Every byte is escaped, and nothing normalises the path on its way.
     private Uri AddressOfKey(string node, string key) => new(

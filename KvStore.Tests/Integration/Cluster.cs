@@ -39,6 +39,7 @@ public sealed partial class Cluster : IAsyncDisposable
     private Cluster()
     {
         _dataPath = Directory.CreateTempSubdirectory("kvstore-integration-").FullName;
+        _client = CreateClient(TimeSpan.FromSeconds(60));
     }
 
     /// <summary>What the nodes printed.</summary>
@@ -187,6 +188,7 @@ public sealed partial class Cluster : IAsyncDisposable
         }
 
         _client.Dispose();
+        _certificates?.Dispose();
         await UnmountDiskAsync();
         Directory.Delete(_dataPath, recursive: true);
     }
@@ -216,7 +218,7 @@ public sealed partial class Cluster : IAsyncDisposable
         {
             foreach (var to in Nodes.Skip(index + 1))
             {
-                _links[(from, to)] = new TcpLink(() => App.GetEndpoint(to));
+                _links[(from, to)] = new TcpLink(() => AddressOf(to));
             }
 
             var addresses = new ReferenceExpressionBuilder();
@@ -234,6 +236,7 @@ public sealed partial class Cluster : IAsyncDisposable
             }
 
             NodeOf(from).WithEnvironment("NODES", addresses.Build());
+            Encrypt(NodeOf(from));
         }
 
         _app = await builder.BuildAsync();

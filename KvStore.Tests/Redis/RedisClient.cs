@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
 
@@ -10,17 +11,26 @@ internal sealed class RedisClient : IDisposable
 {
     private readonly TcpClient _client = new();
     private readonly CancellationTokenSource _deadline = new(TimeSpan.FromSeconds(90)); // For all that a test asks.
+    private SslStream? _secure;
 
     private RedisClient()
     {
     }
 
-    private BufferedStream Stream => field ??= new BufferedStream(_client.GetStream());
+    private BufferedStream Stream => field ??= new BufferedStream(Connection);
 
-    public static async Task<RedisClient> ConnectAsync(int port)
+    private Stream Connection => (Stream?)_secure ?? _client.GetStream();
+
+    public static async Task<RedisClient> ConnectAsync(int port, SslClientAuthenticationOptions? tls = null)
     {
         var client = new RedisClient();
         await client._client.ConnectAsync(IPAddress.Loopback, port);
+        if (tls is not null)
+        {
+            client._secure = new SslStream(client.Connection);
+            await client._secure.AuthenticateAsClientAsync(tls, client._deadline.Token);
+        }
+
         return client;
     }
 
@@ -31,7 +41,7 @@ internal sealed class RedisClient : IDisposable
         return await ReadAsync() ?? "the end";
     }
 
-    public async Task SendAsync(ReadOnlyMemory<byte> bytes) => await _client.GetStream().WriteAsync(bytes, _deadline.Token);
+    public async Task SendAsync(ReadOnlyMemory<byte> bytes) => await Connection.WriteAsync(bytes, _deadline.Token);
 
     /// <summary>The next reply; null when the connection has ended.</summary>
     public async Task<string?> ReadAsync()
@@ -63,6 +73,7 @@ internal sealed class RedisClient : IDisposable
 
     public void Dispose()
     {
+        _secure?.Dispose();
         _client.Dispose();
         _deadline.Dispose();
     }

@@ -1,0 +1,54 @@
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using KvStore.Tests.Api;
+using KvStore.Tests.Redis;
+
+namespace KvStore.Tests.Integration;
+
+/// <content>With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.</content>
+public sealed partial class Cluster
+{
+    private const string Host = "127.0.0.1";
+
+    private readonly CertificateFiles? _certificates = Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1" ? new("crash rounds") : null;
+    private readonly Dictionary<string, Uri> _secureAddresses = [];
+
+    private SslClientAuthenticationOptions? Tls => _certificates is null ? null : field ??= new()
+    {
+        TargetHost = Host,
+        CertificateChainPolicy = new()
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(_certificates.AuthorityFile) },
+        },
+    };
+
+    /// <summary>A client of the nodes, which waits so long for an answer.</summary>
+    internal HttpClient CreateClient(TimeSpan limit) => new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
+
+    /// <summary>A Redis client of a node.</summary>
+    internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(RedisAddressOf(node).Port, Tls);
+
+    // Its plain port stays, for Aspire's health checks.
+    private void Encrypt(IResourceBuilder<KvStoreNodeResource> node)
+    {
+        if (_certificates is null)
+        {
+            return;
+        }
+
+        var (id, address) = (node.Resource.Id, $"https://{Host}:{FreePort.Take()}");
+        _secureAddresses[id] = new Uri(address);
+        foreach (var (name, value) in _certificates.For(Host))
+        {
+            node.WithEnvironment(name, value);
+        }
+
+        node.WithEnvironment("PUBLIC_URL", address)
+            .WithEnvironment("ASPNETCORE_URLS", $"{node.Resource.HttpEndpoint};{address}")
+            .WithEnvironment("NODES", () => string.Join(',', Nodes.Select(to => $"{to}=https://{WayTo(to).Authority}")));
+
+        Uri WayTo(string to) => _links.TryGetValue((id, to), out var link) ? new(link.Address) : _secureAddresses[to];
+    }
+}

@@ -128,14 +128,15 @@ internal sealed class InfoText(RedisListener listener)
             return known.Text;
         }
 
-        var (startedAt, count, ending, endsMs) = (loop.Now, 0L, 0L, 0.0);
+        var (startedAt, steps, count, ending, endsMs) = (loop.Now, keys.Steps, 0L, 0L, 0.0);
         foreach (var key in keys.Keys())
         {
             count++;
             ending += key.ExpiresAtMs > 0 ? 1 : 0;
-            endsMs += key.ExpiresAtMs > 0 ? key.ExpiresAtMs - keys.NowMs : 0;
+            endsMs += key.ExpiresAtMs > 0 ? key.ExpiresAtMs - keys.BeganAtMs : 0;
         }
 
+        keys.Steps = steps + Math.Min(count, FewKeys); // More are counted for all who ask: a script that does so first must not fail for it.
         var text = count == 0 ? "" : $"db0:keys={count},expires={ending},avg_ttl={endsMs / Math.Max(ending, 1):0}";
         _keyspace = (count, loop.Now, loop.ElapsedSince(startedAt), text);
         return text;

@@ -61,6 +61,9 @@ public sealed class TestNode : IAsyncDisposable
     /// <summary>A client of this node.</summary>
     public HttpClient Client { get; }
 
+    /// <summary>What it is made of.</summary>
+    public IServiceProvider Services => _app.Services;
+
     /// <summary>Starts a node and returns when it listens.</summary>
     /// <param name="id">NODE_ID.</param>
     /// <param name="url">Where it listens.</param>
@@ -87,7 +90,7 @@ public sealed class TestNode : IAsyncDisposable
     }
 
     /// <summary>The node is told to stop but goes on listening, as it does while it answers the last requests.</summary>
-    public void BeginShutdown() => _app.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
+    public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
 
     /// <summary>Stops the node in good order and frees its address and its folder.</summary>
     public async ValueTask DisposeAsync()

@@ -1,4 +1,9 @@
 using System.Diagnostics;
+using KvStore.Node.Loop;
+using KvStore.Node.Redis;
+using KvStore.Node.Store;
+using KvStore.Tests.Simulation;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;
 
@@ -35,6 +40,32 @@ public sealed class MonitoringTests(FlushedCluster cluster)
         var info = await client.AskAsync("EVAL \"return redis.call('INFO', 'replication')\" 0");
 
         Assert.Contains("role:master", info, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Who_reads_INFO_is_not_charged_for_all_keys_that_there_are()
+    {
+        const int Keys = 30_000;
+        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
+        var keys = new Transaction(store.Newest);
+        for (var i = 0; i < Keys; i++)
+        {
+            keys.Put(Encoding.UTF8.GetBytes($"{i}"), "v"u8.ToArray());
+        }
+
+        keys.Steps = 0;
+        var info = new InfoText(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
+
+        Assert.Contains($"keys={Keys},", info.Describe(keys, new HashSet<string>(), isForSentinel: false), StringComparison.Ordinal);
+        Assert.InRange(keys.Steps, 1, Keys / 2);
+    }
+
+    [Fact]
+    public void A_script_can_wait_until_the_time_moves_on()
+    {
+        using var store = new CommandStore();
+
+        Assert.Equal(":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
     }
 
     [ToolFact("prometheus-redis-exporter")]

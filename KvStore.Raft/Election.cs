@@ -26,6 +26,9 @@ internal sealed class Election(RaftState state, Membership membership)
 
     public TimeSpan NextTimer => state.IsCandidate ? _voteEndsAt : _askAt ?? state.Now;
 
+    // To ask again would have the snapshot begin anew, and a large one would never end.
+    private bool IsFetching => state.Now - state.PartFetchedAt < 2 * AskPause;
+
     // Rule 11. Nobody else stands on a founding CONFIG alone: else one cluster could begin while its founder, whose disk was lost,
     // founds another.
     private bool IsFounder => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
@@ -225,7 +228,7 @@ internal sealed class Election(RaftState state, Membership membership)
         {
             Stand();
         }
-        else if (granted + newer.Count >= state.Quorums.Election && !Mistakes.Has(Mistake.NothingFetched))
+        else if (granted + newer.Count >= state.Quorums.Election && !IsFetching && !Mistakes.Has(Mistake.NothingFetched))
         {
             // Rule 5: who could win but lacks entries fetches them first.
             var (best, _) = newer.MaxBy(answer => (answer.Response.End.Term, answer.Response.End.Index));

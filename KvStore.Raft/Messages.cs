@@ -133,6 +133,9 @@ public sealed record Fetched(
 /// <param name="Config">In the first part: the CONFIG that was committed there.</param>
 public sealed record InstallSnapshot(long Index, int Number, IReadOnlyList<TermStart>? Terms, ClusterConfig? Config) : Message
 {
+    /// <summary>The same in all parts of one snapshot. Those of another one at the same index may be cut at other keys.</summary>
+    public long Id { get; init; }
+
     /// <summary>Set by who reads the state.</summary>
     public bool IsLast { get; set; }
 

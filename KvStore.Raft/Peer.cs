@@ -27,6 +27,9 @@ public sealed class Peer(string id)
     /// <summary>The index of the state that it is being sent; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
 
+    /// <inheritdoc cref="InstallSnapshot.Id"/>
+    internal long SnapshotId { get; set; }
+
     /// <summary>The part of it that it was sent last, and when that or an answer to another one was.</summary>
     internal (int Number, TimeSpan MovedAt) SnapshotPart { get; set; }
 }

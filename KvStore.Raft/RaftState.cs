@@ -116,6 +116,9 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// <summary>The cluster's time since 1970, less the elapsed time that <see cref="RaftNode.Tick"/> is told.</summary>
     public TimeSpan ClockOffset => Clock.Offset;
 
+    /// <summary>When the newest part came of a snapshot that this node fetches; null when it fetches none.</summary>
+    internal TimeSpan? PartFetchedAt { get; set; }
+
     internal RaftOptions Options { get; } = options;
 
     internal Quorums Quorums { get; } = Quorums.Of(options.Nodes.Count);

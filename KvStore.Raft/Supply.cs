@@ -12,6 +12,9 @@ internal sealed class Supply(RaftState state, Election election)
     /// <summary>Up to here nobody needs the log who takes in a snapshot, and who would else need the next one.</summary>
     public long? NeededAfter => state.Peers.Where(peer => peer.SnapshotIndex > 0).Min(peer => (long?)peer.SnapshotIndex);
 
+    // A snapshot has come whole in this step. Until that ends, the store has no room for another one, and cannot send this one.
+    private bool IsReplacing => state.PersistedIndex < state.Log.AppliedIndex;
+
     public void Take(Peer peer, Fetch fetch) => _fetches[peer] = fetch;
 
     /// <summary>Answers who asked in this step.</summary>
@@ -92,6 +95,7 @@ internal sealed class Supply(RaftState state, Election election)
     public void BeginSnapshot(Peer peer, LogPosition? asked = null, long matchIndex = 0)
     {
         var index = peer.SnapshotIndex = state.Log.AppliedIndex;
+        peer.SnapshotId = state.Random.NextInt64();
         state.Note(
             RaftEvent.SendingSnapshot, $"{peer.Id} gets the state at version {index}: the log does not reach back to where it is");
         var config = state.Log.ConfigAt(index) ?? state.Log.ConfigAt(state.CommitIndex);
@@ -102,12 +106,12 @@ internal sealed class Supply(RaftState state, Election election)
     /// <returns>Whether it is in place.</returns>
     public bool Install(Peer peer, InstallSnapshot part)
     {
-        if (part.Number == 0 && part.Index > state.LastIndex && !(part.Index < _intake?.First.Index))
+        if (part.Number == 0 && !IsReplacing && part.Index > state.LastIndex && !(part.Index < _intake?.First.Index))
         {
             _intake = new Intake(part, state.Log.End);
         }
 
-        if (_intake is null || part.Index != _intake.First.Index || _intake.LogEnd != state.Log.End)
+        if (_intake is null || (part.Index, part.Id) != (_intake.First.Index, _intake.First.Id) || _intake.LogEnd != state.Log.End)
         {
             return false;
         }
@@ -115,6 +119,7 @@ internal sealed class Supply(RaftState state, Election election)
         if (part.Number == _intake.NextNumber)
         {
             _intake.NextNumber++;
+            state.PartFetchedAt = part is { Asked: not null, IsLast: false } ? state.Now : null;
             state.Change(new LogChange.Install(part));
             if (part.IsLast)
             {
@@ -133,9 +138,9 @@ internal sealed class Supply(RaftState state, Election election)
 
     private void Answer(Peer peer, Fetch fetch)
     {
-        if (state.PersistedIndex < state.Log.AppliedIndex)
+        if (IsReplacing)
         {
-            return; // A snapshot is being put in place here.
+            return;
         }
 
         var asked = new LogPosition(fetch.Terms is [.., var newest] ? newest.Term : 0, fetch.LastIndex);
@@ -168,7 +173,7 @@ internal sealed class Supply(RaftState state, Election election)
     private void Send(Peer peer, InstallSnapshot part)
     {
         peer.SnapshotPart = (part.Number, state.Now);
-        state.Send(peer, part);
+        state.Send(peer, part with { Id = peer.SnapshotId });
     }
 
     private bool LacksLeaderSince(LogPosition asked) => !state.HearsLeader && state.Leading is null && asked == state.Log.End;

@@ -271,6 +271,7 @@ internal sealed class NodeLoop : IDisposable
         _endings.Wait();
         _stopping.Dispose();
         _output.Dispose();
+        _replica.CloseSnapshots();
         _store.Dispose();
     }
 

@@ -170,6 +170,9 @@ internal sealed partial class Replica
         _reads.End();
     }
 
+    /// <summary>After the last <see cref="Turn"/>: ends the snapshots that are on their way, which would keep the store open.</summary>
+    public void CloseSnapshots() => Array.ForEach([.. _snapshots.Keys], CloseSnapshot);
+
     private void Flush()
     {
         _output.Flush();

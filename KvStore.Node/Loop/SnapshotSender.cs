@@ -10,6 +10,7 @@ namespace KvStore.Node.Loop;
 internal sealed class SnapshotSender(SnapshotReader reader, Action<Action, Action> runElsewhere, Action<InstallSnapshot> send) : IDisposable
 {
     private readonly Queue<InstallSnapshot> _parts = new(); // The first is being read.
+    private readonly Lock _reading = new();
     private bool _isOver;
 
     /// <summary>Sends the next part, if there is one: the core does not know how many there are.</summary>
@@ -27,31 +28,42 @@ internal sealed class SnapshotSender(SnapshotReader reader, Action<Action, Actio
         }
     }
 
-    /// <summary>Sends nothing more, and lets go of the state as soon as no thread reads it.</summary>
+    /// <summary>Sends nothing more, and lets go of the state. It waits for a part that is being read.</summary>
     public void Dispose()
     {
-        if (!_isOver && _parts.Count == 0)
+        lock (_reading)
         {
-            reader.Dispose();
+            if (!_isOver)
+            {
+                _isOver = true;
+                reader.Dispose();
+            }
         }
-
-        _isOver = true;
     }
 
-    private void Read(InstallSnapshot part) => runElsewhere(() => part.Payload = reader.Read(), SendOldest);
+    private void Read(InstallSnapshot part) => runElsewhere(
+        () =>
+        {
+            lock (_reading)
+            {
+                part.Payload = _isOver ? null : reader.Read();
+            }
+        },
+        SendOldest);
 
     private void SendOldest()
     {
-        var part = _parts.Dequeue();
-        if (!_isOver)
-        {
-            _isOver = part.IsLast = ((SnapshotPart)part.Payload!).IsLast;
-            send(part);
-        }
-
         if (_isOver)
         {
-            reader.Dispose();
+            return;
+        }
+
+        var part = _parts.Dequeue();
+        part.IsLast = ((SnapshotPart)part.Payload!).IsLast;
+        send(part);
+        if (part.IsLast)
+        {
+            Dispose();
         }
         else if (_parts.TryPeek(out var next))
         {

@@ -29,6 +29,7 @@ internal sealed partial class NodeStore
     /// </summary>
     public void TakeSnapshot(SnapshotPart part)
     {
+        Invariant.Holds(_incoming is null, $"SAME END: the snapshot at {part.Index} comes before the one at {AppliedIndex} is in place.");
         if (part.Number == 0)
         {
             _incomingKeys.Clear();

@@ -90,10 +90,11 @@ public sealed class UpgradeTests(ClusterFixture fixture, ITestOutputHelper outpu
     private Task<string> AskAsync(string command) => Eventually.BecomesAsync(
         async () =>
         {
+            await Cluster.WaitUntilFollowedAsync(isAtRest: false);
             using var redis = await RedisClient.ConnectAsync(Cluster.RedisAddressOf(Cluster.Leader).Port);
             return await redis.AskAsync(command);
         },
-        reply => !reply.StartsWith("-READONLY", StringComparison.Ordinal) && !reply.StartsWith("-LOADING", StringComparison.Ordinal),
+        reply => reply != "the end" && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
         reply => reply, $"an answer to {command}");
 }
 

@@ -131,6 +131,7 @@ public sealed class MoveTests(FlushedCluster cluster)
         using var target = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
         Assert.Equal("+OK", await target.AskAsync("FLUSHALL"));
         Assert.Equal("+OK", await target.AskAsync("FUNCTION FLUSH"));
+        await cluster.Nodes.AllShowEverythingAsync();
         return await RedisClient.ConnectAsync(server.Port);
     }
 }

@@ -373,6 +373,7 @@ public sealed class CommandTests(FlushedCluster cluster)
             SET a 5 → +QUEUED
             EXEC → *1 +OK
             GET a → $1 5
+            DEL none → :1
             """
         },
         {

@@ -115,7 +115,7 @@ public sealed class ConnectionTests(FlushedCluster cluster)
         Assert.Equal((5, false), (replicas.Split("flags $5 slave").Length - 1, replicas.Contains($" $4 port ${port.Length} {port} ", StringComparison.Ordinal)));
         var sentinels = await client.AskAsync("SENTINEL sentinels mymaster");
         Assert.Equal((5, false), (
-            sentinels.Split("flags $8 sentinel").Length - 1, sentinels.Contains($"{cluster.PortOf(node)}", StringComparison.Ordinal)));
+            sentinels.Split("flags $8 sentinel").Length - 1, sentinels.Contains($" {cluster.PortOf(node)} ", StringComparison.Ordinal)));
     }
 
     [Fact]

@@ -88,15 +88,15 @@ public sealed class ScriptConnectionTests(FlushedCluster cluster)
         using var writer = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
         using var reader = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
         using var subscriber = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await subscriber.AskAsync("SUBSCRIBE told");
-        const string Script = "EVAL \"redis.call('publish', 'told', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 told";
+        await subscriber.AskAsync("SUBSCRIBE said");
+        const string Script = "EVAL \"redis.call('publish', 'said', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 said";
 
         await writer.SendAsync(
             ((string[])[$"{Script} 1", "MULTI", $"{Script} 2", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
 
-        Assert.Equal("*3 $7 message $4 told $1 1", await subscriber.ReadAsync());
-        Assert.Equal("*3 $7 message $4 told $1 2", await subscriber.ReadAsync());
-        Assert.Equal("$1 2", await reader.AskAsync("GET told"));
+        Assert.Equal("*3 $7 message $4 said $1 1", await subscriber.ReadAsync());
+        Assert.Equal("*3 $7 message $4 said $1 2", await subscriber.ReadAsync());
+        Assert.Equal("$1 2", await reader.AskAsync("GET said"));
     }
 
     [Fact]

@@ -183,6 +183,7 @@ public sealed class UserTests(FlushedCluster cluster)
         {
             await admin.AskAsync("ACL SETUSER ana on >pw ~* &* +@all");
             await admin.AskAsync("ACL SETUSER ion on >pw ~* &* +@all");
+            await cluster.Nodes.AllShowEverythingAsync(); // Or a follower knows those of the round before.
             using var idle = await LogInAsync(node, "ana");
             using var listener = await LogInAsync(node, "ion");
             using var waiting = await LogInAsync("leader", "ana");
@@ -209,6 +210,7 @@ public sealed class UserTests(FlushedCluster cluster)
         using var waiting = await LogInAsync("leader", "ana");
         using var client = await LogInAsync("leader", "ana");
         Assert.Equal(("+OK", "+QUEUED"), (await client.AskAsync("MULTI"), await client.AskAsync("GET a")));
+        await admin.AskAsync("DEL list");
         await waiting.SendAsync(RedisClient.Encode("BLPOP list 0"));
         await Eventually.HoldsAsync("it waits", async () =>
             (await admin.AskAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));

@@ -3,7 +3,8 @@ using KvStore.Node.Store;
 namespace KvStore.Node.Loop;
 
 /// <summary>
-/// The state on its way to another node. Another thread reads the parts, one after another, so that no write waits for them. Of the loop alone.
+/// The state on its way to another node. Another thread reads the parts, one after another, so that no write waits for them. Of the loop
+/// alone.
 /// </summary>
 /// <param name="runElsewhere">Does its first action on another thread, and then its second on the loop.</param>
 /// <param name="send">Takes a part that has its rows.</param>

@@ -136,7 +136,8 @@ internal sealed class InfoText(RedisListener listener)
             endsMs += key.ExpiresAtMs > 0 ? key.ExpiresAtMs - keys.BeganAtMs : 0;
         }
 
-        keys.Steps = steps + Math.Min(count, FewKeys); // More are counted for all who ask: a script that does so first must not fail for it.
+        // More are counted for all who ask: a script that does so first must not fail for it.
+        keys.Steps = steps + Math.Min(count, FewKeys);
         var text = count == 0 ? "" : $"db0:keys={count},expires={ending},avg_ttl={endsMs / Math.Max(ending, 1):0}";
         _keyspace = (count, loop.Now, loop.ElapsedSince(startedAt), text);
         return text;

@@ -20,7 +20,7 @@ internal sealed partial class NodeStore
     {
         var state = _engine.OpenView(_view.Active);
         var view = new StateView(state, []) { Index = AppliedIndex };
-        return new SnapshotReader(view, new SnapshotPart(), [.. Idempotency.Applied], partBytes) { Stored = Saved.Format >= 1 ? state : null };
+        return new(view, new SnapshotPart(), [.. Idempotency.Applied], partBytes) { Stored = Saved.Format >= 1 ? state : null };
     }
 
     /// <summary>

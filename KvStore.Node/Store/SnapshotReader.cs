@@ -13,7 +13,9 @@ internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumera
     private byte[]? _nextKey = [];
     private int _number;
 
-    /// <summary>The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of each.</summary>
+    /// <summary>
+    /// The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of each.
+    /// </summary>
     public IStorageView? Stored { get; init; }
 
     /// <summary>Takes the next key, or value, off one of a part's <see cref="SnapshotPart.Stored"/>.</summary>

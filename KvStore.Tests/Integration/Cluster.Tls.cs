@@ -5,12 +5,15 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Integration;
 
-/// <content>With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.</content>
+/// <content>
+/// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.
+/// </content>
 public sealed partial class Cluster
 {
     private const string Host = "127.0.0.1";
 
-    private readonly CertificateFiles? _certificates = Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1" ? new("crash rounds") : null;
+    private readonly CertificateFiles? _certificates =
+        Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1" ? new("crash rounds") : null;
     private readonly Dictionary<string, Uri> _secureAddresses = [];
 
     private SslClientAuthenticationOptions? Tls => _certificates is null ? null : field ??= new()
@@ -25,7 +28,8 @@ public sealed partial class Cluster
     };
 
     /// <summary>A client of the nodes, which waits so long for an answer.</summary>
-    internal HttpClient CreateClient(TimeSpan limit) => new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
+    internal HttpClient CreateClient(TimeSpan limit) =>
+        new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
 
     /// <summary>A Redis client of a node.</summary>
     internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(RedisAddressOf(node).Port, Tls);

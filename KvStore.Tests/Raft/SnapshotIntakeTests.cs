@@ -4,7 +4,8 @@ namespace KvStore.Tests.Raft;
 public sealed class SnapshotIntakeTests
 {
     private static readonly string[] Nodes = ["a", "b", "c"];
-    private static readonly ClusterConfig Config = new("c", new Settings(1, 0, 0, "a"), [.. Nodes.Select(id => new Voter(id, $"disk {id}"))]);
+    private static readonly ClusterConfig Config =
+        new("c", new Settings(1, 0, 0, "a"), [.. Nodes.Select(id => new Voter(id, $"disk {id}"))]);
     private static readonly LogPosition End = new(1, 1);
 
     private readonly RaftNode _node = new(

@@ -65,7 +65,8 @@ public sealed class MonitoringTests(FlushedCluster cluster)
     {
         using var store = new CommandStore();
 
-        Assert.Equal(":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
+        Assert.Equal(
+            ":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
     }
 
     [ToolFact("prometheus-redis-exporter")]

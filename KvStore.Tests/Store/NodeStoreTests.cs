@@ -172,14 +172,16 @@ public sealed class NodeStoreTests : IDisposable
         using var other = new TemporaryFolder();
         using var leader = NodeStore.Open(other.Path, "leader");
         leader.Commit(new SavedState(Format: Formats.Newest));
-        Append(leader, WriteOf(1, "ends", term: 1, expiresAtMs: 5), new(WriteOf(2, "set", term: 1, expiresAtMs: 0)) { Kind = ValueKind.Set });
+        Append(leader, WriteOf(1, "ends", term: 1, expiresAtMs: 5));
+        Append(leader, new Entry(WriteOf(2, "set", term: 1, expiresAtMs: 0)) { Kind = ValueKind.Set });
         leader.Apply(2, entriesMax: 100);
         using (var store = Open())
         {
             // Of these some are in the database already, and some are not yet.
             for (var number = 0; number < 40; number++)
             {
-                var row = new SnapshotRow { Key = ByteString.CopyFromUtf8($"gone{number:00}"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
+                var row =
+                    new SnapshotRow { Key = ByteString.CopyFromUtf8($"gone{number:00}"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
                 store.TakeSnapshot(new SnapshotPart { Index = 1, Number = number, Rows = { row } });
             }
 

@@ -1,5 +1,6 @@
 using System.Net.Http.Headers;
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using System.Text.Json;
 using Aspire.Hosting;
 using Aspire.Hosting.ApplicationModel;
@@ -46,7 +47,7 @@ internal sealed record ClusterView(KvStoreResource Cluster, IReadOnlyList<NodeRe
             var address = await node.HttpEndpoint.GetValueAsync(limit.Token); // A port may not be there yet.
             return await Http.GetFromJsonAsync<NodeReport>($"{address}/replication", Json, limit.Token);
         }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
+        catch (Exception e) when (IsNoAnswer(e) || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
         {
             return null;
         }
@@ -81,9 +82,12 @@ internal sealed record ClusterView(KvStoreResource Cluster, IReadOnlyList<NodeRe
             var said = await answer.Content.ReadFromJsonAsync<JsonElement>(cancellationToken);
             return answer.IsSuccessStatusCode ? said : throw new DistributedApplicationException(said.GetProperty("detail").GetString()!);
         }
-        catch (HttpRequestException e)
+        catch (Exception e) when (IsNoAnswer(e))
         {
             throw new DistributedApplicationException($"{node.Name} does not answer: {e.Message}", e);
         }
     }
+
+    // HttpClient throws the second for a connection that is reset as soon as it is made, such as by a node that is killed then.
+    private static bool IsNoAnswer(Exception e) => e is HttpRequestException or SocketException;
 }

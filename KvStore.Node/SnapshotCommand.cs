@@ -1,4 +1,5 @@
 using System.Net.Http.Headers;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using KvStore.Node.Configuration;
 using KvStore.Node.Store;
@@ -30,7 +31,7 @@ internal static class SnapshotCommand
 
             return run is null ? null : 0;
         }
-        catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException)
+        catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException or SocketException)
         {
             await Console.Error.WriteLineAsync(e.InnerException is AuthenticationException fault ? fault.Message : e.Message);
             return 1;

@@ -1,4 +1,5 @@
 using System.Net.Http.Json;
+using System.Net.Sockets;
 using System.Text.Json;
 
 namespace KvStore.Analysis.Common;
@@ -21,7 +22,8 @@ internal static class NodeApi
             return response.IsSuccessStatusCode || answer.TryGetProperty("outcome", out _)
                 ? answer : throw new HttpRequestException($"{(int)response.StatusCode} {answer}");
         }
-        catch (Exception e) when (e is HttpRequestException or JsonException or InvalidOperationException or NotSupportedException)
+        catch (Exception e) when (
+            e is HttpRequestException or SocketException or JsonException or InvalidOperationException or NotSupportedException)
         {
             throw new AnalysisException($"{url} does not answer as a node of KvStore does: {e.Message}", e);
         }

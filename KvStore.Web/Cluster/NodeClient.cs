@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json;
 
@@ -80,6 +81,11 @@ internal sealed class NodeClient(IHttpClientFactory clients)
             throw new NodeException(e.HttpRequestError == HttpRequestError.ConnectionError ? "Nobody listens at its address."
                 : e.InnerException is AuthenticationException fault ? fault.Message
                 : e.Message);
+        }
+        catch (SocketException)
+        {
+            // HttpClient does not wrap this one: the node was killed just as it took the connection.
+            throw new NodeException("It has ended the connection.");
         }
         catch (JsonException e)
         {

@@ -96,6 +96,9 @@ public sealed class RaftNode : RaftState
     /// <summary>Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.</summary>
     public void TransferAway() => Leading?.Transfer.BeginToNearest();
 
+    /// <summary>A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).</summary>
+    public void ForgetReturns() => Returns.Forget();
+
     /// <summary>The state has come so far; a follower that needs it gets it as it is then.</summary>
     public void Applied(long index) => Log.AppliedIndex = index;
 

@@ -98,6 +98,9 @@ internal sealed class Returns
     /// <summary>A node that has just been named waits for no other's returns.</summary>
     public TimeSpan WaitOf(string preferred) => _last is { } last && last.Node == preferred ? last.Wait : WaitMin;
 
+    /// <summary>The next return waits no longer than the first.</summary>
+    public void Forget() => _last = null;
+
     /// <summary>The preferred leader leads, or could not be elected.</summary>
     public void Note(string preferred, TimeSpan now)
     {

@@ -134,6 +134,7 @@ internal sealed class NodeLoop : IDisposable
             return refusal;
         }
 
+        Post(static replica => replica.Raft.ForgetReturns());
         return await ReadWhenAsync(raft => raft.LeaderHeard == to, patience, replica => replica.Raft.LeaderHeard) == to
             ? null
             : $"{to} is the preferred leader now, but could not take over yet. It will when it has the whole log and hears a majority.";

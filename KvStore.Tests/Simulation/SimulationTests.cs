@@ -18,11 +18,6 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "FormatRaised",
     ];
 
-    [Theory]
-    [InlineData(634361612)]
-    [InlineData(634368479)]
-    public void A_late_copy_of_an_answer_costs_no_vote(int seed) => Assert.Null(Simulation.Run(seed).Fault);
-
     [Fact]
     public void What_has_ended_is_deleted_at_no_earlier_time_than_its_end() => Assert.Null(Simulation.Run(709546421).Fault);
 

@@ -97,6 +97,52 @@ public sealed class StoryTests
     }
 
     [Fact]
+    public void A_preferred_leader_that_keeps_dying_waits_longer_each_time_unless_a_person_asks_for_it()
+    {
+        var it = new Script();
+        for (var death = 0; death < 5; death++)
+        {
+            it.Wait(40);
+            Assert.Equal("leader", it.Leader);
+            it.Crash("leader");
+            it.Wait(7);
+            it.Start("leader");
+        }
+
+        it.Wait(15);
+        Assert.NotEqual("leader", it.Leader);
+
+        it.World.Leader!.Do(replica => replica.Raft.ForgetReturns());
+        it.Wait(2);
+        Assert.Equal("leader", it.Leader);
+    }
+
+    [Fact]
+    public void A_late_copy_of_the_answer_to_a_probe_costs_no_vote()
+    {
+        var (it, answer) = (new Script(), (Message?)null);
+        it.World.Network.Passes = (from, _, message) =>
+        {
+            answer = from == "follower1" && message is AppendResponse { ProbeNumber: > 0 } ? message : answer;
+            return true;
+        };
+        it.Crash("follower1");
+        it.Start("follower1");
+        it.Wait(1);
+        it.Write("leader", count: 3);
+
+        // By now it has more than it said then, as if its disk were an old copy.
+        it.World.Leader!.Do(replica =>
+        {
+            replica.Connected("follower1", false);
+            replica.Receive("follower1", answer!);
+        });
+        it.Wait(1);
+
+        Assert.Equal(0, it.World.Counts.Of("DiskRenewed"));
+    }
+
+    [Fact]
     public void Settings_in_the_environment_count_until_the_log_has_them()
     {
         var it = new Script();

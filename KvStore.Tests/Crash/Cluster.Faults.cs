@@ -35,11 +35,7 @@ public sealed partial class Cluster
 
         await StopAsync([.. Nodes]);
         await StartAsync([.. Nodes]);
-        await Eventually.HoldsAsync("the first node to lead again, after whoever was quicker", async () =>
-        {
-            await WaitUntilFollowedAsync();
-            return Leader == Nodes[0];
-        });
+        await LetFirstLeadAsync();
     }
 
     /// <summary>Lets the clocks of some nodes jump, by seconds to hours.</summary>
@@ -48,15 +44,6 @@ public sealed partial class Cluster
         foreach (var node in nodes.Where(_clocks.ContainsKey))
         {
             _clocks[node].Set(TimeSpan.FromSeconds(JumpsSeconds[random.Next(JumpsSeconds.Length)]));
-        }
-    }
-
-    /// <summary>Puts all clocks right.</summary>
-    internal void SetClocksRight()
-    {
-        foreach (var clock in _clocks.Values)
-        {
-            clock.Set(TimeSpan.Zero);
         }
     }
 
@@ -78,5 +65,13 @@ public sealed partial class Cluster
             Content = JsonContent.Create(new { key, value, ttl_seconds = lifeSeconds }),
         };
         return await SendWriteAsync(request, cancellationToken);
+    }
+
+    private void SetClocksRight()
+    {
+        foreach (var clock in _clocks.Values.Where(clock => clock.IsSet))
+        {
+            clock.Set(TimeSpan.Zero);
+        }
     }
 }

@@ -95,7 +95,7 @@ internal sealed class CrashLoad : IAsyncDisposable
         {
             return (WriteFate.Nowhere, null);
         }
-        catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return (WriteFate.Open, null);
         }

@@ -51,10 +51,10 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
             {
                 await MakeFaultAsync(random, load);
                 await Task.Delay(random.Next(6_000)); // How long it lasts, at random: sometimes long enough for another node to lead.
-                await (random.Next(2) == 0 ? EndFaultsAsync() : Task.CompletedTask); // Else the next one comes on top.
+                await (random.Next(2) == 0 ? Cluster.EndFaultsAsync() : Task.CompletedTask); // Else the next one comes on top.
             }
 
-            await EndFaultsAsync();
+            await Cluster.EndFaultsAsync();
             await load.WaitForCommittedAsync(50);
         }
 
@@ -105,24 +105,18 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
                 await Task.WhenAll(targets.Select(node => Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
                 break;
             case 6:
-                await EndFaultsAsync(); // Who is paused does not notice.
+                await Cluster.EndFaultsAsync(); // Who is paused does not notice.
                 await Cluster.FillDiskAsync();
                 break;
             default:
                 // One disk at a time may be lost, and the next when the cluster has a copy on it again.
-                await EndFaultsAsync();
+                await Cluster.EndFaultsAsync();
                 await Cluster.WaitUntilFollowedAsync(isAtRest: false);
                 var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)]; // None ran before.
                 await (kind == 7 ? Cluster.RestoreOldCopyAsync(target, () => load.WaitForCommittedAsync(20)) : Cluster.WipeAsync(target));
                 await Cluster.WaitUntilFollowedAsync(isAtRest: false);
                 break;
         }
-    }
-
-    private async Task EndFaultsAsync()
-    {
-        await Cluster.EndFaultsAsync();
-        Cluster.SetClocksRight(); // On the disk, which has room again.
     }
 
     private static int? Read(string variable) =>

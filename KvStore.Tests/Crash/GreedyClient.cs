@@ -1,4 +1,3 @@
-using System.Net.Sockets;
 using KvStore.Tests.Integration;
 
 namespace KvStore.Tests.Crash;
@@ -44,7 +43,7 @@ internal sealed class GreedyClient : IAsyncDisposable
                     await client.AskAsync(command).WaitAsync(AnswerLimit, _end.Token);
                 }
             }
-            catch (Exception e) when (e is IOException or SocketException or TimeoutException or OperationCanceledException)
+            catch (Exception e) when (NoAnswer.Is(e))
             {
                 // It tries the next node.
             }

@@ -137,7 +137,7 @@ internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsy
         {
             return new(null, null, null, IsNowhere: true);
         }
-        catch (Exception e) when (e is HttpRequestException or IOException or OperationCanceledException or JsonException)
+        catch (Exception e) when (NoAnswer.Is(e) || e is JsonException)
         {
             return new(null, null, null, IsOpen: true);
         }
@@ -156,7 +156,7 @@ internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsy
         {
             return new(null, null, null, IsNowhere: true);
         }
-        catch (Exception e) when (e is IOException or TimeoutException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return new(null, null, null, IsOpen: true);
         }

@@ -184,7 +184,7 @@ internal sealed class NodeMachines : IAsyncDisposable
 
             return line ?? "no reply";
         }
-        catch (Exception e) when (e is SocketException or IOException or OperationCanceledException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return "no reply";
         }
@@ -230,7 +230,7 @@ internal sealed class NodeMachines : IAsyncDisposable
         {
             return await _client.GetFromJsonAsync<T>(new Uri(this[node].Url, path), Json, limit.Token);
         }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return null;
         }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
+using System.Net.Sockets;
 using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
@@ -68,9 +69,9 @@ public sealed class OrderlyEndTests(ITestOutputHelper output)
 
                 node = answer.Leader is null ? next : Nodes.Single(other => machines[other].Url == new Uri(answer.Leader));
             }
-            catch (HttpRequestException e)
+            catch (Exception e) when (e is HttpRequestException or SocketException)
             {
-                if (e.HttpRequestError != HttpRequestError.ConnectionError)
+                if (e is HttpRequestException { HttpRequestError: not HttpRequestError.ConnectionError }) // Else nothing was sent.
                 {
                     _errors.Enqueue($"{node}: {e.Message} {e.InnerException?.Message}");
                 }

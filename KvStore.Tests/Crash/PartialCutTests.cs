@@ -112,7 +112,7 @@ public sealed class PartialCutTests(ITestOutputHelper output)
         {
             return await machines.WriteAsync(node, key, "v", limit.Token) is { IsAcknowledged: true } answer ? answer.Term : null;
         }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return null;
         }

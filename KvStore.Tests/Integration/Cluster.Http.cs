@@ -82,6 +82,19 @@ public sealed partial class Cluster
             node.Followers?.All(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !isAtRest)) == true;
     }
 
+    /// <summary>Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait for how often tests have killed it.</summary>
+    internal Task LetFirstLeadAsync() => Eventually.HoldsAsync("the first node to lead", async () =>
+    {
+        await WaitUntilFollowedAsync();
+        if (Leader == Nodes[0])
+        {
+            return true;
+        }
+
+        await TryPostAsync($"/admin/handover/{Nodes[0]}", body: null); // It may have taken over by itself meanwhile.
+        return false;
+    });
+
     /// <summary>Waits until all six nodes hold the same.</summary>
     /// <returns>That state.</returns>
     internal async Task<StateAnswer> WaitUntilIdenticalAsync()
@@ -120,12 +133,29 @@ public sealed partial class Cluster
         return await ReadBodyAsync<T>(response);
     }
 
-    private async Task PostAsync(string path, object body)
+    // A leader that was just elected may be replaced at once, by a node that stood at the same time.
+    private async Task PostAsync(string path, object body) => await Eventually.BecomesAsync(
+        async () =>
+        {
+            var refusal = await TryPostAsync(path, body);
+            await (refusal is null ? Task.CompletedTask : WaitUntilFollowedAsync(isAtRest: false));
+            return refusal;
+        },
+        refusal => refusal is null, refusal => refusal!, $"the leader to take {path}");
+
+    // What a node says that does not lead, or not any more; null for success.
+    private async Task<string?> TryPostAsync(string path, object? body)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, AddressOf(Leader, path)) { Content = JsonContent.Create(body) };
         request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", Secret);
         using var response = await _client.SendAsync(request);
+        if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.ServiceUnavailable)
+        {
+            return await response.Content.ReadAsStringAsync();
+        }
+
         await ReadBodyAsync<JsonElement>(response);
+        return null;
     }
 
     private static async Task<T> ReadBodyAsync<T>(HttpResponseMessage response)
@@ -146,7 +176,7 @@ public sealed partial class Cluster
             using var response = await _client.GetAsync(AddressOf(node, path), limit.Token);
             return ((int)response.StatusCode, await response.Content.ReadAsStringAsync(limit.Token));
         }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException)
+        catch (Exception e) when (NoAnswer.Is(e))
         {
             return (0, e.Message); // Not there yet; the deadline's message shows it.
         }

@@ -70,20 +70,21 @@ public sealed partial class Cluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until every follower follows.</summary>
+    /// <summary>Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until all follow the first node.</summary>
     public async Task RestoreAsync()
     {
         await EndFaultsAsync();
-        await WaitUntilFollowedAsync();
+        await LetFirstLeadAsync(); // Else it would take over in the middle of the test.
         await SetLagAsync(0, 0);
         await SetQuorumAsync(3);
     }
 
-    /// <summary>Heals the links, makes room on the disk, and sees to it that six nodes run.</summary>
+    /// <summary>Heals the links, makes room on the disk, puts the clocks right, and sees to it that six nodes run.</summary>
     public async Task EndFaultsAsync()
     {
         await MakeDisksFastAsync();
         await MakeRoomAsync();
+        SetClocksRight(); // Before nodes start: if all were down, the cluster's time would go on where most clocks are.
         foreach (var link in _links.Values)
         {
             link.Heal();

@@ -44,9 +44,7 @@ public sealed class CommandTests(ClusterFixture fixture, ITestOutputHelper outpu
 
         await Cluster.ExecuteAsync(next, "hand-over");
         await Eventually.HoldsAsync($"{next} to lead", async () => (await Cluster.ReplicationAsync(next)).Role == "leader");
-        await Cluster.WaitUntilFollowedAsync();
-        await Cluster.TryAsync(Cluster.Nodes[0], "hand-over"); // For other tests. It holds, though that node may have to wait for its turn.
-        await Cluster.WaitUntilFollowedAsync();
+        await Cluster.LetFirstLeadAsync(); // For other tests.
     }
 
     [Fact]

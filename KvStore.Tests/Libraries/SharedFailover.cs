@@ -16,12 +16,6 @@ public sealed class SharedFailover
 
     private static async Task<Dictionary<string, Task>> RunAsync(Cluster cluster, IReadOnlyDictionary<string, Library> libraries)
     {
-        // The one that leads first leads again when it is back, and that is a failover of its own.
-        await Eventually.HoldsAsync("the first node to lead", async () =>
-        {
-            await cluster.WaitUntilFollowedAsync();
-            return cluster.Leader == Cluster.Nodes[0];
-        });
         var begun = libraries.ToDictionary(library => library.Key, library => Task.Run(() => library.Value(cluster)));
         await ((Task)Task.WhenAll(begun.Values)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await cluster.KillAsync(cluster.Leader);

@@ -36,11 +36,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
 
         await Cluster.StartAsync(dead);
         Assert.Equal("Soroca", (await Cluster.WaitUntilIdenticalAsync()).Store["city"]);
-        await Eventually.HoldsAsync("the preferred leader to lead again", async () =>
-        {
-            await Cluster.WaitUntilFollowedAsync();
-            return Cluster.Leader == Cluster.Nodes[0];
-        });
+        await Cluster.LetFirstLeadAsync();
         await Eventually.BecomesAsync(
             () => TryAsync(async () => ((RedisValue[])(await database.ExecuteAsync("PUBSUB", "NUMSUB", "cities"))!)[1]),
             count => count == "1", count => count, "one subscription, so that each message is heard once");

@@ -19,7 +19,8 @@ internal sealed class RedisClient : IDisposable
 
     private BufferedStream Stream => field ??= new BufferedStream(Connection);
 
-    private Stream Connection => (Stream?)_secure ?? _client.GetStream();
+    // Asked for once: after a reset GetStream throws an InvalidOperationException, where the stream itself throws an IOException.
+    private Stream Connection => (Stream?)_secure ?? (field ??= _client.GetStream());
 
     public static async Task<RedisClient> ConnectAsync(int port, SslClientAuthenticationOptions? tls = null)
     {

@@ -146,7 +146,7 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     {
         world.Count(isLong ? "decided elsewhere" : "read from disk");
         var (life, done) = (Life, new TaskCompletionSource());
-        world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(20)), () =>
+        world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(world.ReadMaxMs)), () =>
         {
             if (life == Life && IsRunning)
             {

@@ -60,6 +60,9 @@ internal sealed class MemoryDisk
     /// <summary>How often a key was looked for on it.</summary>
     public int Reads { get; set; }
 
+    /// <summary>How many views of it nobody has closed.</summary>
+    public int OpenViews { get; set; }
+
     /// <summary>Another disk with what is on this one.</summary>
     public MemoryDisk Copy() => new() { _families = [.. _families.Select(rows => rows.Copy())] };
 

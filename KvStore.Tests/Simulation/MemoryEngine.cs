@@ -43,7 +43,11 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public void DeleteFiles(StorageFamily family, ReadOnlySpan<byte> end) => disk[family].DeleteBefore(end);
 
     /// <inheritdoc />
-    public IStorageView OpenView(StorageFamily family, bool isKept, bool isInMemory) => new View(disk[family].Copy());
+    public IStorageView OpenView(StorageFamily family, bool isKept, bool isInMemory)
+    {
+        disk.OpenViews++;
+        return new View(disk[family].Copy(), disk);
+    }
 
     /// <inheritdoc />
     public void Dispose()
@@ -80,7 +84,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         }
     }
 
-    private sealed class View(SortedRows rows) : IStorageView
+    private sealed class View(SortedRows rows, MemoryDisk disk) : IStorageView
     {
         public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int valueBytesMax)
         {
@@ -101,8 +105,6 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
             }
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() => disk.OpenViews--;
     }
 }

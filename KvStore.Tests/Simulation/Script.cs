@@ -17,7 +17,9 @@ internal sealed class Script
     /// <param name="restored">A snapshot that `leader` begins on; null for an empty disk.</param>
     /// <param name="seed">Gives ids and pauses.</param>
     /// <param name="format">The newest that the nodes can read.</param>
-    public Script(int writeQuorum = 2, int lagMs = 0, MemoryDisk? restored = null, int seed = 1, int format = Formats.Newest)
+    /// <param name="logBytes">How much of the log is kept behind the state.</param>
+    public Script(
+        int writeQuorum = 2, int lagMs = 0, MemoryDisk? restored = null, int seed = 1, int format = Formats.Newest, int logBytes = 4_000)
     {
         World = new World(seed, isNoting: true);
         World.Options = World.Options with
@@ -26,7 +28,7 @@ internal sealed class Script
             MinDelayMs = lagMs,
             MaxDelayMs = lagMs,
             WriteTimeout = TimeSpan.FromSeconds(60),
-            Limits = World.Options.Limits with { MessageBytes = 1 }, // Each entry goes alone.
+            Limits = World.Options.Limits with { MessageBytes = 1, LogBytes = logBytes }, // Each entry goes alone.
         };
         if (restored is not null)
         {
@@ -123,11 +125,11 @@ internal sealed class Script
     public long LastIndexOf(string name) => World.MachineOf(name).Replica!.Raft.LastIndex;
 
     /// <summary>A client writes, and waits for a tenth of a second.</summary>
-    public void Write(string to, int count = 1)
+    public void Write(string to, int count = 1, string key = "key")
     {
         for (; count > 0; count--)
         {
-            var (command, before, machine) = (new Command(++_writes, [("key", Act.Put)]), World.Oracle.Before("key"), World.MachineOf(to));
+            var (command, before, machine) = (new Command(++_writes, [(key, Act.Put)]), World.Oracle.Before(key), World.MachineOf(to));
             machine.Propose(command.ToPending(), result => World.Oracle.Answered(machine, command, before, result));
             Wait(0.1);
         }

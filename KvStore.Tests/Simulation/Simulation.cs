@@ -26,7 +26,7 @@ internal static class Simulation
     public static SimulationResult Run(int seed, Mistake mistake = Mistake.None, bool isNoting = false)
     {
         var world = new World(seed, isNoting);
-        var fault = FaultOf(mistake, () => Run(world));
+        var fault = FaultOf(mistake, () => Run(world, hasShortLog: seed % 5 == 0));
         return new SimulationResult(seed, fault, world.Oracle.CommitIndex, world.Counts, world.Notes);
     }
 
@@ -82,7 +82,7 @@ internal static class Simulation
 #endif
     }
 
-    private static void Run(World world)
+    private static void Run(World world, bool hasShortLog)
     {
         world.Options = world.Options with
         {
@@ -94,6 +94,13 @@ internal static class Simulation
         world.Network.Loss = world.Pick(0, 0, 0.01, 0.1);
         world.Network.Duplication = world.Pick(0, 0.01, 0.1);
         world.Network.DelayMaxMs = world.Pick(1, 10, 300);
+        if (hasShortLog)
+        {
+            // Whoever was away needs a snapshot: one part, so that several come at once, or so many that faults come between them.
+            var limits = world.Options.Limits with { LogBytes = 200, MessageBytes = world.Pick(30, 400, 1_500) };
+            (world.Options, world.ReadMaxMs) = (world.Options with { Limits = limits }, world.Pick(20, 200));
+        }
+
         world.Machines.ForEach(machine => machine.Format = world.Pick(0, Formats.Newest)); // An upgrade has begun.
         world.Machines.ForEach(machine => world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
         for (var client = 1; client <= world.Pick(1, 3, 8); client++)

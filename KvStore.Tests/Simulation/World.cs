@@ -76,6 +76,9 @@ internal sealed class World
 
     public double SyncMaxMs { get; set; } = 1;
 
+    /// <summary>How long work on another thread takes at most, such as to read a part of a snapshot.</summary>
+    public int ReadMaxMs { get; set; } = 20;
+
     /// <summary>Who leads the newest term, as far as a running node says so.</summary>
     public Machine? Leader => Machines.Where(machine => machine.IsLeading).MaxBy(machine => machine.Replica!.Raft.Term);
 

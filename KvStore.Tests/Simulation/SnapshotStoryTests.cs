@@ -1,0 +1,68 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Snapshots that take seconds: each row is a part of its own, and the log reaches back a few entries.</summary>
+public sealed class SnapshotStoryTests
+{
+    private const int Keys = 60;
+
+    private readonly Script _it = new(logBytes: 200);
+    private readonly List<(string From, InstallSnapshot Part)> _parts = [];
+
+    public SnapshotStoryTests()
+    {
+        _it.Crash("follower1");
+        for (var key = 0; key < Keys; key++)
+        {
+            _it.Write("leader", key: $"key {key}");
+        }
+
+        _it.Wait(2);
+        _it.Write("leader"); // With its fsync the state is on disk, and the log can go.
+        _it.World.ReadMaxMs = 200;
+        _it.World.Network.Passes = (from, _, message) =>
+        {
+            _parts.AddRange(message is InstallSnapshot part ? [(from, part)] : []);
+            return true;
+        };
+    }
+
+    [Fact]
+    public void The_only_node_that_can_be_elected_fetches_one_to_its_end()
+    {
+        _it.Crash("leader");
+        _it.Start("follower1");
+        _it.KeepLinks(isSilent: false, ("follower1", "follower2"), ("follower1", "follower3"), ("follower1", "follower4"));
+        _it.Wait(20);
+
+        Assert.Equal("follower1", _it.Leader);
+        Assert.InRange(_parts.Count, Keys, 2 * Keys);
+    }
+
+    [Fact]
+    public void The_parts_of_a_leader_that_dies_are_told_from_those_of_the_next()
+    {
+        _it.Start("follower1");
+        _it.Wait(2);
+        _it.Crash("leader");
+        _it.Wait(20);
+        _it.Start("leader");
+        Simulation.RequireSameEnd(_it.World);
+
+        var snapshots = _parts.Select(sent => (sent.From, sent.Part.Id)).Distinct().ToList();
+        Assert.Equal(2, snapshots.Count);
+        Assert.NotEqual(snapshots[0].Id, snapshots[1].Id);
+    }
+
+    [Fact]
+    public void A_node_that_stops_lets_go_of_the_state_that_it_was_sending()
+    {
+        var leader = _it.World.MachineOf("leader");
+        _it.Start("follower1");
+        _it.Wait(2);
+        Assert.Equal(1, leader.Disk.OpenViews);
+
+        leader.Replica!.CloseSnapshots();
+
+        Assert.Equal(0, leader.Disk.OpenViews);
+    }
+}

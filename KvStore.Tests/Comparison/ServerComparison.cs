@@ -76,7 +76,8 @@ internal sealed class ServerComparison : IDisposable
         }
 
         // A moment may have made it, between two commands of a server.
-        return Enumerable.Range(0, 5).All(_ => Difference(requests) is not null) ? Tell() : null;
+        var isRepeated = Enumerable.Range(0, 5).All(_ => Difference(requests) is not null);
+        return isRepeated && !KnownDifferences.SearchesOtherScores(requests.SelectMany(step => step)) ? Tell() : null;
 
         int? Difference(List<string[][]> steps)
         {

@@ -97,6 +97,8 @@ public sealed class ScriptTests
         // Errors that are caught.
         { "return redis.pcall('get')", "-ERR Wrong number of args calling Redis command from script" },
         { "return {pcall(redis.call, 'get')}", "*2 $-1 $58 ERR Wrong number of args calling Redis command from script" },
+        { "return type(select(2, pcall(assert, false, {})))", "$6 string" },
+        { "return {pcall(function() assert(false, 'why') end)}", "*2 $-1 $18 user_script:1: why" },
         { "return {pcall(function() error('why') end)}", "*2 $-1 $18 user_script:1: why" },
     };
 

@@ -70,8 +70,8 @@ internal static class BaseLibrary
         return globals;
     }
 
-    private static int Assert(Call call) => call[0].ToBoolean() ? call.Return(call.All)
-        : throw new LuaRuntimeException(call.State, call.Count > 1 ? call[1] : "assertion failed!");
+    private static int Assert(Call call) =>
+        call.WithAtLeast(1)[0].ToBoolean() ? call.Return(call.All) : throw call.Error(call.Text(1, "assertion failed!"));
 
     private static int RaiseError(Call call) => throw new LuaRuntimeException(call.State, call[0], call.Integer(1, 1));
 

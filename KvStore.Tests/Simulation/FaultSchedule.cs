@@ -20,6 +20,20 @@ internal sealed class FaultSchedule(World world)
         }
     });
 
+    /// <summary>Also does harm just when a part of a snapshot leaves, to its sender or its receiver: by chance that is rare.</summary>
+    public void AimAtSnapshots() => world.Network.Passes = (from, to, message) =>
+    {
+        if (!world.IsEnding && message is InstallSnapshot part && world.Random.Next(part.Number == 0 ? 4 : 40) == 0)
+        {
+            var victim = world.MachineOf(world.Pick(from, to, to));
+            world.Count("harm in a snapshot");
+            world.Time.After(TimeSpan.Zero, world.Random.Next(3) == 0 ? () => CrashForAWhile(victim)
+                : () => victim.Freeze(TimeSpan.FromMilliseconds(world.Random.Next(10_000))));
+        }
+
+        return true;
+    };
+
     private void Harm()
     {
         var victim = world.Random.Next(3) == 0 ? world.Leader ?? Any : Any;

@@ -108,7 +108,13 @@ internal static class Simulation
             new Client(world, client).Go();
         }
 
-        new FaultSchedule(world).Go();
+        var faults = new FaultSchedule(world);
+        faults.Go();
+        if (hasShortLog)
+        {
+            faults.AimAtSnapshots();
+        }
+
         while (world.Time.Step(FaultsUntil))
         {
             // Faults, and the invariants that hold at every moment.

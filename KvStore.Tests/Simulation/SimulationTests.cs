@@ -15,11 +15,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "value had ended", "ended value deleted", "settings changed", "decided elsewhere",
         "crash", "wipe", "freeze", "cut", "lost", "late duplicate", "died in an fsync", "clock jumps",
         "election", "StoppedLeading", "Truncated", "SnapshotInstalled", "VoterNamed", "Transferring", "Fetching", "ClockSet",
-        "FormatRaised",
+        "FormatRaised", "harm in a snapshot",
     ];
-
-    [Fact]
-    public void What_has_ended_is_deleted_at_no_earlier_time_than_its_end() => Assert.Null(Simulation.Run(709546421).Fault);
 
     [Fact]
     public void A_leader_elected_by_a_late_vote_may_lack_what_a_newer_term_has_committed() =>

@@ -143,6 +143,26 @@ public sealed class StoryTests
     }
 
     [Fact]
+    public void No_write_is_logged_with_an_earlier_time_than_it_has_decided_at_while_the_clock_drifts_back()
+    {
+        var (it, early) = (new Script(), new List<long>());
+        var leader = it.World.MachineOf("leader");
+        it.World.Machines.ForEach(machine => (machine.WallError, machine.SyncTime) = (TimeSpan.FromHours(-1), TimeSpan.FromMilliseconds(3)));
+        for (var id = 1UL; id < 4_000; id++)
+        {
+            var (command, before) = (new Command(id, [("key", Act.Put)]), it.World.Oracle.Before("key"));
+            leader.Propose(command.ToPending(), result =>
+            {
+                it.World.Oracle.Answered(leader, command, before, result);
+                early.Add(command.DecidedAtMs - leader.Store!.ReadEntry(((WriteResult.Success)result).Version)!.TimeMs);
+            });
+            it.Wait(0.001);
+        }
+
+        Assert.Equal(0, early.Max());
+    }
+
+    [Fact]
     public void Settings_in_the_environment_count_until_the_log_has_them()
     {
         var it = new Script();

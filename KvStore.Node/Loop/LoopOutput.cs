@@ -57,6 +57,9 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         }
     }
 
+    /// <summary>Lets a thread of the pool read the disk where it is, as one of those few. Others get no place, and nobody waits for one.</summary>
+    public DiskPlace TryTakeDiskPlace() => new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
+
     /// <summary>Waits for what still runs elsewhere, which may be reading the disk, and begins nothing more.</summary>
     public void Dispose()
     {
@@ -68,4 +71,13 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         _long.Dispose();
         _diskReads.Dispose();
     }
+}
+
+/// <summary>A place among those who may wait for the disk, until it is disposed.</summary>
+/// <param name="places">Where it was taken; null for none.</param>
+internal readonly struct DiskPlace(SemaphoreSlim? places) : IDisposable
+{
+    public bool IsHeld => places is not null;
+
+    public void Dispose() => places?.Release();
 }

@@ -210,6 +210,9 @@ internal sealed class NodeLoop : IDisposable
         }
     }
 
+    /// <inheritdoc cref="LoopOutput.TryTakeDiskPlace"/>
+    public DiskPlace TryTakeDiskPlace() => _output.TryTakeDiskPlace();
+
     /// <summary>Waits until a session may read here, and reads on the loop.</summary>
     /// <param name="after">What the session has seen; default for nothing.</param>
     public Task<(ReadOutcome Outcome, T? Result)> ReadAfterAsync<T>(LogPosition after, Func<Replica, T> read) =>

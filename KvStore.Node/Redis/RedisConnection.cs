@@ -23,11 +23,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly PipeWriter _output = transport.Transport.Output;
     private readonly RequestReader _requests = new();
-    private readonly Transaction _shown = new(listener.Loop.Shown, isOfOneKey: true)
-    {
-        StepsMax = CommandQueue.StepsMax,
-        IsInMemory = true,
-    };
+    private readonly Transaction _shown = new(listener.Loop.Shown, isOfOneKey: true) { StepsMax = CommandQueue.StepsMax };
 
     private long _strangersBytes;
     private bool _isEnding;
@@ -139,6 +135,9 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     /// <returns>False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.</returns>
     public bool TryRead(KeysFunction read, Arguments request, out Reply reply)
     {
+        // Behind one read from disk a pipeline goes on in the pool: there the next ones cost neither a change of threads nor a packet each.
+        using var place = listener.Loop.TryTakeDiskPlace();
+        _shown.IsInMemory = !place.IsHeld;
         try
         {
             _shown.Begin(listener.Loop.ClusterTimeMs);

@@ -14,7 +14,7 @@ internal sealed record Comparison(IReadOnlyCollection<(string Key, string Why)> 
 internal sealed class KeyMover(Uri target, Action<int> progress)
 {
     private const int Connections = 3; // A leader decides no more large writes at once.
-    private const int KeysMax = 5_000; // Sent at once.
+    private const int KeysMax = 1_500; // Sent at once. With more, the leader spends half its time on collecting garbage.
     private const int BytesMax = 1 << 20;
     private const int AloneMax = 50; // If one of so many is refused, they go one by one.
     private const int LooksMax = 10;

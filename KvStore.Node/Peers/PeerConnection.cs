@@ -29,6 +29,7 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
     private int _publishedBytes; // Of those that wait.
     private volatile bool _isWriting;
     private long _sentAt = time.GetTimestamp();
+    private long _largeAt;
     private long _receivedAt = time.GetTimestamp();
 
     public void Send(Message message)
@@ -52,10 +53,13 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
     {
         if (_waiting.WrittenCount > 0 && !_isWriting) // Or the next one takes it along.
         {
-            (_waiting, _leaving) = (_leaving.Capacity > KeptBytesMax ? new() : _leaving, _waiting);
+            // Large buffers stay while large messages go: to grow new ones for each follower made more garbage than all else.
+            _sentAt = time.GetTimestamp();
+            _largeAt = _waiting.WrittenCount > KeptBytesMax / 2 ? _sentAt : _largeAt;
+            var isTooLarge = _leaving.Capacity > KeptBytesMax && time.GetElapsedTime(_largeAt, _sentAt) > Silence;
+            (_waiting, _leaving) = (isTooLarge ? new() : _leaving, _waiting);
             _waiting.ResetWrittenCount();
             _publishedBytes = 0;
-            _sentAt = time.GetTimestamp();
             _isWriting = true;
             _ = WriteAsync(_leaving.WrittenMemory);
         }

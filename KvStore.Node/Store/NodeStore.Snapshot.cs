@@ -6,7 +6,7 @@ namespace KvStore.Node.Store;
 /// </content>
 internal sealed partial class NodeStore
 {
-    private const int BackupPartBytes = 32 << 10; // Larger arrays are collected with everything else, which holds up writes.
+    private const int BackupPartBytes = 32 << 10;
 
     private readonly List<IdempotencyRow> _incomingKeys = [];
     private IStorageBatch? _incomingRows;

@@ -57,8 +57,8 @@ internal sealed class RowBlock
     /// <summary>Packs writes, each of another row.</summary>
     public static ByteString Pack(IEnumerable<Entry> writes)
     {
-        var rows = writes.Select(StateRow.Of).ToArray();
-        Array.Sort(rows, StateRow.Compare);
+        var rows = writes.ToArray();
+        Array.Sort(rows, static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
         var (ends, end) = (new int[rows.Length + 1], 0);
         for (var i = 0; i < rows.Length; i++)
         {
@@ -68,7 +68,7 @@ internal sealed class RowBlock
         ends[^1] = rows.Length;
         var bytes = new byte[end + (ends.Length * sizeof(int))];
         var rest = bytes.AsSpan();
-        foreach (var row in rows)
+        foreach (var row in rows.Select(StateRow.Of))
         {
             BinaryPrimitives.WriteInt32LittleEndian(rest, row.Key.Length);
             BinaryPrimitives.WriteInt64LittleEndian(rest[sizeof(int)..], row.ExpiresAtMs);

@@ -5,7 +5,7 @@ namespace KvStore.Node.Store;
 internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumerable<IdempotencyRow> idempotency, int partBytes)
     : IDisposable
 {
-    private const int BlockBytes = 64 << 10; // Much larger arrays are collected with everything else, which holds up writes.
+    private const int BlockBytes = 64 << 10;
 
     private readonly IEnumerator<IdempotencyRow> _idempotency = idempotency.GetEnumerator();
     private readonly IEnumerator<SnapshotRow> _rows = view.AllRows().Select(RowOf).GetEnumerator();

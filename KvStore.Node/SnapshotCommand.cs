@@ -31,7 +31,8 @@ internal static class SnapshotCommand
 
             return run is null ? null : 0;
         }
-        catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException or SocketException)
+        catch (Exception e) when (
+            e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException or SocketException)
         {
             await Console.Error.WriteLineAsync(e.InnerException is AuthenticationException fault ? fault.Message : e.Message);
             return 1;

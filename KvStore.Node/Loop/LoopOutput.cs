@@ -57,7 +57,7 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         }
     }
 
-    /// <summary>Lets a thread of the pool read the disk where it is, as one of those few. Others get no place, and nobody waits for one.</summary>
+    /// <summary>Lets a thread of the pool read the disk where it is, as one of those few. Others get no place; nobody waits.</summary>
     public DiskPlace TryTakeDiskPlace() => new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
 
     /// <summary>Waits for what still runs elsewhere, which may be reading the disk, and begins nothing more.</summary>

@@ -59,11 +59,11 @@ internal static class KnownDifferences
     public static bool HasAllDigits(string[][] requests, ServerReply reply) =>
         reply.Text?.Length > DigitsMax && requests.Any(request => request.Any(static word => word.EndsWith("BYFLOAT")));
 
-    /// <summary>Whether the fewest requests that show a difference search for places among scores that <c>GEOADD</c> has not made.</summary>
+    /// <summary>Whether the requests that a difference needs search for places among scores that <c>GEOADD</c> has not made.</summary>
     public static bool SearchesOtherScores(IEnumerable<string[]> requests)
     {
         var words = requests.SelectMany(request => request).ToList();
-        return words.Exists(word => word.StartsWith("GEO", StringComparison.Ordinal) && (word.Contains("SEARCH") || word.Contains("RADIUS")))
+        return words.Exists(word => word.Contains("GEOSEARCH") || word.Contains("GEORADIUS"))
             && words.Exists(word => word is "ZADD" or "ZINCRBY" or "ZUNIONSTORE" or "ZINTERSTORE");
     }
 

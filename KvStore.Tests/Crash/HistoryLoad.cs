@@ -4,14 +4,28 @@ using System.Net.Http.Json;
 using System.Net.Sockets;
 using System.Text.Json;
 using KvStore.Tests.Integration;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Crash;
+
+/// <summary>How clients reach the six nodes, wherever those run.</summary>
+internal interface INodes
+{
+    /// <summary>Where a node answers HTTP.</summary>
+    Uri AddressOf(string node);
+
+    /// <summary>A client of the nodes, which waits so long for an answer.</summary>
+    HttpClient CreateClient(TimeSpan limit);
+
+    /// <summary>A Redis client of a node.</summary>
+    Task<RedisClient> ConnectRedisAsync(string node);
+}
 
 /// <summary>
 /// Clients that read the latest value, write, replace what they have read, and count, all on a few keys and through every fault; and
 /// readers with a session at any node. They remember what they asked and heard, and when.
 /// </summary>
-internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsyncDisposable
+internal sealed class HistoryLoad(INodes cluster, string name, int seed) : IAsyncDisposable
 {
     private const int Clients = 8;
     private const int Keys = 4; // The first is counted.
@@ -46,7 +60,7 @@ internal sealed class HistoryLoad(Cluster cluster, string name, int seed) : IAsy
 
     private async Task RunAsync(int client, Random random)
     {
-        var (node, known) = (cluster.Leader, new Dictionary<string, (string Tag, string Value)>());
+        var (node, known) = (Cluster.Nodes[0], new Dictionary<string, (string Tag, string Value)>());
         var (seen, token) = (0L, (string?)null);
         for (var number = 0; !_isEnded; number++)
         {

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Reflection;
 using KvStore.Tests.Integration;
 
 namespace KvStore.Tests.Crash;
@@ -16,7 +17,14 @@ internal sealed class NodeMachine(string name, string address, IEnumerable<strin
 
     private Process? _process;
 
+    /// <summary>The folder of this build's node, compiled as the AppHost has it: it starts with a part of the work.</summary>
+    public static string ThisBuild { get; } = typeof(Projects.KvStore_AppHost).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+        .Single(metadata => metadata.Key == "KvStorePrograms").Value!;
+
     public string Name => name;
+
+    /// <summary>The folder of the program that it starts next.</summary>
+    public string Program { get; set; } = ThisBuild;
 
     /// <summary>Where it answers HTTP.</summary>
     public Uri Url { get; } = new($"http://{address}:{HttpPort}");
@@ -29,7 +37,7 @@ internal sealed class NodeMachine(string name, string address, IEnumerable<strin
     /// <param name="settings">The variables that all nodes have.</param>
     public void Start(IReadOnlyDictionary<string, string> settings)
     {
-        var start = new ProcessStartInfo(enter.First(), [.. enter.Skip(1), Path.Combine(AppContext.BaseDirectory, "KvStore.Node")])
+        var start = new ProcessStartInfo(enter.First(), [.. enter.Skip(1), "dotnet", Path.Combine(Program, "KvStore.Node.dll")])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

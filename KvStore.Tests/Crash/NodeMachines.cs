@@ -6,12 +6,13 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 using KvStore.Tests.Integration;
+using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Crash;
 
 /// <summary>The six nodes as on six machines, each with a clock that can jump, and real packets between them that can be stopped.</summary>
-internal sealed class NodeMachines : IAsyncDisposable
+internal sealed class NodeMachines : INodes, IAsyncDisposable
 {
     private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ReplyLimit = TimeSpan.FromSeconds(5);
@@ -52,11 +53,17 @@ internal sealed class NodeMachines : IAsyncDisposable
     /// <param name="output">Gets what the nodes print, at the end; null for nobody.</param>
     /// <param name="quorum">How many followers must confirm a write.</param>
     /// <param name="clocks">Which clocks the test sets, and how far they are ahead.</param>
-    public static async Task<NodeMachines> StartAsync(ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Ahead)[] clocks)
+    public static Task<NodeMachines> StartAsync(ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Ahead)[] clocks) =>
+        StartAsync(output, quorum, NodeMachine.ThisBuild, clocks);
+
+    /// <summary>The same with the program in a folder.</summary>
+    public static async Task<NodeMachines> StartAsync(
+        ITestOutputHelper? output, int quorum, string program, params (string Node, TimeSpan Ahead)[] clocks)
     {
         var machines = new NodeMachines(output, quorum);
         try
         {
+            machines._machines.ForEach(machine => machine.Program = program);
             Array.ForEach(clocks, clock => machines[clock.Node].Clock.Set(clock.Ahead));
             await machines._network.StartAsync();
             await machines.StartAsync([.. Cluster.Nodes]);
@@ -91,9 +98,24 @@ internal sealed class NodeMachines : IAsyncDisposable
         return await WaitUntilFollowedAsync();
     }
 
-    /// <summary>Waits until one of all nodes that run leads, and the others follow it and have all that it has.</summary>
+    /// <summary>Stops nodes in good order, and starts them with the program in a folder, while the others go on.</summary>
+    public async Task ReplaceAsync(string program, params string[] nodes)
+    {
+        Say($"{string.Join(' ', nodes)} go on with {program}");
+        await Task.WhenAll(nodes.Select(async node =>
+        {
+            await this[node].EndAsync();
+            await this[node].WaitUntilGoneAsync();
+            this[node].Program = program;
+            this[node].Start(_settings);
+        }));
+        await WaitUntilFollowedAsync(isAtRest: false);
+    }
+
+    /// <summary>Waits until one of all nodes that run leads, and the others follow it.</summary>
+    /// <param name="isAtRest">Whether nobody writes: then they must have all that it has.</param>
     /// <returns>Who leads.</returns>
-    public async Task<string> WaitUntilFollowedAsync()
+    public async Task<string> WaitUntilFollowedAsync(bool isAtRest = true)
     {
         var running = _machines.Where(machine => machine.IsRunning).Select(machine => machine.Name).ToList();
         var seen = await Eventually.BecomesAsync(
@@ -105,7 +127,7 @@ internal sealed class NodeMachines : IAsyncDisposable
         return seen[0]!.Leader!;
 
         bool IsFollowed(ReplicationAnswer? node) =>
-            node?.Followers?.Count(follower => follower is { State: "healthy", LagEntries: 0 }) == running.Count - 1;
+            node?.Followers?.Count(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !isAtRest)) == running.Count - 1;
     }
 
     /// <summary>Kills nodes, as nearly at once as can be.</summary>
@@ -137,6 +159,16 @@ internal sealed class NodeMachines : IAsyncDisposable
         return await WaitUntilFollowedAsync();
     }
 
+    /// <inheritdoc />
+    public Uri AddressOf(string node) => this[node].Url;
+
+    /// <inheritdoc />
+    public HttpClient CreateClient(TimeSpan limit) => new(new SocketsHttpHandler { UseProxy = false }) { Timeout = limit };
+
+    /// <inheritdoc />
+    public Task<RedisClient> ConnectRedisAsync(string node) =>
+        RedisClient.ConnectAsync(NodeMachine.RedisPort, address: IPAddress.Parse(this[node].Url.Host));
+
     /// <summary>Writes over HTTP.</summary>
     /// <exception cref="HttpRequestException">There was no answer.</exception>
     public async Task<WriteAnswer> WriteAsync(string node, string key, string value, CancellationToken cancellationToken = default)
@@ -161,6 +193,11 @@ internal sealed class NodeMachines : IAsyncDisposable
 
     /// <summary>All that a node shows.</summary>
     public async Task<StateAnswer> StateAsync(string node) => (await GetAsync<StateAnswer>(node, "/state"))!;
+
+    /// <summary>Waits until all six hold the same, with the elements of collections.</summary>
+    public Task WaitUntilIdenticalAsync() => Eventually.BecomesAsync(
+        () => Task.WhenAll(_machines.Select(machine => _client.GetStringAsync(new Uri(machine.Url, "/replication/digest")))),
+        digests => digests.Distinct().Count() == 1, digests => string.Join(", ", digests), "equal digests");
 
     /// <summary>Who a node says that it is; null when it does not answer.</summary>
     public Task<ReplicationAnswer?> ReplicationAsync(string node) => GetAsync<ReplicationAnswer>(node, "/replication");

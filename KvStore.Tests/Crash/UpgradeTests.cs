@@ -1,15 +1,13 @@
 using System.Globalization;
 using KvStore.Tests.Integration;
-using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Crash;
 
-/// <summary>The last release and this build in one cluster.</summary>
-[Collection(IntegrationTests.Name)]
-public sealed class UpgradeTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+/// <summary>The last release and this build in one cluster, each node on a machine of its own.</summary>
+[Collection(MachineTests.Name)]
+public sealed class UpgradeTests(ITestOutputHelper output)
 {
-    private const string ThisBuild = "";
     private const int AwayMax = 2; // Writes go on without them.
 
     // Each writes a value of another kind, and the next word reads it.
@@ -28,70 +26,69 @@ public sealed class UpgradeTests(ClusterFixture fixture, ITestOutputHelper outpu
     public async Task Nodes_are_replaced_by_those_of_this_build_and_back_while_clients_write()
     {
         var lastRelease = OlderReleaseFactAttribute.Folder!;
-        Cluster.IsDamaged = true;
-        await Cluster.BeginAnewAsync(lastRelease);
-        var history = new HistoryLoad(Cluster, "upgrade-", seed: 1);
+        await using var machines = await NodeMachines.StartAsync(output, quorum: 3, lastRelease);
+        var history = new HistoryLoad(machines, "upgrade-", seed: 1);
         await using (history)
         {
             history.Start();
-            await WriteKindsAsync("old-");
+            await WriteKindsAsync(machines, "old-");
             foreach (var nodes in Cluster.Nodes.SkipLast(1).Reverse().Chunk(AwayMax))
             {
-                await Cluster.ReplaceAsync(ThisBuild, nodes);
+                await machines.ReplaceAsync(NodeMachine.ThisBuild, nodes);
             }
 
-            await WriteKindsAsync("mixed-");
+            await WriteKindsAsync(machines, "mixed-");
             foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"]) // Older nodes let everybody in.
             {
-                Assert.StartsWith("-ERR Some nodes run an older version", await AskAsync(command), StringComparison.Ordinal);
+                Assert.StartsWith("-ERR Some nodes run an older version", await AskAsync(machines, command), StringComparison.Ordinal);
             }
 
             foreach (var nodes in Cluster.Nodes.SkipLast(1).Chunk(AwayMax))
             {
-                await Cluster.ReplaceAsync(lastRelease, nodes);
+                await machines.ReplaceAsync(lastRelease, nodes);
             }
 
-            await RequireKindsAsync("old-", "mixed-");
+            await RequireKindsAsync(machines, "old-", "mixed-");
             foreach (var node in Cluster.Nodes)
             {
-                await Cluster.ReplaceAsync(ThisBuild, node);
+                await machines.ReplaceAsync(NodeMachine.ThisBuild, node);
             }
 
-            await RequireKindsAsync("old-", "mixed-");
+            await RequireKindsAsync(machines, "old-", "mixed-");
             await Eventually.BecomesAsync(
-                () => AskAsync("HEXPIRE old-hash 100 FIELDS 1 a"), reply => reply == "*1 :1", reply => reply, "what is new to be there");
+                () => AskAsync(machines, "HEXPIRE old-hash 100 FIELDS 1 a"), reply => reply == "*1 :1", reply => reply,
+                "what is new to be there");
         }
 
-        Output.WriteLine(history.Summary);
+        output.WriteLine(history.Summary);
         Assert.Empty(history.Faults());
-        await Cluster.WaitUntilIdenticalAsync();
-        Cluster.IsDamaged = false;
+        await machines.WaitUntilIdenticalAsync();
     }
 
-    private async Task WriteKindsAsync(string name)
+    private static async Task WriteKindsAsync(NodeMachines machines, string name)
     {
         foreach (var (write, _, _) in Kinds)
         {
-            Assert.False((await AskAsync(string.Format(CultureInfo.InvariantCulture, write, name))).StartsWith('-'), write);
+            Assert.False((await AskAsync(machines, string.Format(CultureInfo.InvariantCulture, write, name))).StartsWith('-'), write);
         }
     }
 
-    private async Task RequireKindsAsync(params string[] names)
+    private static async Task RequireKindsAsync(NodeMachines machines, params string[] names)
     {
         foreach (var name in names)
         {
             Assert.Equal(
                 Kinds.Select(kind => kind.Reply),
-                await Task.WhenAll(Kinds.Select(kind => AskAsync(string.Format(CultureInfo.InvariantCulture, kind.Read, name)))));
+                await Task.WhenAll(Kinds.Select(
+                    kind => AskAsync(machines, string.Format(CultureInfo.InvariantCulture, kind.Read, name)))));
         }
     }
 
     // The leader may change at any moment.
-    private Task<string> AskAsync(string command) => Eventually.BecomesAsync(
+    private static Task<string> AskAsync(NodeMachines machines, string command) => Eventually.BecomesAsync(
         async () =>
         {
-            await Cluster.WaitUntilFollowedAsync(isAtRest: false);
-            using var redis = await RedisClient.ConnectAsync(Cluster.RedisAddressOf(Cluster.Leader).Port);
+            using var redis = await machines.ConnectRedisAsync(await machines.WaitUntilFollowedAsync(isAtRest: false));
             return await redis.AskAsync(command);
         },
         reply => reply != "the end" && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
@@ -102,7 +99,8 @@ public sealed class UpgradeTests(ClusterFixture fixture, ITestOutputHelper outpu
 internal sealed class OlderReleaseFactAttribute : FactAttribute
 {
     public OlderReleaseFactAttribute() =>
-        Skip = Folder is null ? "KVSTORE_OLDER must name a folder with the node of the last release." : null;
+        Skip = Folder is null ? "KVSTORE_OLDER must name a folder with the node of the last release."
+            : NodeMachines.Obstacle;
 
     public static string? Folder { get; } =
         Environment.GetEnvironmentVariable("KVSTORE_OLDER") is { Length: > 0 } folder ? folder : null;

@@ -1,5 +1,3 @@
-using System.Collections.Immutable;
-
 namespace KvStore.Tests.Crash;
 
 /// <summary>A wall clock for one process, which jumps when a test says so (libfaketime). Elapsed time stays true.</summary>
@@ -14,7 +12,7 @@ internal sealed class WallClock(string path)
     public bool IsSet => File.Exists(path);
 
     /// <summary>The variables that make a process go by this clock. If it was never set, there are none: the library costs time.</summary>
-    public IReadOnlyDictionary<string, string> Variables => !IsSet ? ImmutableDictionary<string, string>.Empty : new Dictionary<string, string>
+    public IReadOnlyDictionary<string, string> Variables => !IsSet ? [] : new Dictionary<string, string>
     {
         ["LD_PRELOAD"] = Library ?? "",
         ["FAKETIME_TIMESTAMP_FILE"] = path,

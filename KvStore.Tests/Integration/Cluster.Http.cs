@@ -82,7 +82,7 @@ public sealed partial class Cluster
             node.Followers?.All(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !isAtRest)) == true;
     }
 
-    /// <summary>Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait for how often tests have killed it.</summary>
+    /// <summary>Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait longer for its deaths.</summary>
     internal Task LetFirstLeadAsync() => Eventually.HoldsAsync("the first node to lead", async () =>
     {
         await WaitUntilFollowedAsync();

@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using KvStore.Tests.Api;
+using KvStore.Tests.Crash;
 using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Integration;
@@ -8,7 +9,7 @@ namespace KvStore.Tests.Integration;
 /// <content>
 /// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.
 /// </content>
-public sealed partial class Cluster
+public sealed partial class Cluster : INodes
 {
     private const string Host = "127.0.0.1";
 
@@ -27,12 +28,14 @@ public sealed partial class Cluster
         },
     };
 
-    /// <summary>A client of the nodes, which waits so long for an answer.</summary>
-    internal HttpClient CreateClient(TimeSpan limit) =>
+    /// <inheritdoc />
+    public HttpClient CreateClient(TimeSpan limit) =>
         new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
 
     /// <summary>A Redis client of a node.</summary>
     internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(RedisAddressOf(node).Port, Tls);
+
+    Task<RedisClient> INodes.ConnectRedisAsync(string node) => ConnectRedisAsync(node);
 
     // Its plain port stays, for Aspire's health checks.
     private void Encrypt(IResourceBuilder<KvStoreNodeResource> node)

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Diagnostics;
 using KvStore.Tests.Crash;
 using KvStore.Tests.Telemetry;
@@ -32,7 +31,6 @@ public sealed partial class Cluster : IAsyncDisposable
     private readonly string _dataPath;
     private readonly Dictionary<(string From, string To), TcpLink> _links = [];
     private readonly HashSet<string> _down = [];
-    private readonly ConcurrentDictionary<string, string> _programs = []; // Of nodes that do not run this build.
     private DistributedApplication? _app;
     private OtlpReceiver? _telemetry;
 
@@ -129,31 +127,6 @@ public sealed partial class Cluster : IAsyncDisposable
         await WaitUntilGoneAsync(node);
     }
 
-    /// <summary>Has nodes go on with another version of the program, while the others run.</summary>
-    /// <param name="programs">Its folder; empty for this build.</param>
-    public async Task ReplaceAsync(string programs, params string[] nodes)
-    {
-        await StopAsync(nodes);
-        Array.ForEach(nodes, node => _programs[node] = programs);
-        await StartAsync(nodes);
-        await WaitUntilFollowedAsync(isAtRest: false);
-    }
-
-    /// <summary>Has all nodes begin anew, with empty disks.</summary>
-    /// <inheritdoc cref="ReplaceAsync"/>
-    public async Task BeginAnewAsync(string programs)
-    {
-        await StopAsync([.. Nodes]);
-        foreach (var node in Nodes)
-        {
-            _programs[node] = programs;
-            Directory.Delete(DataOf(node), recursive: true);
-        }
-
-        await StartAsync([.. Nodes]);
-        await WaitUntilFollowedAsync();
-    }
-
     /// <summary>Takes a node's disk away and gives it an empty one.</summary>
     public async Task WipeAsync(string node)
     {
@@ -209,9 +182,7 @@ public sealed partial class Cluster : IAsyncDisposable
         foreach (var node in builder.Resources.OfType<ExecutableResource>().Select(builder.CreateResourceBuilder))
         {
             node.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", _telemetry.GrpcEndpoint)
-                .WithEnvironment("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
-                .WithArgs(context => context.Args[0] = Path.Combine(
-                    _programs.GetValueOrDefault(node.Resource.Name, ""), $"{context.Args[0]}")); // Asked at each start.
+                .WithEnvironment("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc");
         }
 
         // Of two nodes the one that comes first calls the other, through a link that a test can cut.

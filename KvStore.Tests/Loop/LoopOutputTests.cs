@@ -12,7 +12,8 @@ public sealed class LoopOutputTests
         using var threads = new SocketThreads(isUsed: false);
         using var output = new LoopOutput([], new LoopSignal(poller: null), threads);
 
-        using var own = await Task.Factory.StartNew(output.TryTakeDiskPlace, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        using var own = await Task.Factory.StartNew(
+            output.TryTakeDiskPlace, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         var places = await Task.Run(() => Enumerable.Range(0, 100).Select(_ => output.TryTakeDiskPlace()).ToList());
         var read = output.RunAsync(() => { }, isLong: false);
         var hasWaited = !read.IsCompleted;

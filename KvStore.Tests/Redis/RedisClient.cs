@@ -22,10 +22,10 @@ internal sealed class RedisClient : IDisposable
     // Asked for once: after a reset GetStream throws an InvalidOperationException, where the stream itself throws an IOException.
     private Stream Connection => (Stream?)_secure ?? (field ??= _client.GetStream());
 
-    public static async Task<RedisClient> ConnectAsync(int port, SslClientAuthenticationOptions? tls = null)
+    public static async Task<RedisClient> ConnectAsync(int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null)
     {
         var client = new RedisClient();
-        await client._client.ConnectAsync(IPAddress.Loopback, port);
+        await client._client.ConnectAsync(address ?? IPAddress.Loopback, port);
         if (tls is not null)
         {
             client._secure = new SslStream(client.Connection);

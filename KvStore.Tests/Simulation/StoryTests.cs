@@ -147,7 +147,8 @@ public sealed class StoryTests
     {
         var (it, early) = (new Script(), new List<long>());
         var leader = it.World.MachineOf("leader");
-        it.World.Machines.ForEach(machine => (machine.WallError, machine.SyncTime) = (TimeSpan.FromHours(-1), TimeSpan.FromMilliseconds(3)));
+        it.World.Machines.ForEach(machine => machine.WallError = TimeSpan.FromHours(-1));
+        it.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(3));
         for (var id = 1UL; id < 4_000; id++)
         {
             var (command, before) = (new Command(id, [("key", Act.Put)]), it.World.Oracle.Before("key"));

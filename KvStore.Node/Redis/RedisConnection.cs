@@ -26,6 +26,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     private readonly Transaction _shown = new(listener.Loop.Shown, isOfOneKey: true) { StepsMax = CommandQueue.StepsMax };
 
     private long _strangersBytes;
+    private long _requestsInPool; // Each may read the disk, while other work waits for the thread.
     private bool _isEnding;
     private volatile bool _isToEnd;
     private volatile bool _isOver;
@@ -210,7 +211,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
 
             while (!_isEnding && _requests.TryRead(ref rest, out var request))
             {
-                if (request.Count > KeysInTurnMax)
+                if (request.Count > KeysInTurnMax || (Thread.CurrentThread.IsThreadPoolThread && ++_requestsInPool % KeysInTurnMax == 0))
                 {
                     await Task.Yield();
                 }

@@ -15,11 +15,9 @@ public sealed class LoopOutputTests
         using var own = await Task.Factory.StartNew(
             output.TryTakeDiskPlace, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
         var places = await Task.Run(() => Enumerable.Range(0, 100).Select(_ => output.TryTakeDiskPlace()).ToList());
-        var read = output.RunAsync(() => { }, isLong: false);
-        var hasWaited = !read.IsCompleted;
         places.ForEach(place => place.Dispose());
-        await read;
+        using var next = await Task.Run(output.TryTakeDiskPlace);
 
-        Assert.Equal((false, 16, true), (own.IsHeld, places.Count(place => place.IsHeld), hasWaited));
+        Assert.Equal((false, 16, true), (own.IsHeld, places.Count(place => place.IsHeld), next.IsHeld));
     }
 }

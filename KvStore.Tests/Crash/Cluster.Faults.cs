@@ -24,6 +24,7 @@ public sealed partial class Cluster
         foreach (var node in resources.Where(resource => Nodes.Contains(resource.Name)))
         {
             var clock = _clocks[node.Name] = new WallClock($"{DataOf(node.Name)}.clock");
+            clock.Set(TimeSpan.Zero); // Else its process would start without it.
             node.Annotations.Add(new EnvironmentCallbackAnnotation(variables =>
             {
                 foreach (var (name, value) in clock.Variables)
@@ -36,6 +37,10 @@ public sealed partial class Cluster
         await StopAsync([.. Nodes]);
         await StartAsync([.. Nodes]);
         await LetFirstLeadAsync();
+        foreach (var info in await Task.WhenAll(Nodes.Select(InfoAsync)))
+        {
+            Assert.Contains("libfaketime", await File.ReadAllTextAsync($"/proc/{info.Pid}/maps"), StringComparison.Ordinal);
+        }
     }
 
     /// <summary>Lets the clocks of some nodes jump, by seconds to hours.</summary>
@@ -69,7 +74,7 @@ public sealed partial class Cluster
 
     private void SetClocksRight()
     {
-        foreach (var clock in _clocks.Values.Where(clock => clock.IsSet))
+        foreach (var clock in _clocks.Values)
         {
             clock.Set(TimeSpan.Zero);
         }

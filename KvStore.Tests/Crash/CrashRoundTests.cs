@@ -6,10 +6,12 @@ namespace KvStore.Tests.Crash;
 
 /// <summary>
 /// Six processes under load; <c>kill -9</c>, pauses, cut networks, clocks that jump, slow, full, old and lost disks as a seed draws them; then
-/// every answer is held against what the nodes have. A seed repeats the faults and not the timing.
+/// every answer is held against what the nodes have. A seed repeats the faults and not the timing. The cluster is their own, since its
+/// clocks slow it down, and its leader has died so often that it waits long to lead again.
 /// </summary>
 [Collection(IntegrationTests.Name)]
-public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper output)
+    : ClusterTest(fixture, output), IClassFixture<ClusterFixture>
 {
     private const string RoundsVariable = "KVSTORE_CRASH_ROUNDS";
     private const string SeedVariable = "KVSTORE_CRASH_SEED";

@@ -8,11 +8,8 @@ internal sealed class WallClock(string path)
     public static string? Library { get; } = !OperatingSystem.IsLinux() ? null : Directory.GetDirectories("/usr/lib")
         .Select(folder => Path.Combine(folder, "faketime", "libfaketime.so.1")).FirstOrDefault(File.Exists);
 
-    /// <summary>Whether it was ever set.</summary>
-    public bool IsSet => File.Exists(path);
-
     /// <summary>The variables that make a process go by this clock. If it was never set, there are none: the library costs time.</summary>
-    public IReadOnlyDictionary<string, string> Variables => !IsSet ? [] : new Dictionary<string, string>
+    public IReadOnlyDictionary<string, string> Variables => !File.Exists(path) ? [] : new Dictionary<string, string>
     {
         ["LD_PRELOAD"] = Library ?? "",
         ["FAKETIME_TIMESTAMP_FILE"] = path,

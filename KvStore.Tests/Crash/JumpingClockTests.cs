@@ -23,13 +23,14 @@ public sealed class JumpingClockTests(ITestOutputHelper output)
         machines["leader"].Clock.Set(TimeSpan.Zero);
 
         var longOnes = await machines.AskEachAsync(Nodes, "GET long");
+        var age = Stopwatch.StartNew();
         Assert.Equal("+OK", await machines.AskAsync("leader", "SET short v EX 60"));
         var shortOnes = await machines.AskEachAsync(Nodes, "GET short");
         var lifetimes = await machines.AskEachAsync(Nodes, "TTL short");
         Assert.Multiple(
             () => Assert.Equal(Nodes.Select(node => $"{node}: v"), longOnes),
             () => Assert.Equal(Nodes.Select(node => $"{node}: v"), shortOnes),
-            () => Assert.All(lifetimes, lifetime => Assert.Contains(lifetime.Split(": :")[^1], (string[])["59", "60", "61"])));
+            () => Assert.All(lifetimes, lifetime => Assert.InRange(int.Parse(lifetime.Split(": :")[^1]), 59 - age.Elapsed.TotalSeconds, 61)));
     }
 
     [MachineFact]

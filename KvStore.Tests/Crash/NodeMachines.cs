@@ -192,7 +192,8 @@ internal sealed class NodeMachines : INodes, IAsyncDisposable
     }
 
     /// <summary>All that a node shows.</summary>
-    public async Task<StateAnswer> StateAsync(string node) => (await GetAsync<StateAnswer>(node, "/state"))!;
+    public async Task<StateAnswer> StateAsync(string node) => (await Eventually.BecomesAsync(
+        () => GetAsync<StateAnswer>(node, "/state"), state => state is not null, _ => "no answer", $"the state of {node}"))!;
 
     /// <summary>Waits until all six hold the same, with the elements of collections.</summary>
     public Task WaitUntilIdenticalAsync() => Eventually.BecomesAsync(

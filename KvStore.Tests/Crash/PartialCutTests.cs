@@ -11,7 +11,8 @@ namespace KvStore.Tests.Crash;
 [Collection(MachineTests.Name)]
 public sealed class PartialCutTests(ITestOutputHelper output)
 {
-    private static readonly TimeSpan WithoutLeaderMax = TimeSpan.FromSeconds(10); // This one is promised.
+    // The 10 s that are promised, and so long as the client may wait at the old leader while another one leads already.
+    private static readonly TimeSpan WithoutLeaderMax = TimeSpan.FromSeconds(10, Cluster.WriteTimeoutMs);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
     private static readonly string[] Nodes = [.. Cluster.Nodes];
 

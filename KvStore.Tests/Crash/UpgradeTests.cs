@@ -37,6 +37,8 @@ public sealed class UpgradeTests(ITestOutputHelper output)
                 await machines.ReplaceAsync(NodeMachine.ThisBuild, nodes);
             }
 
+            await Eventually.HoldsAsync( // It may have handed over to the one that is still old.
+                "the first node to lead again", async () => await machines.WaitUntilFollowedAsync(isAtRest: false) == Cluster.Nodes[0]);
             await WriteKindsAsync(machines, "mixed-");
             foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"]) // Older nodes let everybody in.
             {

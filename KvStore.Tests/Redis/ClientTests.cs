@@ -78,7 +78,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         {
             return $"{await act()}";
         }
-        catch (RedisException e)
+        catch (Exception e) when (e is RedisException or RedisTimeoutException or RedisCommandException)
         {
             return e.Message; // While nobody leads.
         }

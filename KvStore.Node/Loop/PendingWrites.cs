@@ -28,7 +28,12 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     public void Add(LoggedWrite write)
     {
         var index = write.Position.Index;
-        write = _byIndex.TryGetValue(index, out var earlier) ? write with { Earlier = earlier } : write;
+        if (_byIndex.TryGetValue(index, out var earlier))
+        {
+            // They are answered together, so none may have to wait for more followers than the newest (QUORUM).
+            write = write with { Earlier = earlier, WriteQuorum = Math.Max(write.WriteQuorum, earlier.WriteQuorum) };
+        }
+
         _byIndex[index] = write;
         _byDeadline.Enqueue(write);
         statistics.Logged(write);

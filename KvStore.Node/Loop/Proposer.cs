@@ -89,8 +89,8 @@ internal sealed class Proposer(
                         bytes += entry.Parts.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
                         break;
                     case Decision.Repeat { Index: var index }:
-                        // What is cut from the log has been committed and visible long ago.
-                        var quorum = index < raft.FirstIndex ? 1 : store.ReadEntry(index)!.WriteQuorum;
+                        // Of what is cut from the log nobody knows the quorum any more: it waits as a new write would.
+                        var quorum = index < raft.FirstIndex ? raft.Settings!.WriteQuorum : store.ReadEntry(index)!.WriteQuorum;
                         Await(command, new LogPosition(raft.Terms.TermAt(index), index), quorum, isRepetition: true);
                         break;
                     case Decision.Wait:

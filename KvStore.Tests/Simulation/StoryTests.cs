@@ -164,6 +164,45 @@ public sealed class StoryTests
     }
 
     [Fact]
+    public void A_write_waits_for_its_whole_quorum_though_it_is_repeated_after_the_log_has_lost_it()
+    {
+        var (it, answers) = (new Script(writeQuorum: 5, logBytes: 200), new List<WriteResult>());
+        var (leader, command) = (it.World.MachineOf("leader"), new Command(99, [("once", Act.Put)], IsIdempotent: true));
+        it.Crash("follower1");
+        leader.Propose(command.ToPending(), answers.Add);
+        it.Write("leader", count: 30);
+        Assert.True(leader.Replica!.Raft.FirstIndex > 2);
+
+        it.Configure(settings => settings with { WriteQuorum = 1 });
+        it.Wait(1);
+        leader.Propose(command.ToPending(), answers.Add);
+        it.Wait(1);
+        Assert.Empty(answers);
+
+        it.Start("follower1");
+        it.Wait(5);
+        Assert.Equal([5, 5], answers.Select(answer => Assert.IsType<WriteResult.Success>(answer).ReplicatedTo));
+    }
+
+    [Fact]
+    public void A_repetition_of_what_the_log_has_lost_waits_for_the_quorum_as_a_new_write_would()
+    {
+        var (it, answers) = (new Script(writeQuorum: 5, logBytes: 200), new List<WriteResult>());
+        var (leader, command) = (it.World.MachineOf("leader"), new Command(99, [("once", Act.Put)], IsIdempotent: true));
+        it.Crash("follower1");
+        leader.Propose(command.ToPending(), answers.Add);
+        it.Write("leader", count: 30);
+        it.Wait(60);
+
+        leader.Propose(command.ToPending(), answers.Add);
+        it.Wait(61);
+
+        Assert.Equal(
+            [(4, 5), (4, 5)],
+            answers.Select(Assert.IsType<WriteResult.Unknown>).Select(one => (one.ReplicatedTo, one.WriteQuorum)));
+    }
+
+    [Fact]
     public void Settings_in_the_environment_count_until_the_log_has_them()
     {
         var it = new Script();

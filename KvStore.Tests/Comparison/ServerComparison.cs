@@ -10,6 +10,7 @@ namespace KvStore.Tests.Comparison;
 internal sealed class ServerComparison : IDisposable
 {
     private const int Requests = 60;
+    private const string End = "the end of the replies";
 
     // They change a setting, have no bound, tell of the process, or take what makes no sense in a way of their own.
     private static readonly string[] LeftOut =
@@ -81,7 +82,12 @@ internal sealed class ServerComparison : IDisposable
 
         int? Difference(List<string[][]> steps)
         {
-            var (theirs, ours) = (AskServer(steps, isResp3), AskStore(steps, isResp3));
+            if (AskServer(steps, isResp3) is not { } theirs)
+            {
+                return null;
+            }
+
+            var ours = AskStore(steps, isResp3);
             var at = Enumerable.Range(0, steps.Count).FirstOrDefault(i => Common(steps[i], theirs[i]) != Common(steps[i], ours[i]), -1);
             return at < 0 || steps.Take(at + 1).Zip(ours, KnownDifferences.IsLimit).Any(isLimit => isLimit)
                 || steps.Take(at + 1).Zip(theirs, KnownDifferences.HasAllDigits).Any(hasAll => hasAll) ? null : at;
@@ -89,7 +95,7 @@ internal sealed class ServerComparison : IDisposable
 
         string Tell()
         {
-            var (theirs, ours) = (AskServer(requests, isResp3)[^1], AskStore(requests, isResp3)[^1]);
+            var (theirs, ours) = (AskServer(requests, isResp3)![^1], AskStore(requests, isResp3)[^1]);
             var lines = requests.Select(step => string.Join(" ; ", step.Select(request => string.Join(' ', request.Select(Quote)))));
             return $"seed {seed}{(isResp3 ? ", RESP3" : "")}:\n  {string.Join("\n  ", lines)}\n    Redis: {theirs}\n    here:  {ours}";
         }
@@ -126,7 +132,8 @@ internal sealed class ServerComparison : IDisposable
         return ServerReply.Read(_stream);
     }
 
-    private List<ServerReply> AskServer(List<string[][]> steps, bool isResp3)
+    // Null when Redis has replied twice to one of them: then nobody knows which reply is whose.
+    private List<ServerReply>? AskServer(List<string[][]> steps, bool isResp3)
     {
         Ask("FLUSHALL");
         Ask("HELLO", isResp3 ? "3" : "2");
@@ -136,9 +143,9 @@ internal sealed class ServerComparison : IDisposable
             Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(request)));
         }
 
+        _stream.Write(RequestReaderTests.Encode(["ECHO", End]));
         _stream.Flush();
-        Compared += steps.Count;
-        return steps.ConvertAll(step =>
+        var replies = steps.ConvertAll(step =>
         {
             for (var i = 0; IsTogether(step) && i <= step.Length; i++)
             {
@@ -147,5 +154,12 @@ internal sealed class ServerComparison : IDisposable
 
             return ServerReply.Read(_stream);
         });
+        while (ServerReply.Read(_stream).Text != End)
+        {
+            replies = null;
+        }
+
+        Compared += replies?.Count ?? 0;
+        return replies;
     }
 }

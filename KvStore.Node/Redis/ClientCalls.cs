@@ -21,6 +21,9 @@ internal sealed class ClientCalls(RedisConnection connection)
     /// <summary>Whether they are all commands that Redis Sentinel has too. Null when that is not known yet.</summary>
     public bool? AreForSentinel { get; set; }
 
+    /// <summary>Whether the last <c>INFO</c> or <c>ROLE</c> among them has said that this node leads.</summary>
+    public bool HaveFoundLeader { get; set; }
+
     /// <summary>The next one begins only now.</summary>
     public void Begin()
     {

@@ -19,13 +19,13 @@ internal sealed class InfoText(RedisListener listener)
 
     /// <summary>Describes the node.</summary>
     /// <param name="sections">In small letters; none for the usual ones.</param>
-    /// <param name="isForSentinel">Whether the client takes this node for a Redis Sentinel.</param>
-    public string Describe(Transaction keys, IReadOnlySet<string> sections, bool isForSentinel)
+    /// <param name="client">Who asks.</param>
+    public string Describe(Transaction keys, IReadOnlySet<string> sections, RedisConnection client)
     {
         var text = new StringBuilder();
         foreach (var (name, describe) in ((string, Func<IEnumerable<string>>)[])[
-            ("Server", () => DescribeServer(isForSentinel)), ("Clients", DescribeClients), ("Memory", DescribeMemory),
-            ("Persistence", DescribePersistence), ("Stats", DescribeCounts), ("Replication", () => ReplicationCommands.Describe(listener)),
+            ("Server", () => DescribeServer(client.Calls.AreForSentinel == true)), ("Clients", DescribeClients), ("Memory", DescribeMemory),
+            ("Persistence", DescribePersistence), ("Stats", DescribeCounts), ("Replication", () => ReplicationCommands.Describe(client)),
             ("CPU", DescribeProcessor), ("Commandstats", DescribeCalls), ("Errorstats", DescribeErrors),
             ("Cluster", () => ["cluster_enabled:0"]), ("Keyspace", () => [DescribeKeys(keys)])])
         {
@@ -119,8 +119,8 @@ internal sealed class InfoText(RedisListener listener)
     private IEnumerable<string> DescribeErrors() =>
         listener.Statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
 
-    // Few keys are counted each time, and many from time to time.
-    private string DescribeKeys(Transaction keys)
+    /// <summary>The line of the section Keyspace. Few keys are counted each time, and many from time to time.</summary>
+    public string DescribeKeys(Transaction keys)
     {
         var loop = listener.Loop;
         if (_keyspace is { } known && known.Count > FewKeys && loop.ElapsedSince(known.At) < CountingShare * known.Took)

@@ -29,6 +29,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     private long _requestsInPool; // Each may read the disk, while other work waits for the thread.
     private bool _isEnding;
     private volatile bool _isToEnd;
+    private volatile bool _isToKnowLeader;
     private volatile bool _isOver;
 
     /// <summary>So many keys take their time, if they are on disk; this thread has other clients.</summary>
@@ -108,6 +109,13 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
         Wake();
     }
 
+    /// <summary>This node leads now: does as <see cref="End()"/>, unless the client has heard that from it by then; any thread.</summary>
+    public void EndUnlessTold()
+    {
+        _isToKnowLeader = true;
+        Wake();
+    }
+
     /// <summary>Has it look what there is to do; any thread.</summary>
     public void Wake() => _input.CancelPendingRead();
 
@@ -129,8 +137,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     }
 
     /// <inheritdoc />
-    public string Describe(Transaction keys, IReadOnlySet<string> sections) =>
-        listener.Info.Describe(keys, sections, isForSentinel: Calls.AreForSentinel == true);
+    public string Describe(Transaction keys, IReadOnlySet<string> sections) => listener.Info.Describe(keys, sections, this);
 
     /// <summary>Reads on this thread what the node shows.</summary>
     /// <returns>False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.</returns>
@@ -199,7 +206,8 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
             var received = await _input.ReadAsync();
             var rest = received.Buffer;
             isLast = received.IsCompleted || _isToEnd;
-            if (SocketThreads.IsLong(rest.Length) || (LoopThread.IsCurrent && (isLast || !rest.IsEmpty)))
+            var isToKnowLeader = _isToKnowLeader && Interlocked.Exchange(ref _isToKnowLeader, false);
+            if (SocketThreads.IsLong(rest.Length) || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
             {
                 await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
             }
@@ -250,7 +258,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
             Calls.Count();
             listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - rest.Length);
             _input.AdvanceTo(rest.Start, rest.End);
-            isLast |= _isEnding;
+            isLast |= _isEnding || (isToKnowLeader && !Calls.HaveFoundLeader);
         }
 
         await CatchUpAsync(isAll: true);
@@ -258,19 +266,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     }
 
     /// <summary>Writes what others have published, between two replies.</summary>
-    public void WriteMessages()
-    {
-        if (Subscriber is null)
-        {
-            return;
-        }
-
-        foreach (var message in Subscriber.TakeAll())
-        {
-            _output.Write(message.Span[0] == '+' ? "+"u8 : Replies.IsResp3 ? ">"u8 : "*"u8);
-            _output.Write(message.Span[1..]);
-        }
-    }
+    public void WriteMessages() => Subscriber?.WriteTo(_output, Replies.IsResp3);
 
     /// <summary>Notes what a command is about to read, if the client keeps that.</summary>
     public void Track(Command command, Arguments request)

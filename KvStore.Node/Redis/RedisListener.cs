@@ -107,7 +107,7 @@ internal sealed class RedisListener(
                     channels.HearAsync(stopping), KeyEvents.TellAsync(loop, channels, stopping), Tracking.TellAsync(stopping))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
-            End(_ => true);
+            _connections.Keys.ToList().ForEach(connection => connection.End());
             await Task.WhenAll(_connections.Values).WaitAsync(options.WriteTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
             // Every write has its reply by now, and who has not read it will not.
@@ -174,7 +174,11 @@ internal sealed class RedisListener(
             // dead: then it learns sooner that this one leads when it has to connect again.
             var isToConnect = known == options.NodeId && !loop.Status.Peers.Any(peer => peer.NodeId == before && peer.IsConnected);
             var told = isToConnect ? [] : channels.SubscribersOf(NewLeaderChannel).Select(other => other.Connection.Client).ToHashSet();
-            End(connection => !connection.OnlyListens && !told.Contains(connection.Client) && (known is null || connection.Since < since));
+            var unaware = Connections.Where(
+                connection => !connection.OnlyListens && !told.Contains(connection.Client) && (known is null || connection.Since < since));
+
+            // One that has learned it meanwhile has begun to write here, and would lose writes with its connection.
+            unaware.ToList().ForEach(known == options.NodeId ? connection => connection.EndUnlessTold() : connection => connection.End());
             if (known is not null)
             {
                 TellOfLeader(before);
@@ -207,9 +211,6 @@ internal sealed class RedisListener(
             PublicationKind.Plain, "+switch-master"u8.ToArray(),
             Encoding.UTF8.GetBytes($"{ReplicationCommands.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}")));
     }
-
-    private void End(Predicate<RedisConnection> isMeant) =>
-        _connections.Keys.ToList().FindAll(isMeant).ForEach(connection => connection.End());
 
     // As HTTP does: for this machine alone, or for all, as in a container.
     private IPAddress FindAddress()

@@ -18,14 +18,22 @@ internal static class ReplicationCommands
     ];
 
     /// <summary>The section of <c>INFO</c>.</summary>
-    public static IEnumerable<string> Describe(RedisListener listener)
+    public static IEnumerable<string> Describe(RedisConnection connection)
     {
-        var status = listener.Loop.Status;
+        var (listener, status) = (connection.Listener, StatusFor(connection));
         return
         [
             .. status.IsMaster ? DescribeFollowers(FollowersOf(listener, status)) : DescribeLeader(LeaderOf(listener, status), status),
             $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}",
         ];
+    }
+
+    // For a client that is about to be told whether this node leads.
+    private static ReplicaStatus StatusFor(RedisConnection connection)
+    {
+        var status = connection.Listener.Loop.Status;
+        connection.Calls.HaveFoundLeader = status.IsMaster;
+        return status;
     }
 
     private static IEnumerable<string> DescribeFollowers(List<(Uri Url, PeerStatus Status)> followers) =>
@@ -44,7 +52,7 @@ internal static class ReplicationCommands
 
     private static Reply Role(RedisConnection connection, Arguments request)
     {
-        var (listener, status) = (connection.Listener, connection.Listener.Loop.Status);
+        var (listener, status) = (connection.Listener, StatusFor(connection));
         if (status.IsMaster)
         {
             var followers = FollowersOf(listener, status).Select(follower =>

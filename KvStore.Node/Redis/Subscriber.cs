@@ -79,8 +79,17 @@ internal sealed class Subscriber(RedisConnection connection)
             static act => act(), isTooMuch ? connection.Abort : connection.Wake, preferLocal: false);
     }
 
-    /// <summary>Takes all messages that wait.</summary>
-    public List<ReadOnlyMemory<byte>> TakeAll()
+    /// <summary>Writes all messages that wait; the connection alone.</summary>
+    public void WriteTo(IBufferWriter<byte> output, bool isResp3)
+    {
+        foreach (var message in TakeAll())
+        {
+            output.Write(message.Span[0] == '+' ? "+"u8 : isResp3 ? ">"u8 : "*"u8);
+            output.Write(message.Span[1..]);
+        }
+    }
+
+    private List<ReadOnlyMemory<byte>> TakeAll()
     {
         lock (_gate)
         {

@@ -92,18 +92,20 @@ internal static class Caches
             }
         };
 
-        // What the other server has in memory is old by then, and the backplane tells it.
-        async Task ChangeAsync(string city)
-        {
-            await writer.SetAsync("fusion city", city);
-            await Eventually.BecomesAsync(
-                async () => await reader.GetOrDefaultAsync<string>("fusion city"), seen => seen == city, seen => $"{seen}", city);
-        }
+        // What the other server has in memory is old by then, and the backplane tells it. In a failover that may be lost, without an error.
+        Task ChangeAsync(string city) => Eventually.BecomesAsync(
+            async () =>
+            {
+                await writer.SetAsync("fusion city", city);
+                return await reader.GetOrDefaultAsync<string>("fusion city");
+            },
+            seen => seen == city, seen => $"{seen}", city);
 
         ServiceProvider Start()
         {
             var services = new ServiceCollection();
             services.AddFusionCache()
+                .WithDefaultEntryOptions(options => options.Duration = TimeSpan.FromHours(1))
                 .WithSerializer(new FusionCacheSystemTextJsonSerializer())
                 .WithDistributedCache(new RedisCache(new RedisCacheOptions { Configuration = connection }))
                 .WithBackplane(new RedisBackplane(new RedisBackplaneOptions { Configuration = connection }));

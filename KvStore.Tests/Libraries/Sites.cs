@@ -78,18 +78,24 @@ internal static class Sites
             }
         };
 
-        // While nobody leads, what is to go from the cache stays there, without an error.
-        async Task ChangesAsync()
+        // The library does not wait for the replies about tags. In a failover a page may lose its tag, and then stays in the cache until
+        // it ends: so each try has a page of its own.
+        Task ChangesAsync() => Eventually.HoldsAsync("a page that both servers cache, and then a new one", async () =>
         {
-            var before = await ReadAsync(one);
-            await Eventually.HoldsAsync("a new page, which both servers cache", async () =>
+            var page = Guid.NewGuid();
+            if (await SharedAsync(page) is not { } before)
             {
-                await browser.DeleteAsync(one.Address);
-                return await ReadAsync(one) is var now && now > before && now == await ReadAsync(other) && now == await ReadAsync(one);
-            });
-        }
+                return false;
+            }
 
-        Task<int> ReadAsync(TestService server) => browser.GetFromJsonAsync<int>(server.Address);
+            await browser.DeleteAsync(one.Address);
+            return await SharedAsync(page) > before;
+        });
+
+        async Task<int?> SharedAsync(Guid page) =>
+            await ReadAsync(one, page) is var now && now == await ReadAsync(other, page) && now == await ReadAsync(one, page) ? now : null;
+
+        Task<int> ReadAsync(TestService server, Guid page) => browser.GetFromJsonAsync<int>($"{server.Address}/?page={page}");
 
         Task<TestService> StartAsync() => TestService.StartAsync(
             configure: builder => builder.Services

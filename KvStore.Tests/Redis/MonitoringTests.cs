@@ -56,7 +56,7 @@ public sealed class MonitoringTests(FlushedCluster cluster)
         keys.Steps = 0;
         var info = new InfoText(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
 
-        Assert.Contains($"keys={Keys},", info.Describe(keys, new HashSet<string>(), isForSentinel: false), StringComparison.Ordinal);
+        Assert.Contains($"keys={Keys},", info.DescribeKeys(keys), StringComparison.Ordinal);
         Assert.InRange(keys.Steps, 1, Keys / 2);
     }
 

@@ -103,6 +103,39 @@ public sealed class OutcomeTests
         Assert.Null(await next.ReadAsync());
     }
 
+    // Else StackExchange.Redis knows two leaders and reaches neither, and hands every other write to the dead one.
+    [Fact]
+    public async Task A_new_leader_keeps_the_clients_whom_it_has_told_that_it_leads()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster());
+        var port = cluster.RedisPortOf("follower1");
+        using var silent = await RedisClient.ConnectAsync(port);
+        var curious = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => RedisClient.ConnectAsync(port)));
+        Assert.All(await Task.WhenAll(curious.Append(silent).Select(client => client.AskAsync("PING"))), Pong);
+        var learning = Task.WhenAll(curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
+
+        (await cluster.Client.AdministerAsync("/admin/handover/follower1")).Is(HttpStatusCode.OK);
+
+        Assert.Null(await silent.ReadAsync());
+        var told = curious.Zip(await learning).Where(client => client.Second).Select(client => client.First);
+        Assert.All(await Task.WhenAll(told.Select(client => client.AskAsync("PING"))), Pong);
+        Array.ForEach(curious, client => client.Dispose());
+
+        static void Pong(string reply) => Assert.Equal("+PONG", reply);
+
+        static async Task<bool> LearnsAsync(RedisClient client, string question)
+        {
+            string reply;
+            do
+            {
+                reply = await client.AskAsync(question);
+            }
+            while (reply.Contains("slave_read_only", StringComparison.Ordinal) || reply.StartsWith("*5 $5 slave", StringComparison.Ordinal));
+
+            return reply.Contains("master", StringComparison.Ordinal);
+        }
+    }
+
     private static Task<TestNode> StartAloneAsync(
         TemporaryFolder folder, int redisPort, params IEnumerable<KeyValuePair<string, string>> settings)
     {

@@ -6,7 +6,7 @@ internal sealed class Election(RaftState state, Membership membership)
     private static readonly TimeSpan ClosedPatience = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan AskPause = TimeSpan.FromSeconds(1);
 
-    private readonly Dictionary<Peer, (PreVoteResponse Response, TimeSpan AskedAt)> _answers = [];
+    private readonly Dictionary<Peer, (PreVoteResponse Response, TimeSpan AskedAt, TimeSpan AnsweredAt)> _answers = [];
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly long _start = state.Random.NextInt64(1L << 48); // Where this process begins to count milliseconds.
     private TimeSpan? _askAt; // Null before the first tick.
@@ -17,12 +17,17 @@ internal sealed class Election(RaftState state, Membership membership)
     /// <summary>Whether so many nodes answer that this one could be elected.</summary>
     public bool HearsMajority => FreshAnswers().Count() + 1 >= state.Quorums.Election;
 
-    /// <summary>What the others take the time to be. Their answers may have waited here, so they count from the question.</summary>
+    /// <summary>
+    /// What the others take the time to be. Each has read its clock at some moment between the question and the answer: at that which
+    /// agrees best with this node's, if that knows the time. Else at the first, since the answer may have waited here.
+    /// </summary>
     public IEnumerable<ClockReading> Clocks =>
         from answer in _answers.Values
         where state.Now - answer.AskedAt < 2 * RaftState.AnswerPatience // While it stands it asks no more.
         let clock = answer.Response.Clock
-        select clock with { Ms = clock.Ms + (long)(state.Now - answer.AskedAt).TotalMilliseconds };
+        let least = clock.Ms + (long)(state.Now - answer.AnsweredAt).TotalMilliseconds
+        let most = clock.Ms + (long)(state.Now - answer.AskedAt).TotalMilliseconds
+        select clock with { Ms = state.Clock.IsKnown ? Math.Clamp(state.Clock.At(state.Now), least, most) : most };
 
     public TimeSpan NextTimer => state.IsCandidate ? _voteEndsAt : _askAt ?? state.Now;
 
@@ -147,7 +152,7 @@ internal sealed class Election(RaftState state, Membership membership)
             return; // A node that has lost its disk must not found a cluster on what others said before that.
         }
 
-        _answers[peer] = (response, askedAt);
+        _answers[peer] = (response, askedAt, state.Now);
         _highestTerm = Math.Max(_highestTerm, response.Term);
         if (_isAsking && !state.IsCandidate)
         {

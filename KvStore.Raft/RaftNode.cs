@@ -94,7 +94,7 @@ public sealed class RaftNode : RaftState
     public bool IsTermConfirmed(long round) => Leading?.IsTermConfirmed(round) ?? false;
 
     /// <summary>Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.</summary>
-    public void TransferAway() => Leading?.Transfer.BeginToNearest();
+    public void TransferAway() => Leading?.Transfer.Leave();
 
     /// <summary>A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).</summary>
     public void ForgetReturns() => Returns.Forget();

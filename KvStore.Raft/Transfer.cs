@@ -10,6 +10,7 @@ internal sealed class Transfer(RaftState state)
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     private Progress? _target;
+    private int _triesLeft; // With other followers, when this one fails.
     private TimeSpan _endsAt = TimeSpan.MaxValue;
     private long _lastIndexBefore; // At the heartbeat before.
     private bool _isSent;
@@ -18,13 +19,11 @@ internal sealed class Transfer(RaftState state)
 
     public TimeSpan NextTimer => _endsAt;
 
-    /// <summary>Begins one to the follower that has most of the log.</summary>
-    public void BeginToNearest()
+    /// <summary>This node is about to stop. The follower that it picks may hang just then, so it tries three times.</summary>
+    public void Leave()
     {
-        if (state.HearsLeader && state.Followers!.Where(CouldLead).MaxBy(follower => follower.MatchIndex) is { } nearest)
-        {
-            Begin(nearest);
-        }
+        BeginToNearest();
+        _triesLeft = IsUnderWay ? 2 : 0;
     }
 
     /// <summary>Looks with each heartbeat whether another node should lead.</summary>
@@ -66,7 +65,22 @@ internal sealed class Transfer(RaftState state)
             state.Note(RaftEvent.TransferFailed, $"{_target.Peer.Id} did not take over; this node goes on leading term {state.Term}");
             state.Returns.Note(_target.Peer.Id, state.Now);
             _target.KeepsUpSince = null;
-            (_target, _endsAt) = (null, TimeSpan.MaxValue);
+            (var failed, _target, _endsAt) = (_target, null, TimeSpan.MaxValue);
+            if (_triesLeft > 0)
+            {
+                _triesLeft--;
+                BeginToNearest(except: failed);
+            }
+        }
+    }
+
+    // That is the follower with most of the log.
+    private void BeginToNearest(Progress? except = null)
+    {
+        var able = state.Followers!.Where(follower => follower != except && CouldLead(follower));
+        if (state.HearsLeader && able.MaxBy(follower => follower.MatchIndex) is { } nearest)
+        {
+            Begin(nearest);
         }
     }
 

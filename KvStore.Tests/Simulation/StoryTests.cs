@@ -118,6 +118,39 @@ public sealed class StoryTests
     }
 
     [Fact]
+    public void A_leader_that_is_to_stop_tries_another_follower_when_the_first_does_not_take_over()
+    {
+        var (it, first) = (new Script(), (string?)null);
+        it.World.Network.Passes = (_, to, message) => message is not TimeoutNow || to != (first ??= to);
+
+        it.World.MachineOf("leader").Do(replica => replica.Raft.TransferAway());
+        it.Wait(2);
+
+        Assert.DoesNotContain(it.Leader, new[] { "leader", first });
+    }
+
+    // Else every lock would be free so much too early.
+    [Fact]
+    public void The_time_does_not_jump_ahead_when_the_questions_of_the_next_leader_are_late()
+    {
+        var it = new Script();
+        it.World.Network.Passes = (from, to, message) =>
+        {
+            if (message is PreVote && to != "leader")
+            {
+                it.World.Time.After(TimeSpan.FromSeconds(2), () => it.World.MachineOf(to).Do(replica => replica.Receive(from, message)));
+            }
+
+            return message is not PreVote;
+        };
+
+        it.Crash("leader");
+        it.Wait(10);
+
+        Assert.InRange(it.World.Leader!.Replica!.NowMs - it.World.Time.NowMs, -50, 50);
+    }
+
+    [Fact]
     public void A_late_copy_of_the_answer_to_a_probe_costs_no_vote()
     {
         var (it, answer) = (new Script(), (Message?)null);

@@ -56,8 +56,8 @@ internal static class KnownDifferences
         || HasAllDigits(requests, reply);
 
     /// <summary>Whether a sum shows that the store adds decimal fractions, and Redis as many bits as fit.</summary>
-    public static bool HasAllDigits(string[][] requests, ServerReply reply) =>
-        reply.Text?.Length > DigitsMax && requests.Any(request => request.Any(static word => word.EndsWith("BYFLOAT")));
+    public static bool HasAllDigits(string[][] requests, ServerReply reply) => reply.Items.Any(item => HasAllDigits(requests, item))
+        || (reply.Text?.Length > DigitsMax && requests.Any(request => request.Any(static word => word.EndsWith("BYFLOAT"))));
 
     /// <summary>Whether the requests that a difference needs search for places among scores that <c>GEOADD</c> has not made.</summary>
     public static bool SearchesOtherScores(IEnumerable<string[]> requests)

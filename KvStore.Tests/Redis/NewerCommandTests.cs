@@ -134,6 +134,8 @@ public sealed class NewerCommandTests
             EVAL "return 0/0" 0 → :-9223372036854775808
             EVAL "return {1e300, -1/0, 2^53}" 0 → *3 :-9223372036854775808 :-9223372036854775808 :9007199254740992
             EVAL "return {tostring(0/0), tonumber('inf') == 1/0, #{1, nil, 3}}" 0 → *3 $4 -nan :1 :3
+            EVAL "return {tostring(tonumber('nan')), tostring(tonumber('-nan'))}" 0 → *2 $3 nan $4 -nan
+            EVAL "return {type(rawget({}, nil)), rawget({5}, 1), (pcall(string.format, '%s', {}))}" 0 → *3 $3 nil :5 $-1
             EVAL "return {table.maxn({}), table.maxn({[7] = 1})}" 0 → *2 :0 :7
             EVAL "return redis.call('BLPOP', 'none', 0)" 0 → $-1
             GETEX none EX 0 → $-1

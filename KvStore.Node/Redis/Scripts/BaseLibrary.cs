@@ -11,7 +11,7 @@ internal static class BaseLibrary
     public const int ResultsMax = 7_999;
 
     // What the library has serves for these.
-    private static readonly string[] Taken = ["next", "rawequal", "rawget", "type"];
+    private static readonly string[] Taken = ["next", "rawequal", "type"];
 
     private static readonly LuaFunction Next = BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
 
@@ -22,18 +22,6 @@ internal static class BaseLibrary
 
     /// <summary>Everything that scripts see, but for what is each one's own.</summary>
     public static readonly LuaTable Globals = MakeGlobals();
-
-    /// <summary>What a value is called in text.</summary>
-    public static string Describe(Call call, LuaValue value)
-    {
-        if (value.TryRead<LuaTable>(out var table) && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
-        {
-            return call.Run(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
-                : throw call.Error("'tostring' must return a string to 'print'");
-        }
-
-        return value == JsonLibrary.Null ? "userdata: (nil)" : Call.TextOf(value) ?? value.ToString();
-    }
 
     /// <summary>What an error was raised with: text that names the line, or anything else.</summary>
     public static LuaValue ErrorOf(LuaRuntimeException e)
@@ -57,7 +45,7 @@ internal static class BaseLibrary
                 ("pcall", static call => Try(call, handler: LuaValue.Nil, call.All[Math.Min(call.Count, 1)..])),
                 ("ipairs", static call => call.Return(NextItem, call.Table(0), 0)),
                 ("pairs", static call => call.Return(Next, call.Table(0), LuaValue.Nil)),
-                ("rawset", RawSet), ("select", Select), ("setmetatable", SetMetatable), ("tonumber", ToNumber),
+                ("rawget", RawGet), ("rawset", RawSet), ("select", Select), ("setmetatable", SetMetatable), ("tonumber", ToNumber),
                 ("tostring", static call => call.ReturnText(Describe(call, call.WithAtLeast(1)[0]))),
                 ("unpack", Unpack), ("xpcall", static call => Try(call.WithAtLeast(2), call[1], []))),
             ("_VERSION", "Lua 5.1"), ("string", Call.Library(StringLibrary.Members)), ("table", Call.Library(TableLibrary.Members)),
@@ -68,6 +56,18 @@ internal static class BaseLibrary
         globals.Metatable = ReadOnly.MetatableFor(Call.Function("index", static call =>
             throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'")));
         return globals;
+    }
+
+    // What a value is called in text.
+    private static string Describe(Call call, LuaValue value)
+    {
+        if (value.TryRead<LuaTable>(out var table) && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
+        {
+            return call.Run(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
+                : throw call.Error("'tostring' must return a string to 'print'");
+        }
+
+        return value == JsonLibrary.Null ? "userdata: (nil)" : Call.TextOf(value) ?? value.ToString();
     }
 
     private static int Assert(Call call) =>
@@ -87,6 +87,9 @@ internal static class BaseLibrary
         table.Metatable = isProtected ? throw call.Error("cannot change a protected metatable") : metatable;
         return call.Return(call[0]);
     }
+
+    private static int RawGet(Call call) =>
+        call.Return(call.Table(0).TryGetValue(call.WithAtLeast(2)[1], out var value) ? value : LuaValue.Nil);
 
     private static int RawSet(Call call)
     {

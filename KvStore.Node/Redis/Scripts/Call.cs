@@ -160,7 +160,7 @@ internal readonly struct Call(LuaFunctionExecutionContext context)
         return text.TrimStart('+', '-').ToLowerInvariant() switch
         {
             "inf" or "infinity" => text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity,
-            "nan" => double.NaN,
+            "nan" => Math.CopySign(double.NaN, text[0] == '-' ? -1 : 1), // Its text shows the sign.
             [(>= '0' and <= '9') or '.', ..] =>
                 double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var number) ? number : null,
             _ => null,

@@ -224,7 +224,7 @@ internal static class StringLibrary
             'g' => NumberText.General(call.Number(index), precision ?? 6),
             'G' => NumberText.General(call.Number(index), precision ?? 6).ToUpperInvariant(),
             'c' => $"{(char)(byte)call.Integer(index)}",
-            's' => BaseLibrary.Describe(call, call.WithAtLeast(index + 1)[index]) is var value && precision < value.Length ? value[..precision.Value] : value,
+            's' => call.Text(index) is var value && precision < value.Length ? value[..precision.Value] : value,
             'q' => Quote(call.Text(index)),
             _ => throw call.Error($"invalid option '%{kind}' to 'format'"),
         };

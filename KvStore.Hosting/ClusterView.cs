@@ -15,6 +15,8 @@ internal sealed record ClusterView(KvStoreResource Cluster, IReadOnlyList<NodeRe
 {
     private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ReportLimit = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LeaderPatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LeaderPause = TimeSpan.FromMilliseconds(200);
 
     // Without a propagator no call has a trace: the dashboard would show one for each check of the health.
     private static readonly HttpClient Http = new(new SocketsHttpHandler { ActivityHeadersPropagator = null, UseProxy = false })
@@ -53,12 +55,18 @@ internal sealed record ClusterView(KvStoreResource Cluster, IReadOnlyList<NodeRe
         }
     }
 
-    /// <summary>Sends a request to the leader.</summary>
+    /// <summary>Sends a request to the leader, and waits for one for as long as an election takes.</summary>
     /// <exception cref="DistributedApplicationException">There is none, or it refuses; the message says why.</exception>
     public static async Task<JsonElement> AskLeaderAsync(
         KvStoreResource cluster, HttpMethod method, string path, object? body, CancellationToken cancellationToken)
     {
-        var view = await ReadAsync(cluster, cancellationToken);
+        var (time, view) = (Stopwatch.StartNew(), await ReadAsync(cluster, cancellationToken));
+        while (view.Leader is null && time.Elapsed < LeaderPatience)
+        {
+            await Task.Delay(LeaderPause, cancellationToken);
+            view = await ReadAsync(cluster, cancellationToken);
+        }
+
         var leader = cluster.Nodes.SingleOrDefault(node => node.Id == view.Leader?.Id)
             ?? throw new DistributedApplicationException($"Now {view}.");
         return await AskAsync(leader, method, path, body, cancellationToken);

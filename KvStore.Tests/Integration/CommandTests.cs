@@ -28,6 +28,14 @@ public sealed class CommandTests(ClusterFixture fixture, ITestOutputHelper outpu
         Assert.Equal((4, new LagAnswer(1, 2)), (await Cluster.QuorumAsync(), await Cluster.LagAsync()));
     }
 
+    [LongFact]
+    public async Task A_command_waits_for_the_next_leader()
+    {
+        await Cluster.KillAsync(Cluster.Leader);
+
+        await Cluster.ExecuteAsync("kvstore", "set-lag", ("min", "1"), ("max", "2"));
+    }
+
     [Fact]
     public async Task A_command_without_its_argument_changes_nothing()
     {

@@ -20,6 +20,11 @@ internal sealed class NodeClient(IHttpClientFactory clients)
     public Task<T> GetAsync<T>(Uri node, string path, CancellationToken cancellationToken) =>
         SendAsync<T>(HttpMethod.Get, new(node, path), null, Limit, TraceParent(isSampled: false), cancellationToken);
 
+    /// <summary>A digest of all that a node holds, which it has to read for that.</summary>
+    /// <inheritdoc cref="GetAsync"/>
+    public Task<DigestInfo> DigestAsync(Uri node, CancellationToken cancellationToken) => SendAsync<DigestInfo>(
+        HttpMethod.Get, new(node, "/replication/digest"), null, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
+
     /// <summary>What a node shows of a key; null when it shows nothing.</summary>
     /// <param name="query">Which read: empty for a local one, or <c>?after=TOKEN</c>, or <c>?latest=true</c>.</param>
     /// <exception cref="NodeException">No answer, or one that says no.</exception>
@@ -42,10 +47,10 @@ internal sealed class NodeClient(IHttpClientFactory clients)
     public Task<WriteAnswer> WriteAsync(Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
         SendAsync<WriteAnswer>(HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
 
-    /// <summary>Changes a setting, or does something to a node, as the person who runs the cluster.</summary>
+    /// <summary>Changes a setting, or does something to a node, as the person who runs the cluster. A setting waits as a write does.</summary>
     /// <exception cref="NodeException">The node does not answer, or says no.</exception>
     public Task AdministerAsync(Uri node, string path, object? body, CancellationToken cancellationToken) =>
-        SendAsync<JsonElement>(HttpMethod.Post, new(node, path), body, Limit, TraceParent(isSampled: false), cancellationToken);
+        SendAsync<JsonElement>(HttpMethod.Post, new(node, path), body, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
 
     /// <summary>A W3C trace context of its own. What is polled must not fill the traces, and says so by not being sampled.</summary>
     public static string TraceParent(bool isSampled) =>

@@ -53,7 +53,8 @@ internal sealed class Load(Protocol protocol)
 
             bool TrySend(Connection connection)
             {
-                if (Stopwatch.GetElapsedTime(start) >= duration || cancellationToken.IsCancellationRequested || !next.MoveNext())
+                var isOver = connection.SentAt != 0 && Stopwatch.GetElapsedTime(start) >= duration; // Each sends one, however late.
+                if (isOver || cancellationToken.IsCancellationRequested || !next.MoveNext())
                 {
                     return false;
                 }

@@ -27,6 +27,10 @@ public sealed class ExpiryTests(TestCluster cluster)
 
         (await cluster.Client.RemoveAsync("short")).IsProblem(HttpStatusCode.NotFound, "Key not found");
         (await cluster.Client.RemoveAsync("long")).Is(HttpStatusCode.OK);
+
+        // Else the leader deletes it a moment later, while another test counts what is logged.
+        (await cluster.Client.PutAsync("short", "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.RemoveAsync("short")).Is(HttpStatusCode.OK);
     }
 
     [Fact]

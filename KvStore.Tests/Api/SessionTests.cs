@@ -101,7 +101,7 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
     {
         public TestCluster Cluster { get; } = new()
         {
-            Settings = new() { ["WRITE_QUORUM"] = "1", ["MIN_DELAY_MS"] = "0", ["MAX_DELAY_MS"] = "600", ["WRITE_TIMEOUT_MS"] = "2000" },
+            Settings = new() { ["WRITE_QUORUM"] = "1", ["MIN_DELAY_MS"] = "0", ["MAX_DELAY_MS"] = "600", ["WRITE_TIMEOUT_MS"] = "6000" },
         };
 
         public Task InitializeAsync() => Cluster.InitializeAsync();

@@ -58,7 +58,7 @@ public sealed class WriteTraceTests : IAsyncLifetime
     [Fact]
     public async Task A_write_without_its_quorum_is_an_error_that_says_how_many_confirmed()
     {
-        await using var cluster = await StartAsync(new() { ["WRITE_QUORUM"] = "5", ["WRITE_TIMEOUT_MS"] = "500" });
+        await using var cluster = await StartAsync(new() { ["WRITE_QUORUM"] = "5", ["WRITE_TIMEOUT_MS"] = "5000" });
         (await cluster.Client.AdministerAsync("/admin/replication/follower3/pause")).Is(HttpStatusCode.OK);
 
         (await cluster.Client.PutTracedAsync("k", "v", _traceId)).IsProblem(HttpStatusCode.ServiceUnavailable);

@@ -57,18 +57,24 @@ internal sealed partial class DistantLinks : IDisposable
     /// <param name="distance">Between two of them, which are counted from 0. Asked for each packet, so it may change.</param>
     public static async Task<DistantLinks> StartAsync(PrivateNetwork network, Func<int, int, Distance> distance)
     {
-        var machines = new List<SafeFileHandle>();
-        for (var i = 0; i < network.Count; i++)
+        var devices = Enumerable.Range(0, network.Count).Select(i => $"far{Environment.ProcessId % 100_000}.{i}").ToList();
+        SafeFileHandle[] machines = [.. devices.Select(Create)];
+
+        // Packets are carried before the first takes this way, so nobody is cut off meanwhile.
+        await Task.WhenAll(devices.Select((device, i) => network.PlugAsync(i, device)));
+        var links = new DistantLinks(machines, distance);
+        await Task.WhenAll(devices.Select((device, i) => network.RouteAsync(i, device)));
+        return links;
+
+        static SafeFileHandle Create(string device)
         {
-            var (device, request) = ($"far{Environment.ProcessId % 100_000}.{i}", new byte[40]);
+            var request = new byte[40];
             Encoding.ASCII.GetBytes(device, request);
             BitConverter.TryWriteBytes(request.AsSpan(16), PlainPackets);
-            machines.Add(new SafeFileHandle(Check(Open(Device, ReadWriteWithoutWaiting)), ownsHandle: true));
-            Check(Control(machines[i], CreateDevice, request));
-            await network.RouteAsync(i, device);
+            var file = new SafeFileHandle(Check(Open(Device, ReadWriteWithoutWaiting)), ownsHandle: true);
+            Check(Control(file, CreateDevice, request));
+            return file;
         }
-
-        return new DistantLinks([.. machines], distance);
     }
 
     public void Dispose()

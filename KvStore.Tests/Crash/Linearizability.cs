@@ -88,10 +88,13 @@ internal static class Linearizability
                 firstEnd = point.Ahead.Contains(i) ? firstEnd : Math.Min(firstEnd, known[i].EndedAt!.Value);
             }
 
+            var hasCounted = false;
             for (var i = 0; i < open.Count && open[i].BegunAt < firstEnd; i++)
             {
-                // One that replaces another open one explains nothing that it does not explain alone.
-                var isOfUse = !point.Open.Contains(i) && !(point.IsOpenNow && open[i].Act == Act.Write);
+                // One that replaces another open one explains nothing that it does not explain alone, and one increment is like another.
+                var isOfUse = !point.Open.Contains(i) && !(point.IsOpenNow && open[i].Act == Act.Write)
+                    && !(hasCounted && open[i].Act == Act.Count);
+                hasCounted |= isOfUse && open[i].Act == Act.Count;
                 if (isOfUse && open[i].IsPossible(point.Value, out var value) && value != point.Value)
                 {
                     Push(point with { Open = point.Open.Add(i), Value = value, IsOpenNow = true });

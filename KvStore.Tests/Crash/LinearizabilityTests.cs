@@ -21,6 +21,17 @@ public sealed class LinearizabilityTests
         Assert.Equal(isRight, Linearizability.FaultOf([.. Writes, new("k", Act.Read, value, null, begunAt, endedAt)]) is null);
 
     [Theory]
+    [InlineData("21", true)]
+    [InlineData("42", false)]
+    public void Of_many_increments_that_nobody_knows_of_any_may_have_happened(string counted, bool isRight) => Assert.Equal(
+        isRight,
+        Linearizability.FaultOf(
+        [
+            .. Enumerable.Range(0, 40).Select(at => new Operation("k", Act.Count, null, null, at, null)),
+            new("k", Act.Count, counted, null, 50, 51),
+        ]) is null);
+
+    [Theory]
     [InlineData("a", "b", true)]
     [InlineData("b", "a", true)]
     [InlineData("a", "a", false)]

@@ -61,11 +61,13 @@ internal sealed class PrivateNetwork : IAsyncDisposable
         done
         """);
 
-    /// <summary>Gives a machine a device of this one, by which it reaches all other machines. The tests reach it as before.</summary>
+    /// <summary>Gives a machine a network device of this one.</summary>
+    public Task PlugAsync(int machine, string device) =>
+        RunAsync($"ip link set {device} netns {_name}{machine} && ip -n {_name}{machine} link set {device} up");
+
+    /// <summary>Has a machine reach all other machines by such a device. The tests reach it as before.</summary>
     public Task RouteAsync(int machine, string device) => RunAsync($$"""
         set -e
-        ip link set {{device}} netns {{_name}}{{machine}}
-        ip -n {{_name}}{{machine}} link set {{device}} up
         for i in $(seq 0 {{Count - 1}}); do
           [ $i = {{machine}} ] || ip -n {{_name}}{{machine}} route add {{_net}}.$((i + 1)) dev {{device}} src {{AddressOf(machine)}}
         done

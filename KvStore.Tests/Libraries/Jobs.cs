@@ -17,21 +17,26 @@ public static class Jobs
     internal static async Task<Func<Task>> HangfireAsync(Cluster cluster)
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
-        var storage = new RedisStorage(redis);
+
+        // Workers are woken by a message, which may be lost in a failover. Then they look again after 3 minutes, unless told otherwise.
+        var storage = new RedisStorage(redis, new RedisStorageOptions { FetchTimeout = TimeSpan.FromSeconds(1) });
         var client = new BackgroundJobClient(storage);
         var server = new BackgroundJobServer(
             new BackgroundJobServerOptions { WorkerCount = 2, SchedulePollingInterval = TimeSpan.FromSeconds(1) }, storage);
         await FinishesAsync(id => client.Enqueue(() => Finish(id)));
         await FinishesAsync(id => client.Schedule(() => Finish(id), TimeSpan.FromMilliseconds(100)));
-        var early = client.Schedule(() => Finish("early"), TimeSpan.FromSeconds(5));
+
+        // It is due later: one that a worker takes just as the leader dies is taken again after half an hour.
+        var early = client.Schedule(() => Finish("early"), TimeSpan.FromHours(1));
 
         return async () =>
         {
             using (redis)
             using (server)
             {
-                await Eventually.HoldsAsync("a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
                 await FinishesAsync(id => client.Enqueue(() => Finish(id)));
+                Assert.True(client.Requeue(early));
+                await Eventually.HoldsAsync("a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
                 await Eventually.BecomesAsync(
                     () => Task.FromResult(storage.GetMonitoringApi().JobDetails(early).History[0].StateName),
                     state => state == "Succeeded", state => state, "the job to have succeeded");

@@ -1,3 +1,6 @@
+using System.Diagnostics;
+using System.Globalization;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>Every command, with the reply of Redis: the table is held against a real one too, where there is <c>redis-server</c>.</summary>
@@ -441,9 +444,19 @@ public sealed class CommandTests(FlushedCluster cluster)
     {
         using var client = await RedisClient.ConnectAsync(port);
         Assert.Equal("+OK", await client.AskAsync("FLUSHALL"));
+        var age = Stopwatch.StartNew();
         foreach (var (command, reply) in Read(table))
         {
-            Assert.Equal($"{command} → {reply}", $"{command} → {(await client.AskAsync(command)).TrimEnd()}");
+            var got = (await client.AskAsync(command)).TrimEnd();
+            var isOlder = command.Split(' ')[0] is "TTL" or "HTTL" && IsOlder(got.Split(' '), reply.Split(' '), age.Elapsed);
+            Assert.Equal($"{command} → {reply}", $"{command} → {(isOlder ? reply : got)}");
         }
     }
+
+    // A table has the lifetimes as if no time passed.
+    private static bool IsOlder(string[] got, string[] expected, TimeSpan age) =>
+        got.Length == expected.Length && got.Zip(expected).All(word => word.First == word.Second
+            || (SecondsOf(word.Second) - SecondsOf(word.First) is > 0 and var less && less <= Math.Round(age.TotalSeconds + 0.1)));
+
+    private static long? SecondsOf(string word) => word is [':', not '-', ..] ? long.Parse(word[1..], CultureInfo.InvariantCulture) : null;
 }

@@ -84,6 +84,8 @@ public sealed class OutcomeTests
 
         using var waiting = await RedisClient.ConnectAsync(cluster.RedisPortOf("leader"));
         await waiting.SendAsync(RedisClient.Encode("BLPOP l 0"));
+        await Eventually.HoldsAsync(
+            "it waits", async () => (await leader.AskAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         await leader.SendAsync(RedisClient.Encode("INCR a"));
         await Eventually.HoldsAsync("the write is under way", async () => await cluster.LastIndexAsync() > 2);
         await cluster.StopAsync("leader");
@@ -108,18 +110,26 @@ public sealed class OutcomeTests
     public async Task A_new_leader_keeps_the_clients_whom_it_has_told_that_it_leads()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        var port = cluster.RedisPortOf("follower1");
-        using var silent = await RedisClient.ConnectAsync(port);
-        var curious = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => RedisClient.ConnectAsync(port)));
-        Assert.All(await Task.WhenAll(curious.Append(silent).Select(client => client.AskAsync("PING"))), Pong);
-        var learning = Task.WhenAll(curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
+        var (leader, told) = (cluster.Leader, 0);
 
-        (await cluster.Client.AdministerAsync("/admin/handover/follower1")).Is(HttpStatusCode.OK);
+        // Whether somebody is told before the node ends its connections is up to the moment.
+        for (var round = 0; told == 0; round++)
+        {
+            var next = cluster.Followers[round % 2];
+            var clients = await Task.WhenAll(Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.RedisPortOf(next.Id))));
+            Assert.All(await Task.WhenAll(clients.Select(client => client.AskAsync("PING"))), Pong);
+            var (silent, curious) = (clients[0], clients[1..]);
+            var learning = Task.WhenAll(curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
 
-        Assert.Null(await silent.ReadAsync());
-        var told = curious.Zip(await learning).Where(client => client.Second).Select(client => client.First);
-        Assert.All(await Task.WhenAll(told.Select(client => client.AskAsync("PING"))), Pong);
-        Array.ForEach(curious, client => client.Dispose());
+            (await leader.Client.AdministerAsync($"/admin/handover/{next.Id}")).Is(HttpStatusCode.OK);
+
+            Assert.Null(await silent.ReadAsync());
+            var replies = await Task.WhenAll(curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.AskAsync("PING")));
+            Assert.All(replies, Pong);
+            Array.ForEach(clients, client => client.Dispose());
+            (leader, told) = (next, replies.Length);
+            Assert.True(told > 0 || round < 20, "Nobody is ever told.");
+        }
 
         static void Pong(string reply) => Assert.Equal("+PONG", reply);
 

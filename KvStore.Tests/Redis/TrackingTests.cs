@@ -14,7 +14,10 @@ public sealed class TrackingTests(FlushedCluster cluster)
             a GET k → _
             b SET k 1 → +OK
             a < >2 $10 invalidate *1 $1 k
+            a GET s → _
             b SET k 2 → +OK
+            b SET s 1 → +OK
+            a < >2 $10 invalidate *1 $1 s
             a GET k → $1 2
             a SET k 3 → +OK
             a < >2 $10 invalidate *1 $1 k

@@ -12,7 +12,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
 
     private NodeClient Client => _web.Part<NodeClient>();
 
-    private Uri Leader => _web.View.Leader!.Address;
+    private Uri Leader => new(_cluster.Leader.Url);
 
     public async Task InitializeAsync()
     {
@@ -33,7 +33,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
     {
         await Client.WriteAsync(Leader, "a", "1", NodeClient.TraceParent(isSampled: false), default);
 
-        var last = (await _web.ShowsAsync("the write", view => view.Leader!.Writes!.Last is not null)).Leader!.Writes!.Last!;
+        var last = (await _web.ShowsAsync("the write", view => view.Leader?.Writes?.Last is not null)).Leader!.Writes!.Last!;
         var story = await Client.GetAsync<WriteStatusInfo>(Leader, $"/writes/{last.Version}", default);
         Assert.Equal(("a", 3), (story.Key, story.WriteQuorum));
         Assert.InRange(last.ConfirmedBy.Count, 3, 5);
@@ -45,13 +45,13 @@ public sealed class LiveClusterTests : IAsyncLifetime
     {
         var monitor = _web.Part<ClusterMonitor>();
         monitor.Changed += static () => { }; // While somebody looks it asks often.
-        await monitor.CutOffAsync(_web.View.Leader!, seconds: 20, default);
+        await monitor.CutOffAsync(_web.View.Nodes[0], seconds: 20, default);
 
-        var view = await _web.ShowsAsync(
-            "another leader", view => view.Leader is { Name: not "leader" } leader && view.FollowersOf(leader).Count() == 4);
-        Assert.True(view.Nodes[0] is { Error: null, Leads: true }, "It answers, and believes that it leads.");
+        var view = await _web.ShowsAsync("another leader, and the first, which answers and believes that it leads", view =>
+            view.Leader is { Name: not "leader" } leader && view.FollowersOf(leader).Count() == 4
+            && view.Nodes[0] is { Error: null, Leads: true });
         Assert.Empty(view.FollowersOf(view.Nodes[0]));
-        var trial = Trial("k", "v");
+        var trial = new WriteTrial(Client, view, "k", "v");
         await trial.RunAsync(() => { }, default);
         Assert.True(trial.Answer is { Term: > 1 }, trial.Error);
 
@@ -66,10 +66,9 @@ public sealed class LiveClusterTests : IAsyncLifetime
         await _cluster.StopAsync("leader");
 
         // It hands over before it goes.
-        var view = await _web.ShowsAsync(
-            "another leader", view => view.Leader is { Writes: not null, Name: not "leader" } && view.Nodes[0].Error is not null);
-        Assert.Equal("Nobody listens at its address.", view.Nodes[0].Error);
-        Assert.All(view.Nodes.Skip(1), node => Assert.Null(node.Error));
+        var view = await _web.ShowsAsync("another leader, and one node that is gone", view =>
+            view.Leader is { Writes: not null, Name: not "leader" } && view.Nodes[0].Error == "Nobody listens at its address."
+            && view.Nodes.Skip(1).All(node => node.Error is null));
         Assert.Equal(_cluster.FollowerUrls[0], view.UrlOf(view.Nodes[1]));
     }
 
@@ -78,7 +77,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
     {
         await PauseAsync("pause");
         await _web.ShowsAsync("the pause", view => view.StatusOf(view.Nodes[1]) is { Paused: true });
-        var trial = Trial("k", "new");
+        var trial = await TrialAsync("k", "new");
         await trial.RunAsync(() => { }, default);
         Assert.True(trial.IsStale(trial.Read(trial.Nodes[1], ReadKind.Local)), "It cannot have the write.");
         Assert.Equal("new", trial.Read(trial.Nodes[0], ReadKind.Local)!.Value!.Value);
@@ -99,7 +98,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
     [InlineData("Chişinău")]
     public async Task Any_key_can_be_tried(string key)
     {
-        var trial = Trial(key, "v");
+        var trial = await TrialAsync(key, "v");
 
         await trial.RunAsync(() => { }, default);
 
@@ -122,5 +121,6 @@ public sealed class LiveClusterTests : IAsyncLifetime
         Assert.Contains("CLUSTER_SECRET", refusal.Message, StringComparison.Ordinal);
     }
 
-    private WriteTrial Trial(string key, string? value) => new(Client, _web.View, key, value);
+    private async Task<WriteTrial> TrialAsync(string key, string? value) =>
+        new(Client, await _web.ShowsAsync("all", view => view.Leader is not null && view.Nodes.All(node => node.Error is null)), key, value);
 }

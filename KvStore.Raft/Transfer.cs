@@ -6,11 +6,13 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class Transfer(RaftState state)
 {
+    private const int TriesMax = 3;
+
     // How long writes wait for a follower to have the whole log, and then for it to be elected.
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
 
     private Progress? _target;
-    private int _triesLeft; // With other followers, when this one fails.
+    private List<Progress>? _tried; // In vain, since this node was told to stop; null until then.
     private TimeSpan _endsAt = TimeSpan.MaxValue;
     private long _lastIndexBefore; // At the heartbeat before.
     private bool _isSent;
@@ -19,11 +21,11 @@ internal sealed class Transfer(RaftState state)
 
     public TimeSpan NextTimer => _endsAt;
 
-    /// <summary>This node is about to stop. The follower that it picks may hang just then, so it tries three times.</summary>
+    /// <summary>This node is about to stop. The follower that it picks may hang just then, so it tries up to three.</summary>
     public void Leave()
     {
+        _tried = [];
         BeginToNearest();
-        _triesLeft = IsUnderWay ? 2 : 0;
     }
 
     /// <summary>Looks with each heartbeat whether another node should lead.</summary>
@@ -65,19 +67,19 @@ internal sealed class Transfer(RaftState state)
             state.Note(RaftEvent.TransferFailed, $"{_target.Peer.Id} did not take over; this node goes on leading term {state.Term}");
             state.Returns.Note(_target.Peer.Id, state.Now);
             _target.KeepsUpSince = null;
-            (var failed, _target, _endsAt) = (_target, null, TimeSpan.MaxValue);
-            if (_triesLeft > 0)
+            _tried?.Add(_target);
+            (_target, _endsAt) = (null, TimeSpan.MaxValue);
+            if (_tried?.Count < TriesMax)
             {
-                _triesLeft--;
-                BeginToNearest(except: failed);
+                BeginToNearest();
             }
         }
     }
 
     // That is the follower with most of the log.
-    private void BeginToNearest(Progress? except = null)
+    private void BeginToNearest()
     {
-        var able = state.Followers!.Where(follower => follower != except && CouldLead(follower));
+        var able = state.Followers!.Where(follower => CouldLead(follower) && _tried?.Contains(follower) != true);
         if (state.HearsLeader && able.MaxBy(follower => follower.MatchIndex) is { } nearest)
         {
             Begin(nearest);

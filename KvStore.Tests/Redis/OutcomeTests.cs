@@ -116,6 +116,8 @@ public sealed class OutcomeTests
         for (var round = 0; told == 0; round++)
         {
             var next = cluster.Followers[round % 2];
+            await Eventually.HoldsAsync("it knows who leads", async () =>
+                (await next.Client.FetchAsync("/replication")).Json is var says && says.Has("leader") && says.Text("leader") == leader.Id);
             var clients = await Task.WhenAll(Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.RedisPortOf(next.Id))));
             Assert.All(await Task.WhenAll(clients.Select(client => client.AskAsync("PING"))), Pong);
             var (silent, curious) = (clients[0], clients[1..]);

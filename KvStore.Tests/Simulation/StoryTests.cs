@@ -118,15 +118,16 @@ public sealed class StoryTests
     }
 
     [Fact]
-    public void A_leader_that_is_to_stop_tries_another_follower_when_the_first_does_not_take_over()
+    public void A_leader_that_is_to_stop_tries_a_third_follower_when_two_do_not_take_over()
     {
-        var (it, first) = (new Script(), (string?)null);
-        it.World.Network.Passes = (_, to, message) => message is not TimeoutNow || to != (first ??= to);
+        var (it, deaf) = (new Script(), new HashSet<string>());
+        it.World.Network.Passes = (_, to, message) => message is not TimeoutNow || !(deaf.Contains(to) || (deaf.Count < 2 && deaf.Add(to)));
 
         it.World.MachineOf("leader").Do(replica => replica.Raft.TransferAway());
-        it.Wait(2);
+        it.Wait(2.5);
 
-        Assert.DoesNotContain(it.Leader, new[] { "leader", first });
+        Assert.Equal(2, deaf.Count);
+        Assert.DoesNotContain(it.Leader, deaf.Append("leader"));
     }
 
     // Else every lock would be free so much too early.

@@ -291,7 +291,10 @@ internal sealed class TrimRequest
         var lookedAt = _policy == GivenPolicy.Await ? RemovedMax : Math.Min(excess, max);
         var removed = stream.Entries(StreamId.Min, _first?.Previous ?? StreamId.Max, count: lookedAt)
             .Select(entry => entry.Id).Where(IsFree).Take((int)Math.Min(excess, max)).ToList();
-        removed = _isRough && removed.Count < stream.Count ? removed[..(removed.Count / RoughStep * RoughStep)] : removed;
+
+        // With another policy Redis looks at each entry, so only a limit makes it leave some.
+        var isInHundreds = _isRough && (_policy == GivenPolicy.Keep || max < Math.Min(stream.Count, excess + RoughStep - 1));
+        removed = isInHundreds && removed.Count < stream.Count ? removed[..(removed.Count / RoughStep * RoughStep)] : removed;
         removed.ForEach(removal.Forget);
         stream.Trim(removed, kept);
         return removed.Count;

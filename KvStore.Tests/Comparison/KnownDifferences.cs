@@ -112,9 +112,11 @@ internal static class KnownDifferences
 
         if (items.Count == 0)
         {
-            // ZSCAN has more digits than others there, and a script may show where a table stands.
-            return name == "ZSCAN" && double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score) ? $"{score}"
-                : NewIds.Replace(Places.Replace(reply.ToString(), "…"), "now").Replace("-0\"", "0\"", StringComparison.Ordinal);
+            // Redis has more digits than a score needs in ZSCAN, and for some large ones. A script may show where a table stands.
+            var isScore = double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score) && name is ['Z', ..] or ['B', 'Z', ..];
+            return isScore && (name == "ZSCAN" || Math.Abs(score) > 1e20) ? $"{score}"
+                : NewIds.Replace(Places.Replace(reply.ToString(), "…"), "now").Replace("-0\"", "0\"", StringComparison.Ordinal)
+                    .Replace("-nan", "nan", StringComparison.Ordinal);
         }
 
         // Since when a consumer has an entry, or has asked for nothing.

@@ -136,6 +136,11 @@ public sealed class NewerCommandTests
             EVAL "return {tostring(0/0), tonumber('inf') == 1/0, #{1, nil, 3}}" 0 → *3 $4 -nan :1 :3
             EVAL "return {tostring(tonumber('nan')), tostring(tonumber('-nan'))}" 0 → *2 $3 nan $4 -nan
             EVAL "return {type(rawget({}, nil)), rawget({5}, 1), (pcall(string.format, '%s', {}))}" 0 → *3 $3 nil :5 $-1
+            EVAL "return {tonumber('+1f', 16), tonumber('0x1f', 16), tostring(tonumber('-1', 2))}" 0 → *3 :31 :31 $18 1.844674407371e+19
+            EVAL "for i = 1, 150 do redis.call('XADD', 'many', '*', 'a', 'b') end" 0 → $-1
+            XTRIM many MAXLEN ~ 140 KEEPREF → :0
+            XTRIM many MAXLEN ~ 140 LIMIT 2 ACKED → :0
+            XTRIM many MAXLEN ~ 140 ACKED → :10
             EVAL "return {table.maxn({}), table.maxn({[7] = 1})}" 0 → *2 :0 :7
             EVAL "return redis.call('BLPOP', 'none', 0)" 0 → $-1
             GETEX none EX 0 → $-1

@@ -150,7 +150,11 @@ internal static class BaseLibrary
             throw call.Error("bad argument #2 to 'tonumber' (base out of range)");
         }
 
+        // As C's strtoul: the number is one of 64 bits without a sign.
         var (text, sum) = (call.Text(0).Trim().ToLowerInvariant(), 0.0);
+        var isNegative = text.StartsWith('-');
+        text = text is ['-' or '+', .. var unsigned] ? unsigned : text;
+        text = radix == 16 && text is ['0', 'x', .. var digits] ? digits : text;
         foreach (var sign in text)
         {
             var digit = char.IsAsciiDigit(sign) ? sign - '0' : char.IsAsciiLetter(sign) ? sign - 'a' + 10 : radix;
@@ -162,6 +166,7 @@ internal static class BaseLibrary
             sum = (sum * radix) + digit;
         }
 
+        sum = sum >= ulong.MaxValue ? ulong.MaxValue : isNegative ? 0UL - (ulong)sum : sum;
         return call.Return(text.Length > 0 ? sum : LuaValue.Nil);
     }
 

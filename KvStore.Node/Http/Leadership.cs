@@ -1,3 +1,4 @@
+using KvStore.Node.Listeners;
 using KvStore.Node.Loop;
 
 namespace KvStore.Node.Http;
@@ -37,9 +38,13 @@ internal static class Leadership
 
     /// <summary>What a write is told that came to a node which does not lead.</summary>
     /// <param name="leaderId">Who leads; null while nobody does.</param>
-    public static ApiProblem Elsewhere(HttpContext context, NodeLoop loop, string? leaderId) => leaderId is null
-        ? WriteEndpoints.Refused(NobodyLeads)
-        : MethodNotAllowed with { Allow = AllowedHere(context), Leader = loop.PeerOf(leaderId)?.Url };
+    public static ApiProblem Elsewhere(HttpContext context, NodeLoop loop, string? leaderId)
+    {
+        context.RequestServices.GetRequiredService<Clients>().TurnAway(context);
+        return leaderId is null
+            ? WriteEndpoints.Refused(NobodyLeads)
+            : MethodNotAllowed with { Allow = AllowedHere(context), Leader = loop.PeerOf(leaderId)?.Url };
+    }
 
     /// <summary>
     /// What a *latest* read is told here. Unlike a write, which must not be sent twice by accident, every client follows it to the

@@ -1,6 +1,7 @@
 using KvStore.Node.Loop;
 using KvStore.Node.Telemetry;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 
 namespace KvStore.Node.Listeners;
 
@@ -11,23 +12,22 @@ namespace KvStore.Node.Listeners;
 internal sealed class Clients
 {
     private const int ServedMax = 10_000;
+    private const int QuietWaitsMax = 4;
     private const int FilesKept = 450; // A node has 280 open before the first client comes, and the database opens more as it grows.
 
     private static readonly TimeSpan FirstPatience = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LastPatience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan FaultPause = TimeSpan.FromMilliseconds(10);
 
     private readonly ConcurrentDictionary<ConnectionContext, bool> _served = [];
     private readonly NodeLoop _loop;
+    private volatile bool _isLeaving;
+    private volatile bool _haveWritersCome;
 
     /// <exception cref="IOException">The process may open too few files.</exception>
-    public Clients(NodeLoop loop, IHostApplicationLifetime lifetime)
-    {
-        _loop = FilesMax > FilesKept ? loop
-            : throw new IOException(
-                $"This process may open {FilesMax} files; a node needs more than {FilesKept}: raise the limit (ulimit -n).");
-        lifetime.ApplicationStopping.Register(() => _ = EndAsync());
-    }
+    public Clients(NodeLoop loop) => _loop = FilesMax > FilesKept ? loop
+        : throw new IOException($"This process may open {FilesMax} files; a node needs more than {FilesKept}: raise the limit (ulimit -n).");
 
     /// <summary>How many files this process may have open; as many as it likes where the system does not say.</summary>
     public static int FilesMax { get; } = FindFilesMax();
@@ -106,7 +106,31 @@ internal sealed class Clients
         }
     }
 
-    private async Task EndAsync()
+    /// <summary>
+    /// This node has handed over and is about to stop: waits until writers come here no more, for 2 s at most. One whose connection is
+    /// closed while its request is under way cannot know that nothing was written.
+    /// </summary>
+    public async Task WaitForWritersToLeaveAsync()
+    {
+        _isLeaving = _haveWritersCome = true;
+        for (var waits = 0; waits < QuietWaitsMax && Interlocked.Exchange(ref _haveWritersCome, false); waits++)
+        {
+            await Task.Delay(Quiet);
+        }
+    }
+
+    /// <summary>A write is about to be told that this node does not lead. If the node is leaving, no other is to follow on its connection.</summary>
+    public void TurnAway(HttpContext write)
+    {
+        if (_isLeaving)
+        {
+            _haveWritersCome = true;
+            write.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
+        }
+    }
+
+    /// <summary>The node stops: ends the connections that are still there a while after all writes have their answers.</summary>
+    public async Task EndAsync()
     {
         await _loop.DrainAsync();
         await Task.Delay(LastPatience);

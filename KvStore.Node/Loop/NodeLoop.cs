@@ -141,10 +141,13 @@ internal sealed class NodeLoop : IDisposable
     }
 
     /// <summary>Transfers leadership to another node, if this one leads, and waits until its writes are answered.</summary>
-    public async Task TransferAwayAsync(TimeSpan patience)
+    /// <returns>Whether it has led, and leads no more.</returns>
+    public async Task<bool> TransferAwayAsync(TimeSpan patience)
     {
+        var wasLeader = Status.IsLeader;
         await DoAsync(static replica => replica.Raft.TransferAway());
-        await ReadWhenAsync(raft => !raft.IsTransferring && raft.LeaderHeard is not null, patience, static _ => true);
+        return await ReadWhenAsync(
+            raft => !raft.IsTransferring && raft.LeaderHeard is not null, patience, replica => wasLeader && replica.Raft.Role != Role.Leader);
     }
 
     /// <summary>

@@ -6,6 +6,7 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Text.Json.Nodes;
 using KvStore.Node.Configuration;
+using KvStore.Node.Listeners;
 using KvStore.Node.Loop;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
@@ -22,8 +23,8 @@ namespace KvStore.Node.Peers;
 /// who they are.
 /// </summary>
 internal sealed class PeerLinks(
-    NodeOptions options, NodeLoop loop, Broadcast broadcast, ServiceEndpointResolver resolver, IServer server, TimeProvider time,
-    ILogger<PeerLinks> logger) : IHostedLifecycleService, IDisposable
+    NodeOptions options, NodeLoop loop, Broadcast broadcast, Clients clients, ServiceEndpointResolver resolver, IServer server,
+    TimeProvider time, ILogger<PeerLinks> logger) : IHostedLifecycleService, IDisposable
 {
     /// <summary>Where a node takes the connections of others.</summary>
     public const string Path = "/replicate";
@@ -169,7 +170,12 @@ internal sealed class PeerLinks(
     /// <summary>A leader transfers its leadership first, while clients still reach it: no write fails for it.</summary>
     public async Task StoppingAsync(CancellationToken cancellationToken)
     {
-        await loop.TransferAwayAsync(TransferPatience);
+        if (await loop.TransferAwayAsync(TransferPatience))
+        {
+            await clients.WaitForWritersToLeaveAsync();
+        }
+
+        _ = clients.EndAsync();
         _end = EndAsync(); // The server waits for these connections to end, and this waits for the server's clients.
     }
 

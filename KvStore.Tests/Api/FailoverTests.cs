@@ -111,6 +111,34 @@ public sealed class FailoverTests
         Assert.Equal(10, (await next.Client.FetchAsync("/keys")).Json.Texts("keys").Count);
     }
 
+    // If it closed one on which the next write is under way, that writer would not know what has become of it.
+    [Fact]
+    public async Task A_leader_that_has_handed_over_goes_on_answering_writers_and_leaves_them_no_connection()
+    {
+        // It waits for half a second, which a busy machine may let pass.
+        await Eventually.HoldsAsync("three answers that end their connections", async () =>
+        {
+            await using var cluster = await TestCluster.StartAsync(new TestCluster());
+            using var writer = new HttpClient { BaseAddress = new(cluster.Leader.Url) };
+            var (stopping, ended) = (cluster.StopAsync("leader"), 0);
+            try
+            {
+                while (ended < 3)
+                {
+                    var answer = await writer.PutAsync("k", "v");
+                    ended += answer is { Status: HttpStatusCode.MethodNotAllowed, Headers.ConnectionClose: true } ? 1 : 0;
+                }
+            }
+            catch (Exception e) when (NoAnswer.Is(e))
+            {
+                // It is gone.
+            }
+
+            await stopping;
+            return ended == 3;
+        });
+    }
+
     [Fact]
     public async Task By_hand_another_node_leads_and_stays_the_preferred_one()
     {

@@ -258,7 +258,8 @@ internal static class GroupCommands
             throw new CommandException($"ERR Unrecognized XCLAIM option '{request.Text(options.Next)}'");
         }
 
-        var givenMs = Math.Clamp(options.Integer("TIME") ?? nowMs - Math.Clamp(options.Integer("IDLE") ?? 0, 0, nowMs), 0, nowMs);
+        var (timeMs, agoMs) = (options.Integer("TIME") ?? 0, options.Integer("IDLE") ?? 0);
+        var givenMs = Math.Clamp(options.At("TIME") > options.At("IDLE") ? timeMs : nowMs - Math.Clamp(agoMs, 0, nowMs), 0, nowMs);
         var (timesGiven, hasIdsOnly) = (options.Integer("RETRYCOUNT"), options.Has("JUSTID"));
         var lastId = options["LASTID"] is { } last ? StreamCommands.IdOf(last) : default;
         var wantedMax = options.Integer("COUNT", "ERR COUNT must be > 0", min: 1) ?? 100;

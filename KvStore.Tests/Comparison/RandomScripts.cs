@@ -25,7 +25,7 @@ internal static class RandomScripts
         "return redis.call(unpack(ARGV))",
         "return redis.pcall(unpack(ARGV))",
         "redis.setresp(3) return redis.call(unpack(ARGV))",
-        "local reply = redis.pcall(unpack(ARGV)) return {type(reply), type(reply) == 'table' and reply.err and reply}",
+        "local it = redis.pcall(unpack(ARGV)) return {type(it), (type(it) == 'string' or type(it) == 'table' and it.err) and it}",
     ];
 
     private const string Show = """

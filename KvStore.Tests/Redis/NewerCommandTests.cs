@@ -141,6 +141,9 @@ public sealed class NewerCommandTests
             XTRIM many MAXLEN ~ 140 KEEPREF → :0
             XTRIM many MAXLEN ~ 140 LIMIT 2 ACKED → :0
             XTRIM many MAXLEN ~ 140 ACKED → :10
+            XGROUP CREATE many g $ → +OK
+            EVAL "return type(redis.pcall('XCLAIM', 'many', 'g', 'c', 0, '1-1', 'IDLE', 'x', 'TIME', 1).err)" 0 → $6 string
+            EVAL "return {#string.match('ab', 'c*', 9), #string.sub('abc', 255, -1/0), (string.find('ab', '', 9))}" 0 → *3 :0 :0 :3
             EVAL "return {table.maxn({}), table.maxn({[7] = 1})}" 0 → *2 :0 :7
             EVAL "return redis.call('BLPOP', 'none', 0)" 0 → $-1
             GETEX none EX 0 → $-1

@@ -34,7 +34,7 @@ internal static class StringLibrary
     {
         first = first < 0 ? Math.Max(text.Length + first + 1, 1) : Math.Max(first, 1);
         last = last < 0 ? text.Length + last + 1 : Math.Min(last, text.Length);
-        return (first - 1, Math.Max(last - first + 1, 0));
+        return (first - 1, last < first ? 0 : last - first + 1);
     }
 
     private static int Part(Call call)
@@ -76,12 +76,7 @@ internal static class StringLibrary
     private static int Find(Call call, bool isFind)
     {
         var (text, pattern, start) = (call.Text(0), call.Text(1), call.Integer(2, 1));
-        start = Math.Max(start < 0 ? text.Length + start : start - 1, 0);
-        if (start > text.Length)
-        {
-            return call.Return(LuaValue.Nil);
-        }
-
+        start = Math.Clamp(start < 0 ? text.Length + start : start - 1, 0, text.Length); // Later versions find nothing behind the end.
         if (isFind && (call[3].ToBoolean() || !pattern.AsSpan().ContainsAny(PatternSigns)))
         {
             call.ScriptRun.Spend(text.Length / 1_000);

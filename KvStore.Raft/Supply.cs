@@ -106,7 +106,9 @@ internal sealed class Supply(RaftState state, Election election)
     /// <returns>Whether it is in place.</returns>
     public bool Install(Peer peer, InstallSnapshot part)
     {
-        if (part.Number == 0 && !IsReplacing && part.Index > state.LastIndex && !(part.Index < _intake?.First.Index))
+        // An older state does not disturb a newer one that is coming. But its sender may be gone, and the leader have no newer one.
+        var isNewerComing = part.Index < _intake?.First.Index && state.Now - _intake.MovedAt < RaftState.AnswerPatience;
+        if (part.Number == 0 && !IsReplacing && part.Index > state.LastIndex && !isNewerComing)
         {
             _intake = new Intake(part, state.Log.End);
         }
@@ -118,7 +120,7 @@ internal sealed class Supply(RaftState state, Election election)
 
         if (part.Number == _intake.NextNumber)
         {
-            _intake.NextNumber++;
+            (_intake.NextNumber, _intake.MovedAt) = (part.Number + 1, state.Now);
             state.PartFetchedAt = part is { Asked: not null, IsLast: false } ? state.Now : null;
             state.Change(new LogChange.Install(part));
             if (part.IsLast)
@@ -182,5 +184,7 @@ internal sealed class Supply(RaftState state, Election election)
     private sealed record Intake(InstallSnapshot First, LogPosition LogEnd)
     {
         public int NextNumber { get; set; }
+
+        public TimeSpan MovedAt { get; set; }
     }
 }

@@ -54,6 +54,29 @@ public sealed class SnapshotStoryTests
     }
 
     [Fact]
+    public void A_newer_one_that_nobody_sends_any_more_does_not_keep_the_leaders_out()
+    {
+        var isBegun = false;
+        _it.World.Network.Passes = (from, to, message) =>
+        {
+            if (isBegun || message is not InstallSnapshot first)
+            {
+                return true;
+            }
+
+            isBegun = true;
+            _it.World.Network.Send(from, to, first with { Index = first.Index + 1_000, Id = 1 }, TimeSpan.Zero);
+            return false;
+        };
+
+        _it.Start("follower1");
+        _it.Wait(30);
+
+        Assert.True(isBegun);
+        Assert.Equal(_it.LastIndexOf("leader"), _it.LastIndexOf("follower1"));
+    }
+
+    [Fact]
     public void A_node_that_stops_lets_go_of_the_state_that_it_was_sending()
     {
         var leader = _it.World.MachineOf("leader");

@@ -127,7 +127,9 @@ internal sealed partial class NodeStore
         }
 
         var timeMs = rows is [.., var newest] ? ReadEntry(newest.Last)!.TimeMs : 0;
-        return new LogBounds(firstIndex, LastIndex, AppliedIndex, timeMs, rows);
+        return next > 0 && next <= AppliedIndex
+            ? new LogBounds(AppliedIndex + 1, LastIndex, AppliedIndex, timeMs, []) // The same with a gap at the end: all was cut.
+            : new LogBounds(firstIndex, LastIndex, AppliedIndex, timeMs, rows);
     }
 
     private SavedState LoadSaved()

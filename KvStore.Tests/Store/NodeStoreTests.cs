@@ -231,25 +231,27 @@ public sealed class NodeStoreTests : IDisposable
         Assert.Equal((1L, 100L), (again.Bounds.FirstIndex, again.LastIndex)); // So few rows had no file of their own, and are there again.
     }
 
-    [Fact]
-    public void What_is_left_before_a_gap_is_not_the_log()
+    [Theory]
+    [InlineData(101, 90)]
+    [InlineData(91, 91)] // Nothing stands behind the gap.
+    public void What_is_left_before_a_gap_is_not_the_log(int last, int applied)
     {
         var disk = new MemoryDisk();
         using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
         {
-            for (var index = 1; index <= 101; index++)
+            for (var index = 1; index <= last; index++)
             {
                 Append(store, index, 1);
             }
 
-            store.Apply(90, entriesMax: 100);
+            store.Apply(applied, entriesMax: 100);
             store.Commit(new SavedState());
-            store.Compact(91);
-            Assert.Equal(12, disk[StorageFamily.Log].Count);
+            store.Compact(applied + 1);
+            Assert.Equal(1 + last - applied, disk[StorageFamily.Log].Count);
         }
 
         using var again = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
-        Assert.Equal((91L, 101L), (again.Bounds.FirstIndex, again.LastIndex));
+        Assert.Equal((applied + 1L, (long)last), (again.Bounds.FirstIndex, again.LastIndex));
     }
 
     [Fact]

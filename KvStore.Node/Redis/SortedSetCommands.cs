@@ -111,12 +111,12 @@ internal static class SortedSetCommands
     {
         var old = set.ScoreOf(member);
         score += isIncrement ? old ?? 0 : 0;
-        CommandException.ThrowIf(double.IsNaN(score), "ERR resulting score is not a number (NaN)");
         if (options.Has(old is null ? "XX" : "NX") || (options.Has("GT") && score <= old) || (options.Has("LT") && score >= old))
         {
             return (old, null);
         }
 
+        CommandException.ThrowIf(double.IsNaN(score), "ERR resulting score is not a number (NaN)");
         if (score != old)
         {
             set.Put(member, score, old);

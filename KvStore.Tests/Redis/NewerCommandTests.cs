@@ -125,6 +125,7 @@ public sealed class NewerCommandTests
             ZADD c .3 m → :1
             ZUNION 3 a b c WITHSCORES → *6 $1 m $3 0.6 $1 y $1 1 $1 x $1 2
             ZADD e inf m → :1
+            ZADD e NX INCR -inf m → $-1
             ZADD f -inf m → :1
             ZINTER 2 e f WEIGHTS 1 0 WITHSCORES → *2 $1 m $1 0
             ZADD d 1e-5 a 1.5e-7 b 1e19 c 1.5e22 d 123456789.125 e 1e18 f → :6

@@ -21,6 +21,7 @@ public sealed class RaftNode : RaftState
     private readonly Supply _supply;
     private long _durableIndex; // Where the state is on disk, which needs no log up to there.
     private TimeSpan _syncTime; // On average, of the newest few.
+    private bool _hasTicked;
 
     /// <summary>Begins as a follower on what is on disk.</summary>
     /// <param name="options">What the node is told at its start.</param>
@@ -50,7 +51,7 @@ public sealed class RaftNode : RaftState
     public void Tick(TimeSpan now, long wallMs)
     {
         var pause = now - Now;
-        HasStoodStill = pause > 2 * TickPauseMax && Now > TimeSpan.Zero;
+        (HasStoodStill, _hasTicked) = (pause > 2 * TickPauseMax && _hasTicked, true);
         if (HasStoodStill)
         {
             _election.StoodStill(pause);

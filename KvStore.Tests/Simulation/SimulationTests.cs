@@ -23,6 +23,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
         Assert.Null(Simulation.Run(464606582).Fault);
 
     [Fact]
+    public void A_node_that_stands_still_right_after_its_start_does_not_believe_the_time_that_has_waited_for_it() =>
+        Assert.Null(Simulation.Run(864010904).Fault);
+
+    [Fact]
     public void Every_invariant_holds_under_every_seed()
     {
         var isGiven = int.TryParse(Environment.GetEnvironmentVariable("KVSTORE_SIMULATION_SEED"), out var given);

@@ -6,11 +6,17 @@ WORKDIR /source
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
 COPY KvStore.Raft/KvStore.Raft.csproj KvStore.Raft/
+COPY KvStore.Storage/KvStore.Storage.csproj KvStore.Storage/
+COPY KvStore.Resp/KvStore.Resp.csproj KvStore.Resp/
+COPY KvStore.Scripting/KvStore.Scripting.csproj KvStore.Scripting/
 COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
 RUN dotnet restore KvStore.Node --use-current-runtime
 
 COPY KvStore.ServiceDefaults KvStore.ServiceDefaults
 COPY KvStore.Raft KvStore.Raft
+COPY KvStore.Storage KvStore.Storage
+COPY KvStore.Resp KvStore.Resp
+COPY KvStore.Scripting KvStore.Scripting
 COPY KvStore.Node KvStore.Node
 RUN dotnet publish KvStore.Node --no-restore --configuration Release --use-current-runtime --self-contained false \
     -p:UseAppHost=false -p:RunAnalyzers=false --output /app

@@ -1,8 +1,6 @@
 using KvStore.Node;
-using KvStore.Node.Http;
-using KvStore.Node.Import;
-using KvStore.Node.Store;
 using KvStore.ServiceDefaults.Hosting;
+using KvStore.Storage;
 using Microsoft.Extensions.Options;
 
 const string Usage = """
@@ -30,10 +28,6 @@ switch (args)
     case ["--help" or "-h" or "help", ..]:
         await Console.Out.WriteLineAsync(Usage);
         return 0;
-    case ["snapshot", .. var rest] when await SnapshotCommand.RunAsync(rest) is { } exitCode:
-        return exitCode;
-    case ["import", .. var rest] when await ImportCommand.RunAsync(rest) is { } exitCode:
-        return exitCode;
     case [[not ('-' or '/'), ..] word, ..] when !word.Contains('='):
         await Console.Error.WriteLineAsync($"'{word}' is not a command.{Environment.NewLine}{Usage}");
         return 1;

@@ -1,6 +1,5 @@
 using System.Reflection;
 using KvStore.Tests.Analysis;
-using KvStore.Tests.Crash;
 using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 using Xunit.Sdk;
@@ -15,7 +14,7 @@ namespace KvStore.Tests;
 /// </summary>
 public sealed class ClustersSideBySide(IMessageSink messages) : XunitTestFramework(messages)
 {
-    private static readonly string[] Waiting = [IntegrationTests.Name, MachineTests.Name, AnalysisTests.Name];
+    private static readonly string[] Waiting = [IntegrationTests.Name, AnalysisTests.Name];
 
     protected override ITestFrameworkExecutor CreateExecutor(AssemblyName assemblyName) =>
         new Executor(assemblyName, SourceInformationProvider, DiagnosticMessageSink);

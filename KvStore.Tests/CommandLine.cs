@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using System.Text;
-
 namespace KvStore.Tests;
 
 /// <summary>Runs programs to their end.</summary>

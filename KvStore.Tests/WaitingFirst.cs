@@ -9,7 +9,7 @@ namespace KvStore.Tests;
 /// <summary>The classes that wait longest begin first, so that others compute meanwhile.</summary>
 public sealed class WaitingFirst : ITestCollectionOrderer
 {
-    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(LiveClusterTests), typeof(ClusterPageTests)];
+    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(LiveClusterTests)];
 
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections) =>
         testCollections.OrderByDescending(collection => Longest.Any(

@@ -1,4 +1,3 @@
-using KvStore.Node.Loop;
 using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Configuration;

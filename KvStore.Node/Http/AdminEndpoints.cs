@@ -1,8 +1,8 @@
 using KvStore.Node.Configuration;
-using KvStore.Node.Loop;
 using KvStore.Node.Peers;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 

@@ -4,8 +4,7 @@ using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using System.Text.Unicode;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,7 @@
 using System.Net.Http.Headers;
-using KvStore.Node.Redis;
-using KvStore.Node.Redis.Protocol;
+using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Commands;
+using KvStore.Resp;
 
 namespace KvStore.Node.Http;
 

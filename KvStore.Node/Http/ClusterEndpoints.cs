@@ -1,5 +1,5 @@
 using KvStore.Node.Configuration;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Http;
 

@@ -1,7 +1,7 @@
 using System.Text.Json.Nodes;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
-using KvStore.Node.Types;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
 
 namespace KvStore.Node.Http;
 

@@ -1,5 +1,4 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Storage;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 

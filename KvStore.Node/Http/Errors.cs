@@ -1,4 +1,4 @@
-using KvStore.Node.Store;
+using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics;
 using Microsoft.AspNetCore.Http.Features;

@@ -1,6 +1,6 @@
 using System.Text.Json;
-using KvStore.Node.Listeners;
 using KvStore.Node.Transport;
+using KvStore.Storage;
 using Microsoft.Net.Http.Headers;
 
 namespace KvStore.Node.Http;

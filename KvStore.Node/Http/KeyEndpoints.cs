@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 

@@ -1,5 +1,5 @@
 using KvStore.Node.Listeners;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Http;
 

@@ -1,6 +1,5 @@
-using Microsoft.AspNetCore.Connections.Features;
-using KvStore.Node.Loop;
 using KvStore.Node.Peers;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;

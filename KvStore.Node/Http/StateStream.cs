@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Unicode;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 

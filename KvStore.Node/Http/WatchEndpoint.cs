@@ -1,5 +1,5 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;

@@ -1,6 +1,5 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
-using KvStore.Node.Telemetry;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 

@@ -1,8 +1,7 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
-using KvStore.Node.Listeners;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;

@@ -1,4 +1,4 @@
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;

@@ -1,5 +1,4 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Telemetry;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Listeners;
 

@@ -1,33 +1,9 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
+using KvStore.Resp;
 
 namespace KvStore.Node.Peers;
-
-/// <summary>What clients and their listeners tell one another, as it is named on the wire.</summary>
-internal enum PublicationKind : byte
-{
-    Plain = 252,
-
-    /// <summary>By <c>SPUBLISH</c>, whose channels are others, though they may have the same names.</summary>
-    Sharded,
-
-    /// <summary>How many subscribers do you have?</summary>
-    Question,
-
-    /// <summary>So many.</summary>
-    Answer,
-}
-
-/// <summary>Something for the clients of other nodes.</summary>
-/// <param name="Channel">Of a question and its answer: the same number.</param>
-internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Text) : Message
-{
-    private const int OwnBytes = 200;
-
-    /// <summary>The memory that it takes.</summary>
-    public int Bytes => Channel.Length + Text.Length + OwnBytes;
-}
 
 /// <summary>
 /// Carries what clients publish to the clients of all other nodes, over the connections that the log has. It is in no log itself: it

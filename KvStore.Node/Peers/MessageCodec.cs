@@ -2,7 +2,8 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
-using KvStore.Node.Store;
+using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 

@@ -1,7 +1,6 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
-using KvStore.Node.Listeners;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Peers;
 

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.IO.Pipelines;
 using System.Net;
 using System.Net.Http.Headers;
@@ -7,9 +6,10 @@ using System.Security.Authentication;
 using System.Text.Json.Nodes;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
+using KvStore.Resp;
 using KvStore.ServiceDefaults.Configuration;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.AspNetCore.Hosting.Server.Features;

@@ -20,7 +20,7 @@ public sealed class QuorumCommandTests(TestCluster nodes) : IClassFixture<TestCl
 
     public void Dispose() => _folder.Delete(recursive: true);
 
-    [LongFact]
+    [Fact]
     public Task It_runs_on_a_cluster_of_its_own() => RunAsync(leader: null);
 
     [Fact]

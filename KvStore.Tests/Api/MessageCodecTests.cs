@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Text.Json;
 using KvStore.Node.Peers;
-using KvStore.Raft;
 
 namespace KvStore.Tests.Api;
 

@@ -1,5 +1,5 @@
 using System.Net;
-using KvStore.Node;
+using KvStore.Cli.Commands;
 
 namespace KvStore.Tests.Api;
 

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
-using KvStore.Node;
+using KvStore.Cli.Commands;
 
 namespace KvStore.Tests.Api;
 

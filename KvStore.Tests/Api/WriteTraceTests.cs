@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using KvStore.Tests.Redis;
 using KvStore.Tests.Telemetry;

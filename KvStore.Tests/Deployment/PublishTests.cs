@@ -1,4 +1,4 @@
-using KvStore.Tests.Store;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Deployment;
 

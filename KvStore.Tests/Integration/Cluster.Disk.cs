@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace KvStore.Tests.Integration;
 
 /// <content>A disk that can be full: the nodes' folders are on a small file system of their own, where the tests may mount one.</content>

@@ -1,7 +1,6 @@
 using System.Net.Security;
 using System.Security.Cryptography.X509Certificates;
 using KvStore.Tests.Api;
-using KvStore.Tests.Crash;
 using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Integration;

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using KvStore.Tests.Crash;
 using KvStore.Tests.Telemetry;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;

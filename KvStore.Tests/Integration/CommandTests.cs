@@ -28,7 +28,7 @@ public sealed class CommandTests(ClusterFixture fixture, ITestOutputHelper outpu
         Assert.Equal((4, new LagAnswer(1, 2)), (await Cluster.QuorumAsync(), await Cluster.LagAsync()));
     }
 
-    [LongFact]
+    [Fact]
     public async Task A_command_waits_for_the_next_leader()
     {
         await Cluster.KillAsync(Cluster.Leader);

@@ -43,7 +43,7 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         string KeyOf(int i) => $"race-{quorum}-{i * 7 % 5}";
     }
 
-    [LongFact]
+    [Fact]
     public async Task A_node_whose_disk_does_not_answer_says_so()
     {
         var stuck = Cluster.Followers[3];

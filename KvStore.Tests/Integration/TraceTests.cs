@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using KvStore.Tests.Telemetry;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;

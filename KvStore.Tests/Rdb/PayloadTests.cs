@@ -1,6 +1,5 @@
-using System.Text;
-using KvStore.Node.Rdb;
-using KvStore.Node.Redis.Protocol;
+using KvStore.Resp;
+using KvStore.Resp.Rdb;
 using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Rdb;

@@ -134,10 +134,6 @@ public sealed class BitTests
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
 
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await CommandTests.HoldsInRedisAsync(subject, table);
-
     [Fact]
     public void A_bit_that_is_as_it_should_be_is_not_written()
     {

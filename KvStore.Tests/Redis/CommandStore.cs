@@ -1,12 +1,12 @@
 using System.Buffers;
-using System.Text;
 using Google.Protobuf;
-using KvStore.Node.Loop;
-using KvStore.Node.Redis;
-using KvStore.Node.Redis.Protocol;
-using KvStore.Node.Store;
+using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Commands.Server;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
-using Command = KvStore.Node.Redis.Command;
+using Command = KvStore.Node.Redis.Commands.Command;
 
 namespace KvStore.Tests.Redis;
 

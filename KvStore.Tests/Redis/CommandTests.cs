@@ -1,6 +1,3 @@
-using System.Diagnostics;
-using System.Globalization;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Every command, with the reply of Redis: the table is held against a real one too, where there is <c>redis-server</c>.</summary>
@@ -422,18 +419,6 @@ public sealed class CommandTests(FlushedCluster cluster)
     [MemberData(nameof(Subjects))]
     public async Task A_command_has_the_reply_of_Redis(string subject, string table) =>
         await HoldsAsync(cluster.PortOf("leader"), subject, table);
-
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await HoldsInRedisAsync(subject, table);
-
-    /// <summary>Looks whether a real Redis gives the replies of a table.</summary>
-    /// <param name="program">The installed one, if none is named.</param>
-    internal static async Task HoldsInRedisAsync(string subject, string table, string? program = null)
-    {
-        await using var server = await RedisServer.StartAsync(program ?? RedisServer.Installed!);
-        await HoldsAsync(server.Port, subject, table);
-    }
 
     /// <summary>The commands of a table, with their replies.</summary>
     internal static IEnumerable<(string Command, string Reply)> Read(string table) => table.Split('\n').Select(line =>

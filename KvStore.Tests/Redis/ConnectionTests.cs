@@ -1,5 +1,3 @@
-using System.Text;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>What holds for a connection, whichever commands come.</summary>

@@ -38,10 +38,6 @@ public sealed class DumpTests
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
 
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await CommandTests.HoldsInRedisAsync(subject, table);
-
     [Theory]
     [InlineData("SET {0} text", "GET {0}", "APPEND {0} !")]
     [InlineData("HSET {0} a 1 b 2", "HGETALL {0}", "HDEL {0} a")]

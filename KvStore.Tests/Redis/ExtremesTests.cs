@@ -1,8 +1,6 @@
-using System.Globalization;
 using System.Net;
-using System.Text;
-using KvStore.Node;
-using KvStore.Node.Redis;
+using KvStore.Cli.Commands;
+using KvStore.Node.Redis.Commands;
 using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Redis;
@@ -28,7 +26,7 @@ public sealed class ExtremesTests
     // What a key holds before a command comes: each kind in turn.
     private static readonly string[] Values = ["SET {0} 7", "HSET {0} 0 1", "RPUSH {0} 0 1", "SADD {0} 0", "ZADD {0} 0 0", "XADD {0} 1-1 0 1"];
 
-    [LongFact]
+    [Fact]
     public async Task Whatever_is_accepted_can_be_read()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });

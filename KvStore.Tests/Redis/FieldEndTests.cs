@@ -1,4 +1,4 @@
-using KvStore.Node.Redis.Protocol;
+using KvStore.Resp;
 using static KvStore.Tests.Redis.HashTests;
 
 namespace KvStore.Tests.Redis;

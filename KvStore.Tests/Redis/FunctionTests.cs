@@ -1,5 +1,4 @@
-using System.Text;
-using KvStore.Node.Redis.Protocol;
+using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 
@@ -56,17 +55,6 @@ public sealed class FunctionTests
         foreach (var (command, reply) in Table.Where(row => row.Command != "FLUSHALL"))
         {
             Assert.Equal($"{command} → {reply.ReplaceLineEndings(" ")}", $"{command} → {store.Run(RedisClient.Split(command))}");
-        }
-    }
-
-    [NewestRedisFact]
-    public async Task Redis_gives_these_replies()
-    {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        using var client = await RedisClient.ConnectAsync(server.Port);
-        foreach (var (command, reply) in Table)
-        {
-            Assert.Equal($"{command} → {reply}", $"{command} → {await client.AskAsync(command)}");
         }
     }
 

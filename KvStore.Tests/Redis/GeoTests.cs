@@ -1,5 +1,4 @@
-using System.Globalization;
-using KvStore.Node.Types;
+using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,4 +1,4 @@
-using KvStore.Node.Redis.Protocol;
+using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 

@@ -1,4 +1,4 @@
-using KvStore.Node.Types;
+using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
@@ -41,10 +41,6 @@ public sealed class HyperLogLogTests
     [Theory]
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
-
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await CommandTests.HoldsInRedisAsync(subject, table);
 
     [Fact]
     public void An_estimate_is_near_at_any_number_of_elements_also_when_stored()

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Lists do what Redis's do, and a change costs what it changes.</summary>

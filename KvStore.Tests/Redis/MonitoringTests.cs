@@ -1,7 +1,7 @@
-using System.Diagnostics;
-using KvStore.Node.Loop;
-using KvStore.Node.Redis;
-using KvStore.Node.Store;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Monitoring;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 using Microsoft.Extensions.DependencyInjection;
 
@@ -69,52 +69,6 @@ public sealed class MonitoringTests(FlushedCluster cluster)
             ":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
     }
 
-    [ToolFact("prometheus-redis-exporter")]
-    public async Task Prometheus_sees_how_many_keys_there_are()
-    {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("FLUSHALL");
-        await client.AskAsync("MSET a 1 b 2");
-        var address = $"127.0.0.1:{FreePort.Take()}";
-        using var exporter = Process.Start(
-            RedisServer.FindTool("prometheus-redis-exporter")!,
-            ["-redis.addr", $"redis://127.0.0.1:{cluster.PortOf("leader")}", "-web.listen-address", address]);
-        using var http = new HttpClient();
-
-        try
-        {
-            await Eventually.HoldsAsync("the exporter to count two keys", async () =>
-            {
-                try
-                {
-                    var metrics = await http.GetStringAsync($"http://{address}/metrics");
-                    return metrics.Contains("redis_db_keys{db=\"db0\"} 2\n", StringComparison.Ordinal);
-                }
-                catch (HttpRequestException)
-                {
-                    return false; // It is yet to listen.
-                }
-            });
-        }
-        finally
-        {
-            exporter.Kill();
-        }
-    }
-
-    [ToolFact("valkey-cli")]
-    public async Task The_tool_of_Valkey_finds_the_largest_keys()
-    {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("FLUSHALL");
-        await client.AskAsync("MSET small 1 large 1234567890");
-
-        var found = await CommandLine.RunAsync(
-            RedisServer.FindTool("valkey-cli")!, ["-p", $"{cluster.PortOf("leader")}", "--bigkeys"], TimeSpan.FromMinutes(1));
-
-        Assert.Contains("found '\"large\"' has 10 bytes", found.EnsureSuccess().Output, StringComparison.Ordinal);
-    }
-
     [Fact]
     public async Task Who_monitors_sees_what_others_do_and_no_passwords()
     {
@@ -142,11 +96,4 @@ public sealed class MonitoringTests(FlushedCluster cluster)
         await client.AskAsync("GET slow");
         Assert.Equal(":0", await client.AskAsync("SLOWLOG LEN"));
     }
-}
-
-/// <summary>A test that needs a program which people use with Redis.</summary>
-internal sealed class ToolFactAttribute : FactAttribute
-{
-    public ToolFactAttribute(string program) =>
-        Skip = RedisServer.FindTool(program) is null ? $"{program} is not installed; .ci/run installs it." : null;
 }

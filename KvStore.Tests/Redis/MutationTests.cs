@@ -1,4 +1,4 @@
-using KvStore.Node.Redis;
+using KvStore.Node.Redis.Commands;
 
 namespace KvStore.Tests.Redis;
 

@@ -404,9 +404,4 @@ public sealed class NewerCommandTests
     [Theory]
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
-
-    [NewestRedisTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) =>
-        await CommandTests.HoldsInRedisAsync(subject, table, RedisServer.Newest);
 }

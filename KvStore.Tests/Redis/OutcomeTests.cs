@@ -1,7 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using KvStore.Tests.Api;
-using KvStore.Tests.Store;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Redis;
 

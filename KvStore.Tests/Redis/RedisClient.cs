@@ -1,8 +1,6 @@
-using System.Globalization;
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
-using System.Text;
 
 namespace KvStore.Tests.Redis;
 

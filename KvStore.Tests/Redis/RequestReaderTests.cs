@@ -1,9 +1,6 @@
 using System.Buffers;
-using System.Text;
-using KvStore.Node.Loop;
-using KvStore.Node.Redis;
-using KvStore.Node.Redis.Protocol;
-using KvStore.Node.Store;
+using KvStore.Node.Redis.Commands;
+using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 

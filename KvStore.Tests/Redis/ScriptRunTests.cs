@@ -1,6 +1,6 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Redis.Scripts;
-using KvStore.Node.Store;
+using KvStore.Scripting;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 using Lua;
 

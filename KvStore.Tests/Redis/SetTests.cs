@@ -1,5 +1,3 @@
-using KvStore.Node.Redis;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Sets do what Redis's do.</summary>

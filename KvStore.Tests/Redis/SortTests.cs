@@ -77,10 +77,6 @@ public sealed class SortTests
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
 
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await CommandTests.HoldsInRedisAsync(subject, table);
-
     [Fact]
     public void A_large_value_takes_up_more_memory()
     {

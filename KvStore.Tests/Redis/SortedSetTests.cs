@@ -1,6 +1,5 @@
-using System.Globalization;
-using KvStore.Node.Store;
-using KvStore.Node.Types;
+using KvStore.Storage;
+using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 

@@ -160,10 +160,6 @@ public sealed class StreamTests
     [MemberData(nameof(Subjects))]
     public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
 
-    [RedisServerTheory]
-    [MemberData(nameof(Subjects))]
-    public async Task Redis_gives_these_replies(string subject, string table) => await CommandTests.HoldsInRedisAsync(subject, table);
-
     [Fact]
     public void The_cluster_time_makes_ids_that_never_go_back()
     {

@@ -145,14 +145,6 @@ public sealed class TrackingTests(FlushedCluster cluster)
     [MemberData(nameof(Talks))]
     public async Task A_client_is_told_as_by_Redis(string subject, string talk) => await HoldsAsync(cluster.PortOf("leader"), subject, talk);
 
-    [NewestRedisTheory]
-    [MemberData(nameof(Talks))]
-    public async Task Redis_tells_the_same(string subject, string talk)
-    {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        await HoldsAsync(server.Port, subject, talk);
-    }
-
     // Redis tells a client while it waits; here it keeps nothing then.
     [Fact]
     public async Task Who_waits_for_a_key_forgets_what_it_has_read()
@@ -238,7 +230,7 @@ public sealed class TrackingTests(FlushedCluster cluster)
         }
     }
 
-    private static async Task HoldsAsync(int port, string subject, string talk)
+    internal static async Task HoldsAsync(int port, string subject, string talk)
     {
         using var a = await RedisClient.ConnectAsync(port);
         using var b = await RedisClient.ConnectAsync(port);

@@ -1,5 +1,3 @@
-using KvStore.Tests.Api;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Who waits for an element of a list gets it, in turn, and nothing is lost on the way.</summary>

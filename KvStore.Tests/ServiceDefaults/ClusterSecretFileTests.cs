@@ -1,5 +1,5 @@
 using KvStore.ServiceDefaults.Configuration;
-using KvStore.Tests.Store;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.ServiceDefaults;
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using KvStore.Tests.Telemetry;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using KvStore.ServiceDefaults.Configuration;
 using KvStore.ServiceDefaults.Telemetry;
 using Microsoft.Extensions.Configuration;

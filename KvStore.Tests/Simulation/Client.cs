@@ -1,5 +1,4 @@
-using System.Text;
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,8 +1,7 @@
-using System.Globalization;
-using System.Text;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
-using KvStore.Node.Types;
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Simulation;
 

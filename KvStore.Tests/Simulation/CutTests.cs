@@ -19,7 +19,7 @@ public sealed class CutTests(ITestOutputHelper output)
     {
         var cuts = FairCuts();
         Assert.Equal((137, 500), (cuts.DistinctBy(cut => cut.Graph).Count(), cuts.Count));
-        var step = new LongFactAttribute().Skip is null ? 1 : 3;
+        var step = Environment.GetEnvironmentVariable("KVSTORE_ALL_PARTITIONS") == "1" ? 1 : 3;
         var (next, longest, faults) = (Random.Shared.Next(step), 0.0, new List<string>());
         SeedRunner.Run(() => next < cuts.Count ? (next += step) - step : null, Play, Environment.ProcessorCount);
         output.WriteLine($"{cuts.Count / step} cuts; at the longest {longest:0.0} s without a write.");

@@ -1,4 +1,4 @@
-using KvStore.Node.Loop;
+using KvStore.Node.Replication;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,4 +1,4 @@
-using KvStore.Node.Store;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 

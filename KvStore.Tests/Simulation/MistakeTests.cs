@@ -1,5 +1,4 @@
 #if FAULT_POINTS
-using KvStore.Node.Loop;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;

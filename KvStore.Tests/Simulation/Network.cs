@@ -1,5 +1,3 @@
-using KvStore.Node.Store;
-
 namespace KvStore.Tests.Simulation;
 
 /// <summary>

@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
-using System.Text;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 

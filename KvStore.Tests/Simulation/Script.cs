@@ -1,6 +1,5 @@
-using System.Text;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 

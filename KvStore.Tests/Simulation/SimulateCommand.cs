@@ -1,7 +1,3 @@
-using System.Diagnostics;
-using System.Globalization;
-using KvStore.Node.Loop;
-
 namespace KvStore.Tests.Simulation;
 
 /// <summary>Runs seeds from the console: for a while, from a seed on, or one seed with everything that happens in it.</summary>

@@ -1,6 +1,4 @@
-using System.Text;
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,5 +1,5 @@
-using KvStore.Node.Loop;
-using KvStore.Node.Store;
+using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Google.Protobuf;
 using KvStore.Tests.Telemetry.Wire;
 using Resource = KvStore.Tests.Telemetry.Wire.Resource;

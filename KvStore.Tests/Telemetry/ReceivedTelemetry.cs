@@ -1,5 +1,3 @@
-using System.Diagnostics;
-
 namespace KvStore.Tests.Telemetry;
 
 /// <summary>A span as it arrived over OTLP. Ids are lower-case hexadecimal, times exact to 100 ns.</summary>

@@ -1,5 +1,4 @@
 using KvStore.Node.Peers;
-using KvStore.Raft;
 
 namespace KvStore.Tests.Transport;
 

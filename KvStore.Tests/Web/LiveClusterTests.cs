@@ -40,7 +40,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
         Assert.Equal(last.ConfirmedBy[2].Follower, new WriteTimeline(story).Last!.Follower);
     }
 
-    [LongFact]
+    [Fact]
     public async Task A_leader_that_is_cut_off_is_not_shown_as_dead_and_another_one_gets_the_writes()
     {
         var monitor = _web.Part<ClusterMonitor>();
@@ -72,7 +72,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
         Assert.Equal(_cluster.FollowerUrls[0], view.UrlOf(view.Nodes[1]));
     }
 
-    [LongFact]
+    [Fact]
     public async Task A_paused_follower_gives_stale_reads_until_it_is_resumed()
     {
         await PauseAsync("pause");

@@ -1,0 +1,237 @@
+using Lua;
+
+namespace KvStore.Scripting;
+
+/// <summary>Lua's <c>string</c>, within bounds.</summary>
+internal static class StringLibrary
+{
+    /// <summary>Joins texts and numbers: <c>a .. b .. c</c>.</summary>
+    public static readonly LuaFunction Join = Call.Function("concat", static call =>
+    {
+        var (parts, length) = (new string[call.Count], 0L);
+        for (var i = 0; i < parts.Length; i++)
+        {
+            parts[i] = Call.TextOf(call[i]) ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
+            length += parts[i].Length;
+        }
+
+        call.CheckLength(length);
+        return call.Return(string.Concat(parts));
+    });
+
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = Call.Functions(
+        ("byte", Byte), ("char", Char), ("find", static call => Find(call, isFind: true)), ("format", Format),
+        ("gfind", MatchAll), ("gmatch", MatchAll), ("gsub", Replace), ("len", static call => call.Return(call.Text(0).Length)),
+        ("lower", static call => Map(call, static sign => char.IsAsciiLetterUpper(sign) ? (char)(sign | 0x20) : sign)),
+        ("match", static call => Find(call, isFind: false)), ("rep", Repeat), ("reverse", Reverse), ("sub", Part),
+        ("upper", static call => Map(call, static sign => char.IsAsciiLetterLower(sign) ? (char)(sign & ~0x20) : sign)));
+
+    private static readonly SearchValues<char> PatternSigns = SearchValues.Create("^$*+?.([%-");
+    private static readonly SearchValues<char> FormatOptions = SearchValues.Create("-+ #0123456789.");
+
+    // Places count from 1, and those below 0 from the end.
+    private static (int Start, int Length) RangeOf(string text, int first, int last)
+    {
+        first = first < 0 ? Math.Max(text.Length + first + 1, 1) : Math.Max(first, 1);
+        last = last < 0 ? text.Length + last + 1 : Math.Min(last, text.Length);
+        return (first - 1, last < first ? 0 : last - first + 1);
+    }
+
+    private static int Part(Call call)
+    {
+        var text = call.Text(0);
+        var (start, length) = RangeOf(text, call.Integer(1), call.Integer(2, -1));
+        return call.ReturnText(length == 0 ? "" : text.Substring(start, length));
+    }
+
+    private static int Byte(Call call)
+    {
+        var (text, first) = (call.Text(0), call.Integer(1, 1));
+        var (start, length) = RangeOf(text, first, call.Integer(2, first));
+        return length > BaseLibrary.ResultsMax ? throw call.Error("string slice too long")
+            : call.Return([.. text.Substring(length == 0 ? 0 : start, length).Select(static sign => (LuaValue)(int)sign)]);
+    }
+
+    private static int Char(Call call) => call.Return(string.Concat(Enumerable.Range(0, call.Count).Select(i =>
+        unchecked((int)NumberText.Whole(call.Number(i))) is >= 0 and <= 255 and var code ? (char)code
+            : throw call.Error($"bad argument #{i + 1} to 'char' (invalid value)"))));
+
+    private static int Map(Call call, Func<char, char> map) =>
+        call.ReturnText(new string(Array.ConvertAll(call.Text(0).ToCharArray(), sign => map(sign))));
+
+    private static int Reverse(Call call)
+    {
+        var signs = call.Text(0).ToCharArray();
+        Array.Reverse(signs);
+        return call.ReturnText(new string(signs));
+    }
+
+    private static int Repeat(Call call)
+    {
+        var (text, count) = (call.Text(0), Math.Max(call.Integer(1), 0));
+        call.CheckLength((long)text.Length * count);
+        return call.Return(new StringBuilder().Insert(0, text, text.Length == 0 ? 0 : count).ToString());
+    }
+
+    private static int Find(Call call, bool isFind)
+    {
+        var (text, pattern, start) = (call.Text(0), call.Text(1), call.Integer(2, 1));
+        start = Math.Clamp(start < 0 ? text.Length + start : start - 1, 0, text.Length); // Later versions find nothing behind the end.
+        if (isFind && (call[3].ToBoolean() || !pattern.AsSpan().ContainsAny(PatternSigns)))
+        {
+            call.ScriptRun.Spend(text.Length / 1_000);
+            var at = text.IndexOf(pattern, start, StringComparison.Ordinal);
+            return at < 0 ? call.Return(LuaValue.Nil) : call.Return(at + 1, at + pattern.Length);
+        }
+
+        var search = new Pattern(call, text, pattern);
+        return search.Find(start) is not { } match ? call.Return(LuaValue.Nil)
+            : call.Return(isFind ? [match.Start + 1, match.End, .. search.Values(match, withWhole: false)] : search.Values(match));
+    }
+
+    private static int MatchAll(Call call)
+    {
+        var (text, pattern, start) = (call.Text(0), call.Text(1), 0);
+        return call.Return(Call.Function("gmatch", next =>
+        {
+            var search = new Pattern(next, text, pattern);
+            if (start > text.Length || search.Find(start) is not { } match)
+            {
+                return next.Return(LuaValue.Nil);
+            }
+
+            start = match.End + (match.End == match.Start ? 1 : 0);
+            return next.Return(search.Values(match));
+        }));
+    }
+
+    private static int Replace(Call call)
+    {
+        var (text, pattern, by, left) = (call.Text(0), call.Text(1), call[2], call.Integer(3, int.MaxValue));
+        if (by.Type is not (LuaValueType.Function or LuaValueType.Table) && Call.TextOf(by) is null)
+        {
+            throw call.BadArgument(2, "string/function/table");
+        }
+
+        var (search, result, count, at) = (new Pattern(call, text, pattern), new StringBuilder(), 0, 0);
+        while (count < left && at <= text.Length && search.Find(at) is { } match)
+        {
+            count++;
+            result.Append(text, at, match.Start - at).Append(ReplacementOf(call, search, match, by));
+            call.CheckGrowing(result.Length);
+            at = match.End;
+            if (match.End == match.Start)
+            {
+                result.Append(text, at, at < text.Length ? 1 : 0);
+                at++;
+            }
+
+            if (pattern.StartsWith('^'))
+            {
+                break;
+            }
+        }
+
+        result.Append(text, Math.Min(at, text.Length), Math.Max(text.Length - at, 0));
+        call.CheckLength(result.Length);
+        return call.Return(result.ToString(), count);
+    }
+
+    private static string ReplacementOf(Call call, Pattern search, (int Start, int End) match, LuaValue by)
+    {
+        if (Call.TextOf(by) is { } text)
+        {
+            return text.Contains('%', StringComparison.Ordinal) ? Fill(call, search, match, text) : text;
+        }
+
+        var value = by.TryRead<LuaTable>(out var table) ? table[search.Value(0, match)]
+            : call.Run(by, search.Values(match)) is [var first, ..] ? first
+            : LuaValue.Nil;
+        return !value.ToBoolean() ? search.Whole(match)
+            : Call.TextOf(value) ?? throw call.Error($"invalid replacement value (a {value.TypeToString()})");
+    }
+
+    // %0 to %9 are the match and its captures, and %% is one sign.
+    private static string Fill(Call call, Pattern search, (int Start, int End) match, string text)
+    {
+        var result = new StringBuilder();
+        for (var i = 0; i < text.Length; i++)
+        {
+            if (text[i] != '%' || ++i == text.Length || !char.IsAsciiDigit(text[i]))
+            {
+                result.Append(i < text.Length ? text[i] : '%');
+            }
+            else
+            {
+                result.Append(text[i] == '0' ? search.Whole(match) : Call.TextOf(search.Value(text[i] - '1', match)));
+                call.CheckGrowing(result.Length);
+            }
+        }
+
+        return result.ToString();
+    }
+
+    private static int Format(Call call)
+    {
+        var (format, result, next) = (call.Text(0), new StringBuilder(), 1);
+        for (var i = 0; i < format.Length; i++)
+        {
+            if (format[i] != '%' || format.AsSpan(i + 1).StartsWith("%"))
+            {
+                result.Append(format[i]);
+                i += format[i] == '%' ? 1 : 0;
+            }
+            else
+            {
+                var end = format.AsSpan(++i).IndexOfAnyExcept(FormatOptions) + i;
+                result.Append(FormatOne(call, next++, format[i..Math.Max(end, i)], end < i ? '\0' : format[end]));
+                i = end;
+            }
+
+            call.CheckGrowing(result.Length);
+        }
+
+        return call.ReturnText(result.ToString());
+    }
+
+    /// <param name="options">Flags, the least width, and a precision behind a point.</param>
+    private static string FormatOne(Call call, int index, string options, char kind)
+    {
+        var flags = options[..^options.TrimStart("-+ #0".ToCharArray()).Length];
+        var sizes = options[flags.Length..].Split('.');
+        if (sizes.Length > 2 || sizes.Any(size => size.Length > 2))
+        {
+            throw call.Error("invalid format (width or precision too long)");
+        }
+
+        var (width, isNumber) = (int.Parse($"0{sizes[0]}", CultureInfo.InvariantCulture), kind is not ('c' or 's' or 'q'));
+        int? precision = sizes.Length == 1 ? null : int.Parse($"0{sizes[1]}", CultureInfo.InvariantCulture);
+        var text = kind switch
+        {
+            'd' or 'i' => NumberText.Whole(call.Number(index)).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'u' => ((ulong)NumberText.Whole(call.Number(index))).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'o' => Convert.ToString(NumberText.Whole(call.Number(index)), 8).PadLeft(precision ?? 0, '0'),
+            'x' or 'X' => (Has('#') ? $"0{kind}" : "")
+                + NumberText.Whole(call.Number(index)).ToString($"{kind}{precision}", CultureInfo.InvariantCulture),
+            'f' => NumberText.Fixed(call.Number(index), precision ?? 6),
+            'e' => NumberText.Scientific(call.Number(index), precision ?? 6),
+            'E' => NumberText.Scientific(call.Number(index), precision ?? 6).ToUpperInvariant(),
+            'g' => NumberText.General(call.Number(index), precision ?? 6),
+            'G' => NumberText.General(call.Number(index), precision ?? 6).ToUpperInvariant(),
+            'c' => $"{(char)(byte)call.Integer(index)}",
+            's' => call.Text(index) is var value && precision < value.Length ? value[..precision.Value] : value,
+            'q' => Quote(call.Text(index)),
+            _ => throw call.Error($"invalid option '%{kind}' to 'format'"),
+        };
+        text = (isNumber && text[0] != '-' ? Has('+') ? "+" : Has(' ') ? " " : "" : "") + text;
+        var sign = text is ['-' or '+' or ' ', ..] ? 1 : 0;
+        return Has('-') ? text.PadRight(width)
+            : isNumber && Has('0') ? text[..sign] + text[sign..].PadLeft(Math.Max(width - sign, 0), '0')
+            : text.PadLeft(width);
+
+        bool Has(char flag) => flags.Contains(flag, StringComparison.Ordinal);
+    }
+
+    private static string Quote(string text) =>
+        $"\"{text.Replace("\\", "\\\\").Replace("\"", "\\\"").Replace("\n", "\\\n").Replace("\r", "\\r").Replace("\0", "\\000")}\"";
+}

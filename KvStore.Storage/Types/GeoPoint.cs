@@ -1,0 +1,126 @@
+namespace KvStore.Storage.Types;
+
+/// <summary>A place on the earth, in degrees.</summary>
+internal readonly record struct GeoPoint(double Longitude, double Latitude)
+{
+    /// <summary>How many bits of a score each of the two has. They take turns, so what is near has a similar score.</summary>
+    public const int Steps = 26;
+
+    public const double LongitudeMax = 180;
+    public const double LatitudeMax = 85.05112878; // As on the maps of the web.
+    public const double EarthRadius = 6_372_797.560856; // In metres.
+
+    private const string Base32 = "0123456789bcdefghjkmnpqrstuvwxyz";
+
+    public bool IsOnMap => Math.Abs(Longitude) <= LongitudeMax && Math.Abs(Latitude) <= LatitudeMax;
+
+    public ulong Score => Interleave(LatitudeMax);
+
+    /// <summary>The middle of the cell that a score stands for.</summary>
+    public static GeoPoint Of(double score)
+    {
+        var (west, south, east, north) = BordersOf(
+            score < 0 ? (ulong)(long)score : score < ulong.MaxValue ? (ulong)score : 0, Steps); // As C has it on most machines.
+        return new GeoPoint(Math.Min((west + east) / 2, LongitudeMax), Math.Min((south + north) / 2, LatitudeMax));
+    }
+
+    /// <summary>Whether a score stands for one, and not for what lies beyond the map.</summary>
+    public static bool IsPlace(double score) =>
+        score < 1UL << (2 * Steps) || (BordersOf((ulong)score, Steps) is var (west, south, _, _) && west <= LongitudeMax && south <= LatitudeMax);
+
+    /// <summary>The borders of a cell whose number has some of the steps of a score.</summary>
+    public static (double West, double South, double East, double North) BordersOf(ulong cell, int steps)
+    {
+        var (x, y, size) = (0UL, 0UL, (double)(1UL << steps));
+        for (var i = 0; i < 32; i++)
+        {
+            x |= ((cell >> ((2 * i) + 1)) & 1) << i;
+            y |= ((cell >> (2 * i)) & 1) << i;
+        }
+
+        return (At(x, LongitudeMax), At(y, LatitudeMax), At(x + 1, LongitudeMax), At(y + 1, LatitudeMax));
+
+        double At(ulong place, double max) => -max + (place / size * (2 * max));
+    }
+
+    /// <summary>The way over the surface, in metres.</summary>
+    public double DistanceTo(GeoPoint other)
+    {
+        const double Radian = Math.PI / 180;
+        var (latitude, otherLatitude) = (Latitude * Radian, other.Latitude * Radian);
+        var u = Math.Sin((otherLatitude - latitude) / 2);
+        var v = Math.Sin(((other.Longitude * Radian) - (Longitude * Radian)) / 2);
+        return v == 0 ? EarthRadius * Math.Abs(otherLatitude - latitude)
+            : 2 * EarthRadius * Math.Asin(Math.Sqrt((u * u) + (Math.Cos(latitude) * Math.Cos(otherLatitude) * v * v)));
+    }
+
+    /// <summary>The geohash that other programs know, which reaches to the poles.</summary>
+    public string ToHash()
+    {
+        var bits = Interleave(latitudeMax: 90);
+        var signs = Enumerable.Range(1, 10).Select(i => Base32[(int)(bits >> ((2 * Steps) - (5 * i))) & 31]);
+        return $"{string.Concat(signs)}0"; // Two bits are left for the last sign, and not told.
+    }
+
+    private ulong Interleave(double latitudeMax)
+    {
+        var (x, y, bits) = (Place(Longitude, LongitudeMax), Place(Latitude, latitudeMax), 0UL);
+        for (var i = 0; i <= Steps; i++) // What lies on the last border has one more bit.
+        {
+            bits |= (((x >> i) & 1) << ((2 * i) + 1)) | (((y >> i) & 1) << (2 * i));
+        }
+
+        return bits;
+
+        static ulong Place(double degrees, double max) =>
+            (ulong)((degrees + max) / (2 * max) * (1UL << Steps));
+    }
+}
+
+/// <summary>A circle or a rectangle on the earth.</summary>
+/// <param name="Width">In metres, as the height; both are the diameter of a circle.</param>
+internal sealed record GeoArea(GeoPoint Center, double Width, double Height, bool IsRound)
+{
+    public bool Contains(GeoPoint point) => IsRound ? Center.DistanceTo(point) <= Width / 2
+        : Center.DistanceTo(Center with { Latitude = point.Latitude }) <= Height / 2
+            && point.DistanceTo(point with { Longitude = Center.Longitude }) <= Width / 2;
+
+    /// <summary>The scores that its points may have; those of others may be among them.</summary>
+    public List<(ulong From, ulong End)> FindScores()
+    {
+        var up = Math.Min(double.RadiansToDegrees(Height / 2 / GeoPoint.EarthRadius), 90);
+        var (south, north) = (Center.Latitude - up, Center.Latitude + up);
+        var nearestToPole = Math.Min(Math.Max(-south, north), 90);
+
+        // There the meridians are closest to each other.
+        var turn = Math.Sin(Math.Min(Width / 4 / GeoPoint.EarthRadius, Math.PI / 2)) / Math.Cos(double.DegreesToRadians(nearestToPole));
+        var aside = turn < 1 ? 2 * double.RadiansToDegrees(Math.Asin(turn)) : GeoPoint.LongitudeMax;
+        var ranges = new List<(ulong From, ulong End)> { (1UL << (2 * GeoPoint.Steps), 1UL << (2 * (GeoPoint.Steps + 1))) }; // The last borders.
+        Add(cell: 0, steps: 0);
+        return ranges;
+
+        // Cells that are not larger than the area, and not much smaller.
+        void Add(ulong cell, int steps)
+        {
+            var borders = GeoPoint.BordersOf(cell, steps);
+            var away = Math.Abs(((borders.West + borders.East) / 2) - Center.Longitude);
+            away = Math.Min(away, 360 - away) - ((borders.East - borders.West) / 2);
+            if (away > aside || borders.South > north || borders.North < south)
+            {
+                return;
+            }
+
+            if (steps == GeoPoint.Steps || borders.East - borders.West <= aside || borders.North - borders.South <= up)
+            {
+                var shift = 2 * (GeoPoint.Steps - steps);
+                ranges.Add((cell << shift, (cell + 1) << shift));
+                return;
+            }
+
+            for (var part = 0UL; part < 4; part++)
+            {
+                Add((cell << 2) | part, steps + 1);
+            }
+        }
+    }
+}

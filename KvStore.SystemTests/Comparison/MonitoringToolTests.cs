@@ -1,0 +1,54 @@
+using KvStore.Tests.Redis;
+
+namespace KvStore.SystemTests.Comparison;
+
+/// <summary>Runs monitoring tools that are made for Redis against a cluster.</summary>
+[Collection(FlushedCluster.Name)]
+public sealed class MonitoringToolTests(FlushedCluster cluster)
+{
+    [Fact]
+    public async Task Prometheus_sees_how_many_keys_there_are()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        await client.AskAsync("FLUSHALL");
+        await client.AskAsync("MSET a 1 b 2");
+        var address = $"127.0.0.1:{FreePort.Take()}";
+        using var exporter = Process.Start(
+            RedisServer.FindTool("prometheus-redis-exporter")!,
+            ["-redis.addr", $"redis://127.0.0.1:{cluster.PortOf("leader")}", "-web.listen-address", address]);
+        using var http = new HttpClient();
+
+        try
+        {
+            await Eventually.HoldsAsync("the exporter to count two keys", async () =>
+            {
+                try
+                {
+                    var metrics = await http.GetStringAsync($"http://{address}/metrics");
+                    return metrics.Contains("redis_db_keys{db=\"db0\"} 2\n", StringComparison.Ordinal);
+                }
+                catch (HttpRequestException)
+                {
+                    return false; // It is yet to listen.
+                }
+            });
+        }
+        finally
+        {
+            exporter.Kill();
+        }
+    }
+
+    [Fact]
+    public async Task The_tool_of_Valkey_finds_the_largest_keys()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        await client.AskAsync("FLUSHALL");
+        await client.AskAsync("MSET small 1 large 1234567890");
+
+        var found = await CommandLine.RunAsync(
+            RedisServer.FindTool("valkey-cli")!, ["-p", $"{cluster.PortOf("leader")}", "--bigkeys"], TimeSpan.FromMinutes(1));
+
+        Assert.Contains("found '\"large\"' has 10 bytes", found.EnsureSuccess().Output, StringComparison.Ordinal);
+    }
+}

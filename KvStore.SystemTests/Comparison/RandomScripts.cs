@@ -1,0 +1,75 @@
+namespace KvStore.SystemTests.Comparison;
+
+/// <summary>Small scripts: a command that a client sends too, and expressions made of everything that Lua has there.</summary>
+internal static class RandomScripts
+{
+    /// <summary>Names all that scripts can call.</summary>
+    public const string ListFunctions = """
+        local names = {}
+        for library, members in pairs(_G) do
+            if type(members) == 'table' and library ~= '_G' then
+                for name, member in pairs(members) do
+                    if type(member) == 'function' then names[#names + 1] = library .. '.' .. name end
+                end
+            elseif type(members) == 'function' then
+                names[#names + 1] = library
+            end
+        end
+        table.sort(names)
+        return names
+        """;
+
+    /// <summary>They pass their arguments on.</summary>
+    public static readonly string[] Callers =
+    [
+        "return redis.call(unpack(ARGV))",
+        "return redis.pcall(unpack(ARGV))",
+        "redis.setresp(3) return redis.call(unpack(ARGV))",
+        "local it = redis.pcall(unpack(ARGV)) return {type(it), (type(it) == 'string' or type(it) == 'table' and it.err) and it}",
+    ];
+
+    private const string Show = """
+        local function show(value)
+            if type(value) == 'number' then return string.format('%.17g', value) end
+            if type(value) == 'string' then return '"' .. value .. '"' end
+            if value == cjson.null then return 'null' end
+            if type(value) ~= 'table' then return type(value) == 'boolean' and tostring(value) or type(value) end
+            local parts = {}
+            for key, part in pairs(value) do parts[#parts + 1] = show(key) .. '=' .. show(part) end
+            table.sort(parts)
+            return '{' .. table.concat(parts, ' ') .. '}'
+        end
+        local results = {pcall(function() return EXPRESSION end)}
+        if not results[1] then return {err = 'ERR ' .. tostring(results[2])} end
+        return show(results)
+        """;
+
+    private static readonly string[] Values =
+    [
+        "nil", "true", "false", "0", "1", "2", "3", "-1", "0.1", "3.7", "-3.7", "100", "255", "256", "1e15", "2^53", "-2^31", "2^32",
+        "1/0", "-1/0", "0/0", "''", "'a'", "'abc'", "'10'", "'0x1F'", "' 5 '", "'1e2'", "'%d'", "'%5.2f'", "'%s'", "'%q'", "'%x'", "'%g'",
+        "'%-5d|'", "'%a+'", "'(b)(.)'", "'.'", "'[a-c]*'", "'^a'", "'%1'", "'\\1\\255é'", "'a,b,c'", "'[1,2.5,null]'",
+        "'{\"a\":{\"b\":[]}}'", "'>I2'", "'bB'", "'<i4s'", "'\\1\\2\\3\\4\\5'", "{}", "{1,2,3}", "{1,nil,3}", "{a=1}", "{3,1,2}",
+        "{'b','a'}", "{1,{2,'x'}}", "{ok='fine'}", "{err='bad'}", "{double=1.5}", "{[5]=1}", "cjson.null",
+        "function(a, b) return a end", "function(a, b) return a > b end",
+    ];
+
+    private static readonly string[] Operators = ["+", "-", "*", "/", "^", "..", "==", "~=", "<", "<=", "and", "or"];
+
+    /// <summary>Makes a script that returns an expression, or shows what it is.</summary>
+    public static string Make(Random random, string[] functions)
+    {
+        var expression = Express(depth: 3).Replace("(-0)", "0", StringComparison.Ordinal); // Where Lua has met -0, it takes 0 for that too.
+        return random.Next(3) == 0 ? $"return {expression}" : Show.Replace("EXPRESSION", expression, StringComparison.Ordinal);
+
+        string Express(int depth) => (depth == 0 ? 0 : random.Next(6)) switch
+        {
+            0 => random.GetItems(Values, 1)[0],
+            1 => $"({Express(depth - 1)} {random.GetItems(Operators, 1)[0]} {Express(depth - 1)})",
+            2 => $"({random.GetItems(["-", "#", "not "], 1)[0]}{Express(depth - 1)})",
+            _ => $"{random.GetItems(functions, 1)[0]}({List(random.Next(4), depth - 1)})",
+        };
+
+        string List(int count, int depth) => string.Join(", ", Enumerable.Range(0, count).Select(_ => Express(depth)));
+    }
+}

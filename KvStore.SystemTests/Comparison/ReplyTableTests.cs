@@ -1,0 +1,88 @@
+using Google.Protobuf;
+using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Commands;
+using KvStore.Resp;
+using KvStore.Tests.Redis;
+
+namespace KvStore.SystemTests.Comparison;
+
+/// <summary>Checks the expected replies in KvStore.Tests against a real Redis.</summary>
+public sealed class ReplyTableTests
+{
+    [Theory]
+    [MemberData(nameof(BitTests.Subjects), MemberType = typeof(BitTests))]
+    [MemberData(nameof(CommandTests.Subjects), MemberType = typeof(CommandTests))]
+    [MemberData(nameof(DumpTests.Subjects), MemberType = typeof(DumpTests))]
+    [MemberData(nameof(HyperLogLogTests.Subjects), MemberType = typeof(HyperLogLogTests))]
+    [MemberData(nameof(NewerCommandTests.Subjects), MemberType = typeof(NewerCommandTests))]
+    [MemberData(nameof(SortTests.Subjects), MemberType = typeof(SortTests))]
+    [MemberData(nameof(StreamTests.Subjects), MemberType = typeof(StreamTests))]
+    [MemberData(nameof(UserTests.Subjects), MemberType = typeof(UserTests))]
+    public async Task Redis_gives_these_replies(string subject, string table)
+    {
+        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        await CommandTests.HoldsAsync(server.Port, subject, table);
+    }
+
+    [Fact]
+    public async Task Redis_gives_these_replies_to_functions()
+    {
+        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        using var client = await RedisClient.ConnectAsync(server.Port);
+        foreach (var (command, reply) in FunctionTests.Table)
+        {
+            Assert.Equal($"{command} → {reply}", $"{command} → {await client.AskAsync(command)}");
+        }
+    }
+
+    [Theory]
+    [MemberData(nameof(TrackingTests.Talks), MemberType = typeof(TrackingTests))]
+    public async Task Redis_tells_the_same(string subject, string talk)
+    {
+        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        await TrackingTests.HoldsAsync(server.Port, subject, talk);
+    }
+
+    [Fact]
+    public async Task Every_command_needs_the_rights_that_it_needs_in_Redis()
+    {
+        string[] special =
+        [
+            "set 1 2 get", "bitfield 1 get u8 0", "bitfield 1 set u8 0 1", "sort 1 store 2", "sort 1 by store get store store 2",
+            "georadius 1 0 0 1 m store 2", "georadiusbymember 1 a 1 m count 1 storedist 2", "xread count 1 streams 1 2 0 0",
+            "xreadgroup group streams c streams 1 >", "eval x 2 1 2", "eval_ro x 0 1", "fcall x 1 1", "zunionstore 2 1 1",
+            "lmpop 2 1 2 left", "msetex 1 1 2", "mset 1 1 2 2", "pfmerge 1 2", "copy 1 2", "bitop and 1 2", "publish 2 1", "subscribe 1 2",
+            "psubscribe 1",
+        ];
+        string[] own = ["sentinel", "post", "host:"];
+        var commands = Command.All.Where(command => !own.Contains(command.Name)).SelectMany(command =>
+            command.Subcommands is [] ? [command.Name] : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
+        string[] rules =
+        [
+            "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
+            .. CommandRule.AllCategories.Select(category => $"~* &* +@{CommandRule.NameOf(category)}"),
+            "~* &* +get +config|get -@read +client",
+        ];
+        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        using var redis = await RedisClient.ConnectAsync(server.Port);
+        foreach (var rule in rules)
+        {
+            var user = new User("ana", ByteString.Empty);
+            Assert.All(rule.Split(' '), word => Assert.Null(user.Apply(word)));
+            Assert.Equal("+OK", await redis.AskAsync($"ACL SETUSER ana reset {rule}"));
+            foreach (var request in commands.Concat(special))
+            {
+                var (asked, reply) = (request, await redis.AskAsync($"ACL DRYRUN ana {request}"));
+                while (reply.StartsWith("-ERR wrong number", StringComparison.Ordinal))
+                {
+                    reply = await redis.AskAsync($"ACL DRYRUN ana {asked += " 1"}");
+                }
+
+                var words = asked.Split(' ').Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word)).ToArray();
+                var denial = user.Deny(Command.Find(words[0].Span)!, Arguments.Of(words))?.DescribeFor(user);
+                Assert.Equal(
+                    $"{rule}: {asked}: {reply}", $"{rule}: {asked}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
+            }
+        }
+    }
+}

@@ -1,0 +1,33 @@
+using CSRedis;
+using KvStore.Tests.Integration;
+
+namespace KvStore.SystemTests.Libraries;
+
+/// <summary>Clients beside StackExchange.Redis.</summary>
+internal static class Clients
+{
+    public static async Task<Func<Task>> CsRedisAsync(Cluster cluster)
+    {
+        var client = new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.RedisAddressOf(node).Authority)]);
+        Assert.True(await client.SetAsync("by CSRedis", "Orhei"));
+
+        return async () =>
+        {
+            using (client)
+            {
+                await Eventually.HoldsAsync("a write on the new leader", async () =>
+                {
+                    try
+                    {
+                        return await client.SetAsync("by CSRedis", "Soroca");
+                    }
+                    catch (Exception)
+                    {
+                        return false; // It has no exceptions of its own.
+                    }
+                });
+                Assert.Equal("Soroca", await client.GetAsync("by CSRedis"));
+            }
+        };
+    }
+}

@@ -1,0 +1,46 @@
+using KvStore.Tests.Integration;
+using RedisRateLimiting;
+using StackExchange.Redis;
+
+namespace KvStore.SystemTests.Libraries;
+
+/// <summary>Limits that hold for all servers together.</summary>
+internal static class RateLimits
+{
+    private const int Permits = 5;
+
+    public static async Task<Func<Task>> FixedWindowAsync(Cluster cluster)
+    {
+        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
+        var options = new RedisFixedWindowRateLimiterOptions
+        {
+            ConnectionMultiplexerFactory = () => redis,
+            PermitLimit = Permits,
+            Window = TimeSpan.FromMinutes(10),
+        };
+        await using var limiter = new RedisFixedWindowRateLimiter<string>("a client", options);
+        Assert.True(await IsAllowedAsync(limiter) && await IsAllowedAsync(limiter));
+
+        return async () =>
+        {
+            using (redis)
+            {
+                await using var other = new RedisFixedWindowRateLimiter<string>("a client", options);
+                var allowed = 2;
+                while (await Eventually.SucceedsAsync(() => IsAllowedAsync(other)))
+                {
+                    allowed++;
+                }
+
+                // One whose reply was lost may have been counted.
+                Assert.InRange(allowed, Permits - 1, Permits);
+            }
+        };
+    }
+
+    private static async Task<bool> IsAllowedAsync(RedisFixedWindowRateLimiter<string> limiter)
+    {
+        using var lease = await limiter.AcquireAsync();
+        return lease.IsAcquired;
+    }
+}

@@ -1,0 +1,37 @@
+namespace KvStore.SystemTests;
+
+/// <summary>
+/// Locates the programs and folders that the system tests need. A missing prerequisite fails the test with
+/// instructions; nothing is skipped. <c>.ci/nightly</c> installs them all.
+/// </summary>
+internal static class Prerequisites
+{
+    /// <summary>The path of <c>redis-server</c>, which must be the version that KvStore claims to be.</summary>
+    public static string RedisServer => FindProgram("redis-server");
+
+    /// <summary>The path of <c>valkey-server</c>.</summary>
+    public static string ValkeyServer => FindProgram("valkey-server");
+
+    /// <summary>The path of Chromium.</summary>
+    public static string Chromium => GetVariable("KVSTORE_CHROMIUM", "the path of Chromium");
+
+    /// <summary>The folder that holds the published node of the last release.</summary>
+    public static string LastRelease => GetVariable("KVSTORE_LAST_RELEASE", "the last release's published node");
+
+    /// <summary>The <c>node_modules</c> folder installed from <c>Libraries/package.json</c>.</summary>
+    public static string NodeModules => GetVariable("KVSTORE_NODE_MODULES", "the installed node_modules folder");
+
+    /// <summary>Returns the path of a program on the <c>PATH</c>.</summary>
+    /// <exception cref="InvalidOperationException">The program is not installed.</exception>
+    public static string FindProgram(string name) =>
+        (Environment.GetEnvironmentVariable("PATH") ?? "")
+            .Split(Path.PathSeparator)
+            .Select(folder => Path.Combine(folder, name))
+            .FirstOrDefault(File.Exists)
+        ?? throw new InvalidOperationException($"{name} is not on the PATH. Install it, or run .ci/nightly.");
+
+    private static string GetVariable(string name, string meaning) =>
+        Environment.GetEnvironmentVariable(name) is { Length: > 0 } value
+            ? value
+            : throw new InvalidOperationException($"Set {name} to {meaning}, or run .ci/nightly.");
+}

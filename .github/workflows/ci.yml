@@ -17,5 +17,4 @@ jobs:
       - uses: actions/setup-dotnet@v4
         with:
           dotnet-version: 10.0.x
-      - run: sudo apt-get update && sudo apt-get install --yes redis-server python3-redis
       - run: bash .ci/run

@@ -29,7 +29,7 @@ public static class KvStoreBuilderExtensions
         var cluster = builder.AddResource(resource)
             .WithInitialState(new() { ResourceType = "KvStore", Properties = [], State = KnownResourceStates.NotStarted })
             .WithIconName("DatabaseMultiple")
-            .WithHealthCheck(ClusterParts.CheckOf(resource))
+            .WithHealthCheck(ClusterResourceExtensions.CheckOf(resource))
             .WithLag(0, 0)
             .OnInitializeResource(RunAsync)
             .WithCertificate()
@@ -113,7 +113,7 @@ public static class KvStoreBuilderExtensions
     {
         for (var shown = ""; ; await Task.Delay(ShowPeriod, stopping))
         {
-            var words = $"{await ClusterView.ReadAsync(cluster, stopping)}";
+            var words = $"{await ClusterStatus.ReadAsync(cluster, stopping)}";
             if (words != shown)
             {
                 shown = words;

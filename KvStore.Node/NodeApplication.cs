@@ -22,7 +22,7 @@ namespace KvStore.Node;
 /// <summary>Puts a node together: one process, one store, and any role that the cluster gives it.</summary>
 internal static class NodeApplication
 {
-    private const int HttpUnreadBytesMax = 64 << 10;
+    private const int MaxUnsentHttpBytes = 64 << 10;
 
     /// <summary>Builds the node that the environment, or <paramref name="args"/> (such as <c>--NODE_ID=leader</c>), describes.</summary>
     /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is missing or out of its range.</exception>
@@ -43,8 +43,8 @@ internal static class NodeApplication
         builder.Services.AddNode(options);
 
         var app = builder.Build();
-        app.Logger.StoreOpened(options.NodeId, app.Services.GetRequiredService<NodeLoop>().Status.StoreId, options.DataDirectory);
-        app.Logger.ClientsMax(Clients.Max, Clients.FilesMax);
+        app.Logger.StoreOpened(options.NodeId, app.Services.GetRequiredService<ReplicationLoop>().Status.StoreId, options.DataDirectory);
+        app.Logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
         if (options.ClusterSecret is null)
         {
             app.Logger.NoClusterSecret();
@@ -52,23 +52,23 @@ internal static class NodeApplication
 
         if (options.Certificates is { } certificates)
         {
-            certificates.WhenRefused = app.Logger.CertificatesRefused;
+            certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
         }
 
         app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
         app.UseProblemDetails();
-        app.UseRequestLine();
+        app.UseRequestRewriting();
         app.UseRouting();
         app.MapDefaultEndpoints(mapHealth: false);
         app.MapOpenApi("/openapi/v1.json");
-        app.MapCluster();
-        app.MapKeys();
+        app.MapClusterEndpoints();
+        app.MapReadEndpoints();
         WriteEndpoints.Map(app);
         WatchEndpoint.Map(app);
-        app.MapWriteReports();
-        app.MapSettings();
-        app.MapAdmin();
-        app.MapReplicate();
+        app.MapWriteReportEndpoints();
+        app.MapConfigEndpoints();
+        app.MapAdminEndpoints();
+        app.MapReplicateEndpoint();
         return app;
     }
 
@@ -80,24 +80,24 @@ internal static class NodeApplication
         if (!options.UsesRuntimeSockets)
         {
             services.AddSingleton<IConnectionListenerFactory>(
-                provider => ActivatorUtilities.CreateInstance<SocketTransport>(provider, HttpUnreadBytesMax));
+                provider => ActivatorUtilities.CreateInstance<SocketTransport>(provider, MaxUnsentHttpBytes));
         }
 
-        services.AddSingleton<NodeLoop>();
-        services.AddSingleton<Broadcast>();
-        services.AddSingleton<PeerLinks>();
-        services.AddHostedService(provider => provider.GetRequiredService<PeerLinks>());
-        services.AddSingleton<Clients>();
-        services.AddOptions<KestrelServerOptions>().Configure<Clients>(static (kestrel, clients) => kestrel.ConfigureEndpointDefaults(
-            endpoint => endpoint.Use(next => connection => clients.ServeHttpAsync(connection, next, PeerLinks.Protocol))));
+        services.AddSingleton<ReplicationLoop>();
+        services.AddSingleton<PubSubRelay>();
+        services.AddSingleton<PeerConnectionManager>();
+        services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());
+        services.AddSingleton<ClientConnections>();
+        services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(static (kestrel, clients) => kestrel.ConfigureEndpointDefaults(
+            endpoint => endpoint.Use(next => connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol))));
         services.AddOptions<KestrelServerOptions>().Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
-        services.AddSingleton<Users>();
-        services.AddSingleton<Channels>();
-        services.AddSingleton<Statistics>();
+        services.AddSingleton<UserStore>();
+        services.AddSingleton<PubSubBroker>();
+        services.AddSingleton<ServerStatistics>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton<NodeMetrics>();
-        services.AddSingleton<StateStream>();
+        services.AddSingleton<StateStreamer>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();
         services.ConfigureHttpJsonOptions(json =>
@@ -105,7 +105,7 @@ internal static class NodeApplication
             json.SerializerOptions.NumberHandling = JsonNumberHandling.Strict;
             ApiJson.Configure(json.SerializerOptions);
         });
-        services.AddDocument();
+        services.AddOpenApiDocument();
 
         // Writes in flight get their answer before the process ends.
         services.Configure<HostOptions>(host => host.ShutdownTimeout = options.WriteTimeout + TimeSpan.FromSeconds(5));
@@ -114,16 +114,16 @@ internal static class NodeApplication
     // Other nodes show a certificate, and hear in words what is wrong with it: see PeerLinks. Clients need none.
     private static void UseTls(HttpsConnectionAdapterOptions https, NodeOptions options)
     {
-        if (options.Certificates is { Own: not null } certificates)
+        if (options.Certificates is { LocalCertificate: not null } certificates)
         {
-            https.ServerCertificateSelector = (_, _) => certificates.Own!.TargetCertificate;
+            https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
             https.OnAuthenticate = (connection, tls) =>
             {
-                (tls.ServerCertificateSelectionCallback, tls.ServerCertificateContext) = (null, certificates.Own);
+                (tls.ServerCertificateSelectionCallback, tls.ServerCertificateContext) = (null, certificates.LocalCertificate);
                 tls.ClientCertificateRequired = true; // It is asked for; whoever shows none comes in as well.
                 tls.RemoteCertificateValidationCallback = (_, shown, chain, _) =>
                 {
-                    connection.Features.Set(ShownCertificate.Of(shown, chain));
+                    connection.Features.Set(RemoteCertificate.From(shown, chain));
                     return shown is null or X509Certificate2;
                 };
             };

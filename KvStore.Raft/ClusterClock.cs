@@ -1,9 +1,11 @@
+using System.Text.Json.Serialization;
+
 namespace KvStore.Raft;
 
 /// <summary>What a node takes the time to be.</summary>
-/// <param name="Ms">Milliseconds since 1970.</param>
-/// <param name="IsKnown">Whether it is the cluster's, heard from a leader since this process began; else it is the machine's own.</param>
-public readonly record struct ClockReading(long Ms, bool IsKnown);
+/// <param name="TimeMs">Milliseconds since 1970.</param>
+/// <param name="IsClusterTime">Whether it is the cluster's, heard from a leader since this process began; else it is the machine's own.</param>
+public readonly record struct ClockReading([property: JsonPropertyName("Ms")] long TimeMs, [property: JsonPropertyName("IsKnown")] bool IsClusterTime);
 
 /// <summary>
 /// The cluster's time, by which values end. It runs by elapsed time, so a step of anybody's wall clock changes nothing. The leader
@@ -16,53 +18,53 @@ internal sealed class ClusterClock(long floorMs)
     private const double DriftMax = 0.01;
 
     // What a new leader says may have been on its way for a while; if it differs by more, it is another time than what was heard before.
-    private static readonly TimeSpan OtherTime = RaftState.AnswerPatience;
+    private static readonly TimeSpan OtherTime = RaftState.ResponseTimeout;
 
     private TimeSpan _changedAt;
     private bool _isOfThisTerm;
 
     /// <summary>Whether a leader has told the time since this process began.</summary>
-    public bool IsKnown { get; private set; }
+    public bool IsSynchronized { get; private set; }
 
     /// <summary>The time since 1970, less the elapsed time.</summary>
     public TimeSpan Offset { get; private set; }
 
-    public long At(TimeSpan now) => (long)(now + Offset).TotalMilliseconds;
+    public long GetTimeMs(TimeSpan now) => (long)(now + Offset).TotalMilliseconds;
 
     /// <summary>Until a leader is heard, the machine's own clock is the best guess.</summary>
-    public void Guess(long wallMs, TimeSpan now)
+    public void ObserveWallClock(long wallMs, TimeSpan now)
     {
-        if (!IsKnown || Mistakes.Has(Mistake.WallClockLeads))
+        if (!IsSynchronized || BugInjection.IsActive(InjectedBug.WallClockIsClusterTime))
         {
             Set(Math.Max(wallMs, floorMs), now);
         }
     }
 
-    public void BeginTerm() => _isOfThisTerm = false;
+    public void OnNewTerm() => _isOfThisTerm = false;
 
     /// <summary>The leader has said what time it is. That was true when it left, so the latest of what was said is nearest.</summary>
-    public void Hear(long leaderMs, TimeSpan now)
+    public void ObserveLeaderTime(long leaderMs, TimeSpan now)
     {
         var (heard, own) = (TimeSpan.FromMilliseconds(leaderMs) - now, Offset - DriftUntil(now));
-        var isOther = !IsKnown || (!_isOfThisTerm && (heard - own).Duration() > OtherTime);
+        var isOther = !IsSynchronized || (!_isOfThisTerm && (heard - own).Duration() > OtherTime);
         (Offset, _changedAt) = (isOther || heard > own ? heard : own, now);
-        (IsKnown, _isOfThisTerm) = (true, true);
+        (IsSynchronized, _isOfThisTerm) = (true, true);
     }
 
     /// <summary>This node leads now.</summary>
     /// <param name="readings">What the nodes that answered take the time to be, and itself.</param>
     /// <returns>Whether one of them knew it.</returns>
-    public bool Lead(IEnumerable<ClockReading> readings, TimeSpan now)
+    public bool InitializeAsLeader(IEnumerable<ClockReading> readings, TimeSpan now)
     {
         var all = readings.ToList();
-        var known = all.FindAll(reading => reading.IsKnown);
-        Set(Math.Max(Median((known.Count > 0 ? known : all).Select(reading => reading.Ms)), floorMs), now);
-        (IsKnown, _isOfThisTerm) = (true, true);
+        var known = all.FindAll(reading => reading.IsClusterTime);
+        Set(Math.Max(Median((known.Count > 0 ? known : all).Select(reading => reading.TimeMs)), floorMs), now);
+        (IsSynchronized, _isOfThisTerm) = (true, true);
         return known.Count > 0;
     }
 
     /// <summary>Of the leader: goes slowly to where most machines' clocks are.</summary>
-    public void DriftTo(IEnumerable<long> wallsMs, TimeSpan now)
+    public void SlewTowards(IEnumerable<long> wallsMs, TimeSpan now)
     {
         var (away, drift) = (TimeSpan.FromMilliseconds(Median(wallsMs)) - now - Offset, DriftUntil(now));
         (Offset, _changedAt) = (Offset + (away > drift ? drift : away < -drift ? -drift : away), now);

@@ -15,7 +15,7 @@ internal sealed class Election(RaftState state, Membership membership)
     private bool _isAsking;
 
     /// <summary>Whether so many nodes answer that this one could be elected.</summary>
-    public bool HearsMajority => FreshAnswers().Count() + 1 >= state.Quorums.Election;
+    public bool HasActiveMajority => FreshAnswers().Count() + 1 >= state.Quorums.Election;
 
     /// <summary>
     /// What the others take the time to be. Each has read its clock at some moment between the question and the answer: at that which
@@ -23,11 +23,11 @@ internal sealed class Election(RaftState state, Membership membership)
     /// </summary>
     public IEnumerable<ClockReading> Clocks =>
         from answer in _answers.Values
-        where state.Now - answer.AskedAt < 2 * RaftState.AnswerPatience // While it stands it asks no more.
+        where state.Now - answer.AskedAt < 2 * RaftState.ResponseTimeout // While it stands it asks no more.
         let clock = answer.Response.Clock
-        let least = clock.Ms + (long)(state.Now - answer.AnsweredAt).TotalMilliseconds
-        let most = clock.Ms + (long)(state.Now - answer.AskedAt).TotalMilliseconds
-        select clock with { Ms = state.Clock.IsKnown ? Math.Clamp(state.Clock.At(state.Now), least, most) : most };
+        let least = clock.TimeMs + (long)(state.Now - answer.AnsweredAt).TotalMilliseconds
+        let most = clock.TimeMs + (long)(state.Now - answer.AskedAt).TotalMilliseconds
+        select clock with { TimeMs = state.Clock.IsSynchronized ? Math.Clamp(state.Clock.GetTimeMs(state.Now), least, most) : most };
 
     public TimeSpan NextTimer => state.IsCandidate ? _voteEndsAt : _askAt ?? state.Now;
 
@@ -40,20 +40,20 @@ internal sealed class Election(RaftState state, Membership membership)
 
     /// <summary>The leader of this term spoke.</summary>
     /// <param name="hasMajority">Whether a majority follows it. If not, this node looks for another at once (Rule 4).</param>
-    public void HearLeader(bool hasMajority)
+    public void OnLeaderContact(bool hasMajority)
     {
         state.IsCandidate = false;
-        if (hasMajority || Mistakes.Has(Mistake.MinorityLeaderHeard))
+        if (hasMajority || BugInjection.IsActive(InjectedBug.MinorityLeaderBlocksElection))
         {
             state.LeaderHeardAt = state.Now;
             _isAsking = false;
             if (!state.IsPreferredLeader) // Which goes on asking, to know whether it could lead.
             {
-                WaitFor(RaftState.LeaderPatience);
+                WaitFor(RaftState.ElectionTimeout);
             }
             else if (_askAt > state.Now + AskPause)
             {
-                AskNow(); // It has just been named.
+                SchedulePreVoteNow(); // It has just been named.
             }
         }
         else if (state.LeaderHeardAt is not null)
@@ -65,39 +65,39 @@ internal sealed class Election(RaftState state, Membership membership)
 
     /// <summary>Rule 1: a higher term has begun, and nobody is known to lead it yet.</summary>
     /// <param name="votedFor">Whom this node votes for in it; empty for nobody yet.</param>
-    public void BeginTerm(long term, string votedFor = "")
+    public void BecomeFollower(long term, string votedFor = "")
     {
-        Invariant.Holds(term > state.Term, $"ONE LEADER: term {term} after term {state.Term}.");
-        if (state.Leading is not null)
+        Invariant.Check(term > state.Term, $"ONE LEADER: term {term} after term {state.Term}.");
+        if (state.Leader is not null)
         {
             state.Note(RaftEvent.StoppedLeading, $"This node leads no more: term {term} has begun");
         }
 
-        (state.Term, state.VotedFor, state.Leading, state.Following, state.IsUnsaved) = (term, votedFor, null, null, true);
-        state.Clock.BeginTerm();
+        (state.Term, state.VotedFor, state.Leader, state.Follower, state.IsHardStateDirty) = (term, votedFor, null, null, true);
+        state.Clock.OnNewTerm();
         state.IsCandidate = false;
         LoseLeader();
     }
 
     /// <summary>This node has what it lacked, and asks again.</summary>
-    public void AskNow() => _askAt = state.Now;
+    public void SchedulePreVoteNow() => _askAt = state.Now;
 
-    public void StoodStill(TimeSpan time)
+    public void OnProcessPause(TimeSpan time)
     {
         // This machine, and not the others: what they have sent meanwhile has not been read yet.
         foreach (var peer in state.Peers)
         {
-            peer.HeardAt += time;
+            peer.LastContactAt += time;
         }
 
         (state.LeaderHeardAt, _askAt, _voteEndsAt) = (state.LeaderHeardAt + time, _askAt + time, _voteEndsAt + time);
-        state.IsCandidate &= time < RaftState.AnswerPatience; // Another node may long have been elected.
+        state.IsCandidate &= time < RaftState.ResponseTimeout; // Another node may long have been elected.
     }
 
     /// <summary>There is a connection to another node now, or none any more: then a leader is not heard.</summary>
     public void Connected(Peer peer)
     {
-        if (!peer.IsConnected && state.Following?.Leader == peer)
+        if (!peer.IsConnected && state.Follower?.Leader == peer)
         {
             LoseLeader();
         }
@@ -128,7 +128,7 @@ internal sealed class Election(RaftState state, Membership membership)
         _askAt = state.Now + AskPause;
         if (IsFounder || (state.BelongsToCluster && state.IsVoter))
         {
-            _isAsking = !state.HearsLeader;
+            _isAsking = !state.HasActiveLeader;
             foreach (var peer in state.Peers)
             {
                 Ask(peer);
@@ -139,15 +139,15 @@ internal sealed class Election(RaftState state, Membership membership)
     /// <summary>Rule 2: yes means that I hear no leader either, your log is not older than mine, and my vote would count.</summary>
     public void Take(Peer peer, PreVote ask)
     {
-        var (couldVote, isOlder) = (!state.HearsLeader && state.IsVoter, IsOlderThanMine(ask.End));
+        var (couldVote, isOlder) = (!state.HasActiveLeader && state.IsVoter, IsOlderThanMine(ask.LastPosition));
         state.Send(peer, new PreVoteResponse(
-            couldVote && !isOlder, couldVote && isOlder, state.Log.End, state.LastIndex > 0, ask.Number, state.ClockReading));
+            couldVote && !isOlder, couldVote && isOlder, state.Log.LastPosition, state.LastIndex > 0, ask.RequestId, state.ClockReading));
     }
 
     public void Take(Peer peer, PreVoteResponse response)
     {
-        var askedAt = TimeSpan.FromMilliseconds(response.Number - _start);
-        if (askedAt > state.Now || state.Now - askedAt > RaftState.AnswerPatience)
+        var askedAt = TimeSpan.FromMilliseconds(response.RequestId - _start);
+        if (askedAt > state.Now || state.Now - askedAt > RaftState.ResponseTimeout)
         {
             return; // A node that has lost its disk must not found a cluster on what others said before that.
         }
@@ -163,10 +163,10 @@ internal sealed class Election(RaftState state, Membership membership)
     /// <summary>Rule 3: one vote a term, on disk before the answer, and never for a log older than one's own.</summary>
     public void Take(Peer peer, RequestVote request)
     {
-        var isGranted = (state.VotedFor.Length == 0 || state.VotedFor == peer.Id) && state.Leading is null && !IsOlderThanMine(request.End);
+        var isGranted = (state.VotedFor.Length == 0 || state.VotedFor == peer.Id) && state.Leader is null && !IsOlderThanMine(request.LastPosition);
         if (isGranted && state.VotedFor.Length == 0)
         {
-            (state.VotedFor, state.IsUnsaved) = (peer.Id, true);
+            (state.VotedFor, state.IsHardStateDirty) = (peer.Id, true);
         }
 
         state.Respond(peer, new VoteResponse(isGranted, !state.IsVoter));
@@ -198,16 +198,16 @@ internal sealed class Election(RaftState state, Membership membership)
     }
 
     /// <summary>Takes the next term and asks for votes. They are asked for when this node's own vote is on disk.</summary>
-    public void Stand()
+    public void Campaign()
     {
-        BeginTerm(Math.Max(state.Term, _highestTerm) + 1, votedFor: state.Options.NodeId);
-        (state.IsCandidate, _isAsking, _voteEndsAt) = (true, false, state.Now + RaftState.AnswerPatience);
+        BecomeFollower(Math.Max(state.Term, _highestTerm) + 1, votedFor: state.Options.NodeId);
+        (state.IsCandidate, _isAsking, _voteEndsAt) = (true, false, state.Now + RaftState.ResponseTimeout);
         _votes.Clear();
         state.Note(RaftEvent.Standing, $"This node stands for election in term {state.Term}");
-        var founding = state.LastIndex == state.FoundingIndex ? state.Log.Configs[0].Config : null;
+        var founding = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
         foreach (var peer in state.Peers)
         {
-            state.Respond(peer, new RequestVote(state.Log.End, founding));
+            state.Respond(peer, new RequestVote(state.Log.LastPosition, founding));
         }
     }
 
@@ -219,8 +219,8 @@ internal sealed class Election(RaftState state, Membership membership)
             // Rule 11: all must be there, or a cluster that lost its first node's disk would be founded again beside itself.
             if (answers.Count == state.Peers.Count && answers.TrueForAll(answer => !answer.Response.BelongsToCluster))
             {
-                membership.Found(answers.Select(answer => new Voter(answer.Peer.Id, answer.Response.StoreId)));
-                Stand();
+                membership.Bootstrap(answers.Select(answer => new Voter(answer.Peer.Id, answer.Response.StoreId)));
+                Campaign();
             }
 
             return;
@@ -231,38 +231,38 @@ internal sealed class Election(RaftState state, Membership membership)
         var newer = voters.FindAll(answer => answer.Response.HasNewerLog);
         if (granted >= state.Quorums.Election)
         {
-            Stand();
+            Campaign();
         }
-        else if (granted + newer.Count >= state.Quorums.Election && !IsFetching && !Mistakes.Has(Mistake.NothingFetched))
+        else if (granted + newer.Count >= state.Quorums.Election && !IsFetching && !BugInjection.IsActive(InjectedBug.NoLogFetch))
         {
             // Rule 5: who could win but lacks entries fetches them first.
-            var (best, _) = newer.MaxBy(answer => (answer.Response.End.Term, answer.Response.End.Index));
+            var (best, _) = newer.MaxBy(answer => (answer.Response.LastPosition.Term, answer.Response.LastPosition.Index));
             state.Note(
                 RaftEvent.Fetching,
                 $"This node could lead, but lacks what follows version {state.LastIndex}: it gets that from {best.Id} first");
-            state.Send(best, new Fetch(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            state.Send(best, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
             _isAsking = false; // It goes on when they are there, or with the next round.
         }
     }
 
     private IEnumerable<(Peer Peer, PreVoteResponse Response)> FreshAnswers() =>
         from answer in _answers
-        where state.Now - answer.Value.AskedAt < RaftState.AnswerPatience
+        where state.Now - answer.Value.AskedAt < RaftState.ResponseTimeout
         select (answer.Key, answer.Value.Response);
 
     // Compares last term, then last index (Rule 3).
     private bool IsOlderThanMine(LogPosition end) =>
-        Mistakes.Has(Mistake.LongestLogWins) ? end.Index < state.LastIndex : end.IsOlderThan(state.Log.End);
+        BugInjection.IsActive(InjectedBug.LongestLogWins) ? end.Index < state.LastIndex : end.IsOlderThan(state.Log.LastPosition);
 
     /// <summary>Rule 11: whether a disk's vote counts for this candidate. Its newest CONFIG says so, committed or not.</summary>
-    private bool Votes(Peer peer, Message response) => state.Log.ConfigAt(state.LastIndex)?.StoreOf(peer.Id) == response.StoreId
-        || Mistakes.Has(Mistake.WipedDiskVotes) || Mistakes.Has(Mistake.CaughtUpDiskCounts);
+    private bool Votes(Peer peer, Message response) => state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
+        || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
 
     private void Ask(Peer peer)
     {
         if (peer.IsConnected)
         {
-            state.Send(peer, new PreVote(state.Log.End, _start + (long)state.Now.TotalMilliseconds));
+            state.Send(peer, new PreVote(state.Log.LastPosition, _start + (long)state.Now.TotalMilliseconds));
         }
     }
 

@@ -4,18 +4,18 @@ using System.Runtime.CompilerServices;
 namespace KvStore.Raft;
 
 /// <summary>What the protocol promises is not so. The node must stop: to go on would spread the damage.</summary>
-public sealed class BrokenInvariantException(string message) : Exception(message);
+public sealed class InvariantViolationException(string message) : Exception(message);
 
 /// <summary>Checks that stay on in production.</summary>
 public static class Invariant
 {
     /// <summary>Throws when a promise is broken.</summary>
     /// <param name="message">An interpolated string: it is put together when it is needed, and not for every entry.</param>
-    public static void Holds([DoesNotReturnIf(false)] bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Message message)
+    public static void Check([DoesNotReturnIf(false)] bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Message message)
     {
         if (!holds)
         {
-            throw new BrokenInvariantException(message.ToStringAndClear());
+            throw new InvariantViolationException(message.ToStringAndClear());
         }
     }
 

@@ -15,7 +15,7 @@ namespace KvStore.Raft;
 public readonly record struct LogPosition(long Term, long Index)
 {
     /// <summary>The later of two places in one log.</summary>
-    public LogPosition Or(LogPosition other) => other.Index > Index ? other : this;
+    public LogPosition Max(LogPosition other) => other.Index > Index ? other : this;
 
     /// <summary>Whether a log that ends here is older than one that ends there (section 5.4.1 of the Raft paper).</summary>
     public bool IsOlderThan(LogPosition other) => Term != other.Term ? Term < other.Term : Index < other.Index;

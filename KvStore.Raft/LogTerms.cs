@@ -35,7 +35,7 @@ public sealed class LogTerms
     public long TermAt(long index) => StartOf(index).Term;
 
     /// <summary>An index of this log with its term.</summary>
-    public LogPosition At(long index) => new(TermAt(index), index);
+    public LogPosition PositionAt(long index) => new(TermAt(index), index);
 
     /// <summary>With the first entry of a term appended; one that is here already may come once more.</summary>
     public LogTerms Append(TermStart start)
@@ -45,7 +45,7 @@ public sealed class LogTerms
             return this;
         }
 
-        Invariant.Holds(start.Term >= LastTerm, $"SAME LOG: entry {start.FirstIndex} of term {start.Term} follows one of term {LastTerm}.");
+        Invariant.Check(start.Term >= LastTerm, $"SAME LOG: entry {start.FirstIndex} of term {start.Term} follows one of term {LastTerm}.");
         return start.Term == LastTerm ? this : new LogTerms(_starts.Add(start));
     }
 
@@ -65,7 +65,7 @@ public sealed class LogTerms
     /// began is enough to find it.
     /// </summary>
     /// <param name="other">Perhaps only its newest terms: if <see cref="TermAt"/> knows none for the result, nothing was compared.</param>
-    public long MatchWith(LogTerms other, long lastIndex, long otherLastIndex)
+    public long FindMatchIndex(LogTerms other, long lastIndex, long otherLastIndex)
     {
         var index = Math.Min(lastIndex, otherLastIndex);
         while (other.TermAt(index) is > 0 and var term && TermAt(index) != term)

@@ -3,20 +3,20 @@ namespace KvStore.Raft;
 /// <summary>Which cluster this node belongs to, and whose disks count there (Rule 11): what CONFIGs say, and who logs them.</summary>
 internal sealed class Membership(RaftState state)
 {
-    private Settings? _startSettings; // W and the lag that this leader was started with, until the CONFIG that has them is committed.
+    private ClusterSettings? _startSettings; // W and the lag that this leader was started with, until the CONFIG that has them is committed.
 
     // The newest that all nodes can read; 0 while one is away, which may come back older.
     private int CommonFormat => state.Peers.Min(peer => peer.IsConnected ? Math.Min(peer.Format, state.Options.Format) : 0);
 
     /// <summary>The founding CONFIG stands before everything else, and holds at once.</summary>
-    public void Found(IEnumerable<Voter> others)
+    public void Bootstrap(IEnumerable<Voter> others)
     {
-        (state.ClusterId, state.FoundingIndex, state.IsUnsaved) = (NewId(), state.LastIndex, true);
-        state.Log.Found(state.FoundingIndex, new ClusterConfig(
+        (state.ClusterId, state.BootstrapIndex, state.IsHardStateDirty) = (NewId(), state.LastIndex, true);
+        state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(
             state.ClusterId, state.Options.Settings, [new Voter(state.Options.NodeId, state.StoreId), .. others],
             Math.Max(CommonFormat, state.Format)));
         state.Note(
-            RaftEvent.Founded, $"This node founds the cluster, with a store that ends at version {state.FoundingIndex}");
+            RaftEvent.Founded, $"This node founds the cluster, with a store that ends at version {state.BootstrapIndex}");
     }
 
     /// <summary>
@@ -26,7 +26,7 @@ internal sealed class Membership(RaftState state)
     public void RenewDisk()
     {
         state.NextStoreId = NewId();
-        state.Following!.ForgetProbe();
+        state.Follower!.ForgetProbe();
         state.Note(
             RaftEvent.DiskRenewed, "This node's disk is an old copy of its own: it counts as a new one now, and gets what it lacks");
     }
@@ -41,7 +41,7 @@ internal sealed class Membership(RaftState state)
 
         if (message is Rejected rejected)
         {
-            peer.Rejection = rejected.Reason;
+            peer.RejectionReason = rejected.Reason;
             return false;
         }
 
@@ -50,12 +50,12 @@ internal sealed class Membership(RaftState state)
             return message is PreVote or PreVoteResponse; // Whoever belongs to no cluster asks who does, and is told so.
         }
 
-        var isInvited = message is Probe or RequestVote { Founding: not null } || Mistakes.Has(Mistake.WipedDiskVotes);
+        var isInvited = message is Probe or RequestVote { BootstrapConfig: not null } || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
         if (state.LastIndex == 0 && isInvited && (state.ClusterId.Length == 0 || message.Term >= state.Term))
         {
             // Nothing is lost here. A lower term is that of an earlier founding, whose messages are late.
-            (state.ClusterId, state.FoundingIndex, state.IsUnsaved) = (message.ClusterId, 0, true);
-            state.Log.Found(0, (message as Probe)?.Config ?? (message as RequestVote)?.Founding);
+            (state.ClusterId, state.BootstrapIndex, state.IsHardStateDirty) = (message.ClusterId, 0, true);
+            state.Log.ResetConfig(0, (message as Probe)?.Config ?? (message as RequestVote)?.BootstrapConfig);
             return true;
         }
 
@@ -65,7 +65,7 @@ internal sealed class Membership(RaftState state)
                 : "holds a restored snapshot, which founds a cluster of its own";
             var reason = $"{state.Options.NodeId} {own}, and {peer.Id} belongs to cluster {message.ClusterId}; "
                 + "to join that one, start it with an empty DATA_DIR.";
-            state.Exclusion = state.HearsLeader ? state.Exclusion : reason;
+            state.ExclusionReason = state.HasActiveLeader ? state.ExclusionReason : reason;
             state.Respond(peer, new Rejected(reason));
         }
 
@@ -93,24 +93,24 @@ internal sealed class Membership(RaftState state)
     {
         if (_startSettings is not null)
         {
-            (state.StartSettings, state.IsUnsaved, _startSettings) = (_startSettings, true, null);
+            (state.StartSettings, state.IsHardStateDirty, _startSettings) = (_startSettings, true, null);
         }
 
-        if (state.IsUnsaved)
+        if (state.IsHardStateDirty)
         {
-            NameVoters(followers);
+            UpdateVoters(followers);
         }
     }
 
     /// <summary>The newest *committed* CONFIG says whose disks count.</summary>
-    public void NameVoters(Progress[] followers)
+    public void UpdateVoters(Progress[] followers)
     {
-        var config = state.Log.ConfigAt(Mistakes.Has(Mistake.NamedDiskCountsEarly) ? state.LastIndex : state.CommitIndex);
+        var config = state.Log.ConfigAt(BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit) ? state.LastIndex : state.CommitIndex);
         foreach (var follower in followers)
         {
-            var isNamed = follower.StoreId.Length > 0 && config?.StoreOf(follower.Peer.Id) == follower.StoreId;
-            follower.IsVoter = (isNamed && !follower.IsOldCopy)
-                || Mistakes.Has(Mistake.WipedDiskVotes) || Mistakes.Has(Mistake.CaughtUpDiskCounts);
+            var isNamed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
+            follower.IsVoter = (isNamed && !follower.IsStaleStore)
+                || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
         }
     }
 
@@ -119,22 +119,22 @@ internal sealed class Membership(RaftState state)
     /// What the disk before it had helped to commit is among that.
     /// </summary>
     /// <param name="firstIndex">Where this term begins.</param>
-    public void NameLearner(Progress[] followers, long firstIndex)
+    public void PromoteLearner(Progress[] followers, long firstIndex)
     {
         var config = state.Log.ConfigAt(state.LastIndex)!;
         if (state.CommitIndex >= firstIndex && state.Log.ConfigsBetween(state.CommitIndex + 1, state.LastIndex) is null
-            && Array.Find(followers, follower => follower.IsProbed && follower.MatchIndex >= follower.MissedIndex
-                && config.StoreOf(follower.Peer.Id) != follower.StoreId) is { } learner)
+            && Array.Find(followers, follower => follower.IsProbed && follower.MatchIndex >= follower.CatchUpIndex
+                && config.GetStoreId(follower.Peer.Id) != follower.StoreId) is { } learner)
         {
             var voters = config.Voters.Select(voter => voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
             var index = Configure(config with { Voters = [.. voters] });
             state.Note(RaftEvent.VoterNamed, $"{learner.Peer.Id} has a new disk, which votes once version {index} is committed");
-            NameVoters(followers);
+            UpdateVoters(followers);
         }
     }
 
     /// <summary>Rule 16: once every node is there and can read a newer format, the log may hold that.</summary>
-    public void RaiseFormat()
+    public void UpgradeFormat()
     {
         if (CommonFormat > state.Format)
         {
@@ -147,7 +147,7 @@ internal sealed class Membership(RaftState state)
     private long Configure(ClusterConfig config)
     {
         var index = state.Append(1, RaftLog.ConfigBytes, config);
-        state.Change(new LogChange.Configure(index, state.Term));
+        state.Change(new LogChange.AppendConfig(index, state.Term));
         return index;
     }
 

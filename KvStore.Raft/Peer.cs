@@ -13,13 +13,13 @@ public sealed class Peer(string id)
     public int Format { get; internal set; }
 
     /// <summary>When it was last heard; null for never.</summary>
-    public TimeSpan? HeardAt { get; internal set; }
+    public TimeSpan? LastContactAt { get; internal set; }
 
     /// <summary>Its disk, as its last message said.</summary>
     public string StoreId { get; internal set; } = "";
 
     /// <summary>Why it takes nothing from this node; null when it does.</summary>
-    public string? Rejection { get; internal set; }
+    public string? RejectionReason { get; internal set; }
 
     /// <summary>Up to here it knows the log to be committed, as its last message said.</summary>
     internal long CommitIndex { get; set; }
@@ -27,7 +27,7 @@ public sealed class Peer(string id)
     /// <summary>The index of the state that it is being sent; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
 
-    /// <inheritdoc cref="InstallSnapshot.Id"/>
+    /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
     internal long SnapshotId { get; set; }
 
     /// <summary>The part of it that it was sent last, and when that or an answer to another one was.</summary>

@@ -19,7 +19,7 @@ public sealed class Progress(Peer peer)
     public long MatchIndex { get; internal set; }
 
     /// <summary>What it missed: entries up to here come without a lag.</summary>
-    public long MissedIndex { get; internal set; }
+    public long CatchUpIndex { get; internal set; }
 
     /// <summary>What its readers see.</summary>
     public VisibleEntries Visible { get; } = new();
@@ -28,7 +28,7 @@ public sealed class Progress(Peer peer)
     internal string StoreId { get; set; } = "";
 
     /// <summary>Whether that disk lacks what it had: <see cref="MatchIndex"/> is not true any more.</summary>
-    internal bool IsOldCopy { get; set; }
+    internal bool IsStaleStore { get; set; }
 
     /// <summary>What it is sent next; above <see cref="MatchIndex"/>.</summary>
     internal long NextIndex { get; set; }
@@ -40,7 +40,7 @@ public sealed class Progress(Peer peer)
     internal (long Number, TimeSpan At) ProbeSent { get; set; }
 
     /// <summary>What it has said last.</summary>
-    internal AppendResponse? Answer { get; set; }
+    internal AppendResponse? LastResponse { get; set; }
 
     /// <summary>How its wall clock differed from elapsed time, in milliseconds; null before it has said so.</summary>
     internal long? WallOffsetMs { get; set; }
@@ -49,5 +49,5 @@ public sealed class Progress(Peer peer)
     internal TimeSpan? KeepsUpSince { get; set; }
 
     /// <summary>Sends again what is not on its disk.</summary>
-    internal void GoBack() => (MissedIndex, NextIndex) = (Math.Max(MissedIndex, NextIndex - 1), MatchIndex + 1);
+    internal void GoBack() => (CatchUpIndex, NextIndex) = (Math.Max(CatchUpIndex, NextIndex - 1), MatchIndex + 1);
 }

@@ -9,9 +9,9 @@ namespace KvStore.Raft;
 public readonly record struct Quorums(int Election, int Commit)
 {
     /// <summary>The quorums of a cluster. With an even number of nodes, half of them is enough to commit.</summary>
-    public static Quorums Of(int nodeCount)
+    public static Quorums ForClusterSize(int nodeCount)
     {
         var election = (nodeCount / 2) + 1;
-        return new Quorums(Mistakes.Has(Mistake.ElectionByHalf) ? nodeCount / 2 : election, nodeCount - election);
+        return new Quorums(BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : election, nodeCount - election);
     }
 }

@@ -8,15 +8,15 @@ internal sealed class RaftLog
 
     // For each row, which is what was appended at once: its last entry, and all bytes that were appended until then.
     private readonly List<(long Last, long Bytes)> _rows = [];
-    private readonly List<PlacedConfig> _configs = [];
+    private readonly List<ConfigEntry> _configs = [];
     private long _bytesBefore; // What was appended before the first row.
 
-    public RaftLog(SavedState saved, LogBounds bounds)
+    public RaftLog(HardState saved, LogBounds bounds)
     {
         Terms = LogTerms.From(saved.Terms);
         (FirstIndex, LastIndex, PersistedIndex) = (bounds.FirstIndex, bounds.LastIndex, bounds.LastIndex);
         (AppliedIndex, CommitIndex) = (bounds.AppliedIndex, Math.Max(bounds.AppliedIndex, saved.CommitIndex));
-        foreach (var (last, bytes) in bounds.Rows)
+        foreach (var (last, bytes) in bounds.Batches)
         {
             AddRow(last, bytes);
         }
@@ -38,10 +38,10 @@ internal sealed class RaftLog
     public LogTerms Terms { get; private set; }
 
     /// <summary>The newest CONFIG before the log, and those in it, without copies: each leader begins with one of the last.</summary>
-    public IReadOnlyList<PlacedConfig> Configs => _configs;
+    public IReadOnlyList<ConfigEntry> Configs => _configs;
 
     /// <summary>Where the log ends.</summary>
-    public LogPosition End => new(Terms.LastTerm, LastIndex);
+    public LogPosition LastPosition => new(Terms.LastTerm, LastIndex);
 
     private long Bytes => BytesBefore(_rows.Count);
 
@@ -49,9 +49,9 @@ internal sealed class RaftLog
     /// <param name="terms">Those that begin among them, and perhaps before; null for none.</param>
     /// <param name="configs">The CONFIGs among them, likewise.</param>
     /// <returns>Whether a new term or another CONFIG is among them, which must be saved.</returns>
-    public bool Append(long first, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<PlacedConfig>? configs)
+    public bool Append(long first, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<ConfigEntry>? configs)
     {
-        Invariant.Holds(first == LastIndex + 1, $"SAME LOG: entry {first} follows entry {LastIndex}.");
+        Invariant.Check(first == LastIndex + 1, $"SAME LOG: entry {first} follows entry {LastIndex}.");
         LastIndex += count;
         AddRow(LastIndex, bytes);
         var (termsBefore, configsBefore) = (Terms, _configs.Count);
@@ -65,23 +65,23 @@ internal sealed class RaftLog
     }
 
     /// <summary>One CONFIG stands before everything else, and holds at once; null for none yet.</summary>
-    public void Found(long index, ClusterConfig? config)
+    public void ResetConfig(long index, ClusterConfig? config)
     {
         _configs.Clear();
-        _configs.AddRange(config is null ? [] : [new PlacedConfig(index, config)]);
+        _configs.AddRange(config is null ? [] : [new ConfigEntry(index, config)]);
     }
 
     /// <summary>The newest CONFIG up to an index; null before the cluster is founded.</summary>
     public ClusterConfig? ConfigAt(long index) => CountConfigs(index) is > 0 and var count ? _configs[count - 1].Config : null;
 
     /// <summary>The CONFIGs among some entries that are not copies of the one before; null for none, as nearly always.</summary>
-    public IReadOnlyList<PlacedConfig>? ConfigsBetween(long first, long last) =>
+    public IReadOnlyList<ConfigEntry>? ConfigsBetween(long first, long last) =>
         (CountConfigs(first - 1), CountConfigs(last)) is var (from, upTo) && from < upTo ? _configs.GetRange(from, upTo - from) : null;
 
     /// <summary>Cuts off what stands behind an index.</summary>
     public void Truncate(long lastIndex)
     {
-        Invariant.Holds(lastIndex >= CommitIndex, $"COMMITTED STAYS: the log is cut after {lastIndex}, and committed up to {CommitIndex}.");
+        Invariant.Check(lastIndex >= CommitIndex, $"COMMITTED STAYS: the log is cut after {lastIndex}, and committed up to {CommitIndex}.");
         (LastIndex, PersistedIndex, Terms) = (lastIndex, Math.Min(PersistedIndex, lastIndex), Terms.Truncate(lastIndex));
         _configs.RemoveAll(config => config.Index > lastIndex);
         var kept = RowOf(lastIndex + 1);
@@ -93,9 +93,9 @@ internal sealed class RaftLog
     }
 
     /// <summary>A snapshot takes the place of the whole log.</summary>
-    public void Replace(long lastIndex, LogTerms terms, ClusterConfig config)
+    public void Restore(long lastIndex, LogTerms terms, ClusterConfig config)
     {
-        Found(lastIndex, config);
+        ResetConfig(lastIndex, config);
         (FirstIndex, LastIndex, PersistedIndex, CommitIndex, AppliedIndex) = (lastIndex + 1, lastIndex, 0, lastIndex, lastIndex);
         Terms = terms;
         _bytesBefore = Bytes;
@@ -106,10 +106,10 @@ internal sealed class RaftLog
     public long BytesBetween(long after, long upTo) => upTo <= after ? 0 : BytesAt(upTo) - BytesAt(after);
 
     /// <summary>Where a message ends that begins with an entry and has about so many bytes; at least one row is taken.</summary>
-    public long EndOfMessage(long first, int bytesMax)
+    public long LastIndexOfMessage(long first, int maxBytes)
     {
         var row = RowOf(first);
-        var end = BytesBefore(row) + bytesMax;
+        var end = BytesBefore(row) + maxBytes;
         while (row + 1 < _rows.Count && _rows[row + 1].Bytes <= end)
         {
             row++;
@@ -119,17 +119,17 @@ internal sealed class RaftLog
     }
 
     /// <summary>Whether there is so much more than enough that cutting is worth it: many rows at once cost no more than one.</summary>
-    public bool HasMoreThan(long bytesKept) => _rows.Count > 0 && Bytes - _rows[0].Bytes >= bytesKept + (bytesKept / 16);
+    public bool ShouldCompact(long bytesKept) => _rows.Count > 0 && Bytes - _rows[0].Bytes >= bytesKept + (bytesKept / 16);
 
     /// <summary>Cuts off the beginning, as far as there is more than enough of it behind the state.</summary>
-    /// <param name="bytesKept">How much is enough.</param>
+    /// <param name="retainedBytes">How much is enough.</param>
     /// <param name="upTo">What comes after it stays in any case.</param>
     /// <returns>Whether there was something to cut.</returns>
-    public bool Compact(long bytesKept, long upTo)
+    public bool Compact(long retainedBytes, long upTo)
     {
         var fewest = _rows.Count / 64; // To cut many rows at once costs no more than one.
         var row = fewest;
-        while (row < _rows.Count && _rows[row].Last <= upTo && Bytes - _rows[row].Bytes >= bytesKept)
+        while (row < _rows.Count && _rows[row].Last <= upTo && Bytes - _rows[row].Bytes >= retainedBytes)
         {
             row++;
         }
@@ -146,14 +146,14 @@ internal sealed class RaftLog
     }
 
     // Those that are here already may come once more.
-    private void AddConfigs(IEnumerable<PlacedConfig> configs)
+    private void AddConfigs(IEnumerable<ConfigEntry> configs)
     {
         foreach (var (index, config) in configs)
         {
             if (_configs is not [.., var (newest, before)]
                 || (index > newest && (config with { Voters = before.Voters } != before || !config.Voters.SequenceEqual(before.Voters))))
             {
-                _configs.Add(new PlacedConfig(index, config));
+                _configs.Add(new ConfigEntry(index, config));
             }
         }
     }

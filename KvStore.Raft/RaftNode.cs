@@ -18,7 +18,7 @@ public sealed class RaftNode : RaftState
 
     private readonly Membership _membership;
     private readonly Election _election;
-    private readonly Supply _supply;
+    private readonly SnapshotTransfer _supply;
     private long _durableIndex; // Where the state is on disk, which needs no log up to there.
     private TimeSpan _syncTime; // On average, of the newest few.
     private bool _hasTicked;
@@ -26,16 +26,16 @@ public sealed class RaftNode : RaftState
     /// <summary>Begins as a follower on what is on disk.</summary>
     /// <param name="options">What the node is told at its start.</param>
     /// <param name="storeId">Its disk: an empty one gets another id.</param>
-    /// <param name="saved">The newest <see cref="Ready.State"/>.</param>
+    /// <param name="saved">The newest <see cref="Ready.HardState"/>.</param>
     /// <param name="bounds">What is in the log.</param>
     /// <param name="random">For time-outs and lags.</param>
-    public RaftNode(RaftOptions options, string storeId, SavedState saved, LogBounds bounds, Random random)
+    public RaftNode(RaftOptions options, string storeId, HardState saved, LogBounds bounds, Random random)
         : base(options, storeId, saved, bounds, random)
     {
         _membership = new Membership(this);
         _election = new Election(this, _membership);
-        _supply = new Supply(this, _election);
-        if (Mistakes.Has(Mistake.LeaderResumesTerm) && VotedFor == options.NodeId && Terms.LastTerm == Term)
+        _supply = new SnapshotTransfer(this, _election);
+        if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm) && VotedFor == options.NodeId && Terms.LastTerm == Term)
         {
             Lead();
         }
@@ -43,7 +43,7 @@ public sealed class RaftNode : RaftState
 
     /// <summary>When the next step is due at the latest.</summary>
     public TimeSpan NextTimer =>
-        new[] { IsUnsaved ? Now : Leading?.NextTimer ?? _election.NextTimer, Visibility.NextTimer, Now + TickPauseMax }.Min();
+        new[] { IsHardStateDirty ? Now : Leader?.NextTimer ?? _election.NextTimer, Visibility.NextTimer, Now + TickPauseMax }.Min();
 
     /// <summary>Tells what time it is, before anything else of a step.</summary>
     /// <param name="now">Elapsed time, from any fixed instant.</param>
@@ -51,23 +51,23 @@ public sealed class RaftNode : RaftState
     public void Tick(TimeSpan now, long wallMs)
     {
         var pause = now - Now;
-        (HasStoodStill, _hasTicked) = (pause > 2 * TickPauseMax && _hasTicked, true);
-        if (HasStoodStill)
+        (WasProcessPaused, _hasTicked) = (pause > 2 * TickPauseMax && _hasTicked, true);
+        if (WasProcessPaused)
         {
-            _election.StoodStill(pause);
+            _election.OnProcessPause(pause);
         }
 
         (Now, WallMs) = (now, wallMs);
-        Clock.Guess(wallMs, now);
+        Clock.ObserveWallClock(wallMs, now);
     }
 
     /// <summary>There is a connection to another node now, or none any more.</summary>
     /// <param name="format">The newest format that it can read; null for what it has said before.</param>
-    public void Connected(string peerId, bool isConnected, int? format = null)
+    public void SetConnected(string peerId, bool isConnected, int? format = null)
     {
         var peer = PeerOf(peerId);
-        (peer.IsConnected, peer.Format, peer.Rejection, peer.SnapshotIndex) = (isConnected, format ?? peer.Format, null, 0);
-        Leading?.Probe(peer);
+        (peer.IsConnected, peer.Format, peer.RejectionReason, peer.SnapshotIndex) = (isConnected, format ?? peer.Format, null, 0);
+        Leader?.Probe(peer);
         _election.Connected(peer);
     }
 
@@ -76,32 +76,32 @@ public sealed class RaftNode : RaftState
     /// <param name="bytes">How many bytes they have in the log.</param>
     public void Propose(int count, int bytes)
     {
-        Invariant.Holds(Leading is not null, $"ONE LEADER: {Options.NodeId} takes writes and does not lead.");
+        Invariant.Check(Leader is not null, $"ONE LEADER: {Options.NodeId} takes writes and does not lead.");
         Append(count, bytes);
     }
 
     /// <summary>Puts new settings at the end of this leader's log, as an entry without a value.</summary>
     /// <returns>Its index. The settings hold once it is on disk, and for good once it is committed.</returns>
-    public long Propose(Settings settings) => Append(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
+    public long Propose(ClusterSettings settings) => Append(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
 
     /// <summary>Stops or resumes sending entries to a follower. What it misses meanwhile comes without a lag.</summary>
-    public void Pause(string follower, bool isPaused) => Leading?.Pause(follower, isPaused);
+    public void SetReplicationPaused(string follower, bool isPaused) => Leader?.Pause(follower, isPaused);
 
     /// <summary>Asks all followers whether this leader's term is still the newest they know (section 6.4 of Ongaro's thesis).</summary>
     /// <returns>The round, for <see cref="IsTermConfirmed"/>.</returns>
-    public long ReadIndex() => Leading!.ReadIndex();
+    public long ReadIndex() => Leader!.ReadIndex();
 
     /// <summary>Whether nobody led a later term when a round began: every election needs one of those who have answered it.</summary>
-    public bool IsTermConfirmed(long round) => Leading?.IsTermConfirmed(round) ?? false;
+    public bool IsTermConfirmed(long round) => Leader?.IsTermConfirmed(round) ?? false;
 
     /// <summary>Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.</summary>
-    public void TransferAway() => Leading?.Transfer.Leave();
+    public void TransferLeadership() => Leader?.Transfer.Leave();
 
     /// <summary>A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).</summary>
-    public void ForgetReturns() => Returns.Forget();
+    public void ResetFailbackBackoff() => FailbackBackoff.Forget();
 
     /// <summary>The state has come so far; a follower that needs it gets it as it is then.</summary>
-    public void Applied(long index) => Log.AppliedIndex = index;
+    public void AppliedTo(long index) => Log.AppliedIndex = index;
 
     /// <summary>Takes a message.</summary>
     /// <exception cref="ArgumentException">The sender is no node of this cluster.</exception>
@@ -113,7 +113,7 @@ public sealed class RaftNode : RaftState
             return; // Rule 16. It is sent nothing either.
         }
 
-        (peer.HeardAt, peer.StoreId, peer.CommitIndex) = (Now, message.StoreId, message.CommitIndex);
+        (peer.LastContactAt, peer.StoreId, peer.CommitIndex) = (Now, message.StoreId, message.CommitIndex);
         if (!_membership.Admits(peer, message) || !(ChangesNoTerm(message) || IsOfThisTerm(peer, message)))
         {
             return;
@@ -125,16 +125,16 @@ public sealed class RaftNode : RaftState
             case PreVoteResponse response: _election.Take(peer, response); break;
             case RequestVote request: _election.Take(peer, request); break;
             case VoteResponse response when _election.Take(peer, response): Lead(); break;
-            case TimeoutNow when IsLeader(peer) && IsVoter: _election.Stand(); break; // Without asking, as its leader wants.
+            case TimeoutNow when IsLeader(peer) && IsVoter: _election.Campaign(); break; // Without asking, as its leader wants.
             case Probe probe: Follow(peer).Take(probe); break;
             case AppendEntries entries: Follow(peer).Take(entries); break;
-            case AppendResponse response: Leading?.Take(peer, response); break;
-            case Fetch fetch: _supply.Take(peer, fetch); break;
-            case Fetched entries: _supply.Take(peer, entries); break;
-            case InstallSnapshot { Asked: not null } part: _supply.TakeAsked(peer, part); break;
+            case AppendResponse response: Leader?.Take(peer, response); break;
+            case FetchRequest fetch: _supply.Take(peer, fetch); break;
+            case FetchResponse entries: _supply.Take(peer, entries); break;
+            case InstallSnapshot { RequesterPosition: not null } part: _supply.TakeAsked(peer, part); break;
             case InstallSnapshot part: Follow(peer).Take(part); break;
             case SnapshotResponse response: _supply.Take(peer, response); break;
-            case Rejected { IsOldCopy: true } when IsLeader(peer): _membership.RenewDisk(); break;
+            case Rejected { IsStaleStore: true } when IsLeader(peer): _membership.RenewDisk(); break;
         }
     }
 
@@ -143,40 +143,40 @@ public sealed class RaftNode : RaftState
     public Ready Ready()
     {
         var isCompacted = Compact();
-        if (Leading is null)
+        if (Leader is null)
         {
             _election.Tick();
         }
 
-        Leading?.Tick();
+        Leader?.Tick();
         _supply.Tick();
         var hasLagEnded = Visibility.Show(Visible, Now);
-        Leading?.SendEntries();
-        Following?.Respond(hasLagEnded);
+        Leader?.SendEntries();
+        Follower?.Respond(hasLagEnded);
         return MakeReady(isCompacted ? FirstIndex : null);
     }
 
     /// <summary>What the last <see cref="Ready"/> says is done, and on disk.</summary>
     /// <param name="syncTime">How long the fsync took, which tells whether the disk is fit for a leader; null when there was none.</param>
-    /// <param name="stateIndex">Up to here the state is on disk, so that the log is no longer needed for it.</param>
-    public void Advance(TimeSpan? syncTime, long stateIndex)
+    /// <param name="durableIndex">Up to here the state is on disk, so that the log is no longer needed for it.</param>
+    public void Advance(TimeSpan? syncTime, long durableIndex)
     {
         _syncTime += ((syncTime ?? _syncTime) - _syncTime) / 4;
-        (IsSlow, _durableIndex) = (_syncTime > SlowSync, stateIndex);
+        (IsSlow, _durableIndex) = (_syncTime > SlowSync, durableIndex);
         EndStep();
-        Leading?.Commit(); // Rule 6: the leader's own copy counts from now on.
+        Leader?.Commit(); // Rule 6: the leader's own copy counts from now on.
     }
 
     // What only asks or gives: whoever cannot be elected must not disturb a leader.
     private static bool ChangesNoTerm(Message message) =>
-        message is PreVote or PreVoteResponse or Fetch or Fetched or SnapshotResponse or InstallSnapshot { Asked: not null };
+        message is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse or InstallSnapshot { RequesterPosition: not null };
 
     // Rule 1: a higher term is stored before its answer leaves, and a lower one is rejected.
     private bool IsOfThisTerm(Peer peer, Message message)
     {
         if (message.Term > Term)
         {
-            _election.BeginTerm(message.Term);
+            _election.BecomeFollower(message.Term);
         }
         else if (message.Term < Term)
         {
@@ -186,40 +186,40 @@ public sealed class RaftNode : RaftState
         return message.Term == Term;
     }
 
-    private bool IsLeader(Peer peer) => Following?.Leader == peer;
+    private bool IsLeader(Peer peer) => Follower?.Leader == peer;
 
     private void Lead()
     {
-        Leading = new Leading(this, _membership, _supply);
-        Leading.Begin(_election.Clocks);
+        Leader = new LeaderState(this, _membership, _supply);
+        Leader.Begin(_election.Clocks);
     }
 
     // The term's leader spoke.
-    private Following Follow(Peer leader)
+    private FollowerState Follow(Peer leader)
     {
-        Invariant.Holds(
-            Leading is null && (Following is null || IsLeader(leader)),
+        Invariant.Check(
+            Leader is null && (Follower is null || IsLeader(leader)),
             $"ONE LEADER: term {Term} has {LeaderId}, and {leader.Id} leads it too.");
-        if (Following is null)
+        if (Follower is null)
         {
-            Following = new Following(this, leader, _election, _supply);
+            Follower = new FollowerState(this, leader, _election, _supply);
             NoteLeader(leader.Id);
             Note(RaftEvent.Following, $"{leader.Id} leads term {Term}");
         }
 
-        return Following;
+        return Follower;
     }
 
     // Rule 12.
     private bool Compact()
     {
-        var bytes = Options.Limits.LogBytes;
-        if (!Log.HasMoreThan(bytes))
+        var bytes = Options.Limits.RetainedLogBytes;
+        if (!Log.ShouldCompact(bytes))
         {
             return false;
         }
 
-        var neededAfter = Math.Min(_supply.NeededAfter ?? long.MaxValue, Leading?.NeededAfter ?? long.MaxValue);
+        var neededAfter = Math.Min(_supply.NeededAfter ?? long.MaxValue, Leader?.NeededAfter ?? long.MaxValue);
         var isBounded = Log.BytesBetween(neededAfter, LastIndex) <= NeededLogs * bytes; // Whoever is slower begins anew (BOUNDED).
         return Log.Compact(bytes, isBounded ? Math.Min(_durableIndex, neededAfter) : _durableIndex);
     }

@@ -19,20 +19,20 @@ public enum Role
 /// What a node knows in every role, as in figure 2 of the Raft paper: its term and vote, its log, the other nodes and the time; and what
 /// this step has decided. The roles share it, and <see cref="RaftNode"/> hands them what comes in. Others read it between steps.
 /// </summary>
-public abstract class RaftState(RaftOptions options, string storeId, SavedState saved, LogBounds bounds, Random random)
+public abstract class RaftState(RaftOptions options, string storeId, HardState saved, LogBounds bounds, Random random)
 {
     /// <summary>Who has been silent for so long does not answer.</summary>
-    internal static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(4);
+    internal static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(4);
 
     /// <summary>So long a leader may be silent: longer than an fsync may take it.</summary>
-    internal static readonly TimeSpan LeaderPatience = TimeSpan.FromSeconds(6);
+    internal static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(6);
 
     private readonly int _restoredFormat = saved.Format; // Of a snapshot, which has no CONFIG.
 
     // What this step has decided so far.
     private readonly List<(RaftEvent What, string Text)> _events = [];
     private readonly List<LogChange> _changes = [];
-    private readonly List<Progressed> _progress = [];
+    private readonly List<ProgressUpdate> _progress = [];
     private readonly List<(string To, Message Message)> _messages = [];
     private readonly List<(string To, Message Message)> _responses = [];
 
@@ -40,44 +40,44 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     public long Term { get; internal set; } = saved.Term;
 
     /// <summary>What the node is in it.</summary>
-    public Role Role => Leading is not null ? Role.Leader : IsCandidate ? Role.Candidate : Role.Follower;
+    public Role Role => Leader is not null ? Role.Leader : IsCandidate ? Role.Candidate : Role.Follower;
 
     /// <summary>Who leads the term, as far as this node knows; it may be silent.</summary>
-    public string? LeaderId => Leading is not null ? Options.NodeId : Following?.Leader.Id;
+    public string? LeaderId => Leader is not null ? Options.NodeId : Follower?.Leader.Id;
 
     /// <summary>The leader, if it is heard now; null while nobody can tell.</summary>
-    public string? LeaderHeard => Following is { Leader: var leader } && !Hears(leader) ? null : LeaderId;
+    public string? ActiveLeaderId => Follower is { Leader: var leader } && !IsActive(leader) ? null : LeaderId;
 
     /// <summary>Whether this node hears a leader whom a majority follows, or is one (Rule 4).</summary>
-    public bool HearsLeader => Leading?.HasMajority ?? (Now - LeaderHeardAt < LeaderPatience);
+    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LeaderHeardAt < ElectionTimeout);
 
     /// <summary>Whether this node leads, and enough followers answer for an entry to be committed.</summary>
-    public bool CanCommit => Leading?.CanCommit ?? false;
+    public bool CanCommit => Leader?.CanCommit ?? false;
 
     /// <summary>Whether this node leads, but for a while too few have answered for it to know that no other node does.</summary>
-    public bool IsAlone => Leading?.IsAlone ?? false;
+    public bool IsIsolated => Leader?.IsAlone ?? false;
 
     /// <summary>Whether new proposals must wait, since leadership is being transferred.</summary>
-    public bool IsTransferring => Leading?.Transfer.IsUnderWay ?? false;
+    public bool IsTransferringLeadership => Leader?.Transfer.IsUnderWay ?? false;
 
     /// <summary>Why this node cannot take part, as a sentence that says what to do; null when it can.</summary>
-    public string? Exclusion { get; internal set; }
+    public string? ExclusionReason { get; internal set; }
 
     /// <summary>The cluster; empty while the node has heard of none.</summary>
     public string ClusterId { get; internal set; } = saved.ClusterId;
 
     /// <summary>Whether the log holds more than a founding CONFIG (Rule 11).</summary>
-    public bool BelongsToCluster => ClusterId.Length > 0 && LastIndex > FoundingIndex;
+    public bool BelongsToCluster => ClusterId.Length > 0 && LastIndex > BootstrapIndex;
 
     /// <summary>Rule 11: whether this node's own disk votes and stands.</summary>
-    public bool IsVoter => Log.ConfigAt(CommitIndex)?.StoreOf(Options.NodeId) == StoreId
-        || Mistakes.Has(Mistake.WipedDiskVotes) || (Mistakes.Has(Mistake.CaughtUpDiskCounts) && Following?.IsCaughtUp == true);
+    public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId
+        || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
 
     /// <summary>The settings that hold here; null before the cluster is founded.</summary>
-    public Settings? Settings => Log.ConfigAt(Leading is null ? CommitIndex : PersistedIndex)?.Settings;
+    public ClusterSettings? Settings => Log.ConfigAt(Leader is null ? CommitIndex : PersistedIndex)?.Settings;
 
     /// <summary>The newest settings in the log, committed or not; null before the cluster is founded.</summary>
-    public Settings? NewestSettings => Log.ConfigAt(LastIndex)?.Settings;
+    public ClusterSettings? LatestSettings => Log.ConfigAt(LastIndex)?.Settings;
 
     /// <summary>What log and state may hold: the newest CONFIG says so, committed or not (Rule 16).</summary>
     public int Format => Log.ConfigAt(LastIndex)?.Format ?? _restoredFormat;
@@ -111,7 +111,7 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
         options.Nodes.Where(node => node != options.NodeId).Select(node => new Peer(node)).ToList().AsReadOnly();
 
     /// <summary>What the leader knows of its followers; null elsewhere.</summary>
-    public IReadOnlyList<Progress>? Followers => Leading?.Followers;
+    public IReadOnlyList<Progress>? Followers => Leader?.Followers;
 
     /// <summary>The cluster's time since 1970, less the elapsed time that <see cref="RaftNode.Tick"/> is told.</summary>
     public TimeSpan ClockOffset => Clock.Offset;
@@ -121,26 +121,26 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
 
     internal RaftOptions Options { get; } = options;
 
-    internal Quorums Quorums { get; } = Quorums.Of(options.Nodes.Count);
+    internal Quorums Quorums { get; } = Quorums.ForClusterSize(options.Nodes.Count);
 
     internal Random Random { get; } = random;
 
     internal RaftLog Log { get; } = new(saved, bounds);
 
-    internal Visibility Visibility { get; } = new(bounds.LastIndex);
+    internal VisibilityTracker Visibility { get; } = new(bounds.LastIndex);
 
     /// <summary>Entries that become visible with this step.</summary>
     internal List<long> Visible { get; } = [];
 
-    internal ClusterClock Clock { get; } = new(Math.Max(saved.ClockMs, bounds.TimeMs));
+    internal ClusterClock Clock { get; } = new(Math.Max(saved.ClusterTimeMs, bounds.TimeMs));
 
-    internal Returns Returns { get; } = new();
+    internal FailbackBackoff FailbackBackoff { get; } = new();
 
     /// <summary>This node as the leader of the term; null while it is not.</summary>
-    internal Leading? Leading { get; set; }
+    internal LeaderState? Leader { get; set; }
 
     /// <summary>This node as a follower of the term's leader; null while it knows none.</summary>
-    internal Following? Following { get; set; }
+    internal FollowerState? Follower { get; set; }
 
     internal bool IsCandidate { get; set; }
 
@@ -151,15 +151,15 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     internal TimeSpan? LeaderHeardAt { get; set; }
 
     /// <summary>Where the founding CONFIG stands.</summary>
-    internal long FoundingIndex { get; set; } = saved.FoundingIndex;
+    internal long BootstrapIndex { get; set; } = saved.BootstrapIndex;
 
     /// <summary>This node's disk, and what it is to be called from the next fsync on.</summary>
     internal string StoreId { get; private set; } = storeId;
 
     internal string? NextStoreId { get; set; }
 
-    /// <inheritdoc cref="SavedState" path="/param[@name='StartSettings']"/>
-    internal Settings? StartSettings { get; set; } = saved.StartSettings;
+    /// <inheritdoc cref="HardState" path="/param[@name='StartSettings']"/>
+    internal ClusterSettings? StartSettings { get; set; } = saved.StartupSettings;
 
     /// <summary>Elapsed time, from any fixed instant.</summary>
     internal TimeSpan Now { get; set; }
@@ -167,23 +167,23 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     internal long WallMs { get; set; }
 
     /// <summary>Whether what comes in this step may have waited here to be read, since the whole machine stood still.</summary>
-    internal bool HasStoodStill { get; set; }
+    internal bool WasProcessPaused { get; set; }
 
     /// <summary>Whether this node's disk is so slow that another should lead.</summary>
     internal bool IsSlow { get; set; }
 
-    /// <summary>Whether the next <see cref="Ready"/> has a <see cref="SavedState"/>.</summary>
-    internal bool IsUnsaved { get; set; }
+    /// <summary>Whether the next <see cref="Ready"/> has a <see cref="HardState"/>.</summary>
+    internal bool IsHardStateDirty { get; set; }
 
     internal bool IsPreferredLeader => (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
 
-    internal ClockReading ClockReading => Clock.IsKnown ? new(Clock.At(Now), true) : new(WallMs, false);
+    internal ClockReading ClockReading => Clock.IsSynchronized ? new(Clock.GetTimeMs(Now), true) : new(WallMs, false);
 
     /// <summary>Whether another node answers.</summary>
-    public bool Hears(Peer peer) => peer.IsConnected && Now - peer.HeardAt < AnswerPatience;
+    public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
 
     /// <summary>Whether an entry is in the log. False when it is lost for good, and null while this node cannot know.</summary>
-    public bool? Has(LogPosition at) =>
+    public bool? ContainsEntry(LogPosition at) =>
         at.Index <= LastIndex && Terms.TermAt(at.Index) == at.Term ? true
         : at.Index <= CommitIndex || Terms.TermAt(CommitIndex) > at.Term ? false // Its own end of the log may be what is cut.
         : null;
@@ -195,8 +195,8 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// How many followers have an entry on disk and show it. Whoever does not lead goes by what the leader has said last, and only for
     /// what is committed.
     /// </summary>
-    public int AcknowledgedBy(long index) =>
-        Leading?.AcknowledgedBy(index) ?? (index <= CommitIndex ? Following?.AcknowledgedBy(index) ?? 0 : 0);
+    public int CountAcknowledgements(long index) =>
+        Leader?.AcknowledgedBy(index) ?? (index <= CommitIndex ? Follower?.AcknowledgedBy(index) ?? 0 : 0);
 
     /// <summary>Sends a message now: it says nothing that is not on disk.</summary>
     internal void Send(Peer peer, Message message) => Add(_messages, peer, message);
@@ -214,9 +214,9 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// <summary>Somebody has begun to lead the term.</summary>
     internal void NoteLeader(string leader)
     {
-        if (leader == NewestSettings?.PreferredLeader)
+        if (leader == LatestSettings?.PreferredLeader)
         {
-            Returns.Note(leader, Now);
+            FailbackBackoff.Note(leader, Now);
         }
     }
 
@@ -225,7 +225,7 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     internal long Append(int count, int bytes, ClusterConfig? config = null)
     {
         var first = LastIndex + 1;
-        IsUnsaved |= Log.Append(
+        IsHardStateDirty |= Log.Append(
             first, count, bytes, Terms.LastTerm == Term ? null : [new(Term, first)], config is null ? null : [new(first, config)]);
         Visibility.Add(first, count, null, 0, Now);
         return first;
@@ -234,12 +234,12 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// <summary>Appends what of some entries is new here.</summary>
     internal void Append(EntriesMessage message, IReadOnlyList<int>? lagMs)
     {
-        var (first, count) = (LastIndex + 1, (int)(message.Last - LastIndex));
+        var (first, count) = (LastIndex + 1, (int)(message.LastIndex - LastIndex));
         if (count > 0)
         {
             Change(new LogChange.Append(message, first));
-            IsUnsaved |= Log.Append(first, count, message.Bytes, message.Terms, message.Configs);
-            Visibility.Add(first, count, lagMs, (int)(first - message.First), Now);
+            IsHardStateDirty |= Log.Append(first, count, message.PayloadBytes, message.Terms, message.Configs);
+            Visibility.Add(first, count, lagMs, (int)(first - message.FirstIndex), Now);
         }
     }
 
@@ -249,18 +249,18 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     {
         if (lastIndex < CommitIndex)
         {
-            Exclusion = $"{by} lacks what was committed here up to version {CommitIndex}: its disk, and others, are old copies. "
+            ExclusionReason = $"{by} lacks what was committed here up to version {CommitIndex}: its disk, and others, are old copies. "
                 + $"Stop all nodes, and found a new cluster with the data of {Options.NodeId}.";
             Note(RaftEvent.CommittedLost, $"{by} lacks what was committed here up to version {CommitIndex}: disks have been put back");
             return false;
         }
 
-        Exclusion = null;
+        ExclusionReason = null;
         if (lastIndex < LastIndex)
         {
             Log.Truncate(lastIndex);
             Visibility.Truncate(lastIndex);
-            IsUnsaved = true;
+            IsHardStateDirty = true;
             Change(new LogChange.Truncate(lastIndex, by));
             Note(RaftEvent.Truncated, $"What this node had after version {lastIndex} was never committed, and {by} lacks it: "
                 + "it is saved to the folder 'cut', and cut from the log");
@@ -275,7 +275,7 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
         if (index > CommitIndex)
         {
             // What a CONFIG names votes once that is committed, also after a restart: so it is saved that it is.
-            IsUnsaved |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
+            IsHardStateDirty |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
             Log.CommitIndex = index;
         }
     }
@@ -283,8 +283,8 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// <summary>All that this step has decided.</summary>
     private protected Ready MakeReady(long? firstIndex)
     {
-        var state = !IsUnsaved ? null : new SavedState(
-            Term, VotedFor, ClusterId, FoundingIndex, CommitIndex, Clock.IsKnown ? Clock.At(Now) : 0, StartSettings, Format)
+        var state = !IsHardStateDirty ? null : new HardState(
+            Term, VotedFor, ClusterId, BootstrapIndex, CommitIndex, Clock.IsSynchronized ? Clock.GetTimeMs(Now) : 0, StartSettings, Format)
         {
             Terms = Terms.Starts,
             Configs = [.. Log.Configs],
@@ -295,7 +295,7 @@ public abstract class RaftState(RaftOptions options, string storeId, SavedState 
     /// <summary>That is done, and on disk.</summary>
     private protected void EndStep()
     {
-        (Log.PersistedIndex, StoreId, NextStoreId, IsUnsaved) = (LastIndex, NextStoreId ?? StoreId, null, false);
+        (Log.PersistedIndex, StoreId, NextStoreId, IsHardStateDirty) = (LastIndex, NextStoreId ?? StoreId, null, false);
         _events.Clear();
         _changes.Clear();
         _progress.Clear();

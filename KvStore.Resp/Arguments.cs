@@ -4,81 +4,81 @@ namespace KvStore.Resp;
 
 /// <summary>A request: the name of a command and what it is told.</summary>
 /// <param name="bytes">The request as it came.</param>
-/// <param name="places">Where the arguments stand in it.</param>
-internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] places, int count)
+/// <param name="ranges">Where the arguments stand in it.</param>
+internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] ranges, int count)
 {
     /// <summary>Makes a request of its words.</summary>
-    public static Arguments Of(params ReadOnlySpan<ReadOnlyMemory<byte>> words)
+    public static Arguments Create(params ReadOnlySpan<ReadOnlyMemory<byte>> words)
     {
-        var (bytes, places) = (new ArrayBufferWriter<byte>(), new (int, int)[words.Length]);
+        var (bytes, ranges) = (new ArrayBufferWriter<byte>(), new (int, int)[words.Length]);
         for (var i = 0; i < words.Length; i++)
         {
-            places[i] = (bytes.WrittenCount, words[i].Length);
+            ranges[i] = (bytes.WrittenCount, words[i].Length);
             bytes.Write(words[i].Span);
         }
 
-        return new Arguments(bytes.WrittenMemory, places, places.Length);
+        return new Arguments(bytes.WrittenMemory, ranges, ranges.Length);
     }
 
     public int Count => count;
 
-    public int Bytes => bytes.Length;
+    public int ByteCount => bytes.Length;
 
     /// <summary>The request as it came.</summary>
     public ReadOnlyMemory<byte> Raw => bytes;
 
     /// <summary>An argument; the first is the command's name.</summary>
-    public ReadOnlyMemory<byte> this[int index] => bytes.Slice(places[index].Start, places[index].Length);
+    public ReadOnlyMemory<byte> this[int index] => bytes.Slice(ranges[index].Start, ranges[index].Length);
 
     /// <summary>All behind the command's name.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Rest => RestOf(this);
 
     /// <summary>The same in memory of its own, for what outlives the client's packet.</summary>
-    public Arguments Copy() => new(bytes.ToArray(), places[..count], count);
+    public Arguments Copy() => new(bytes.ToArray(), ranges[..count], count);
 
     /// <summary>The request that begins at an argument.</summary>
-    public Arguments From(int index) => new(bytes, places[index..count], count - index);
+    public Arguments Slice(int index) => new(bytes, ranges[index..count], count - index);
 
     /// <summary>Whether an argument is a word, in capitals or not.</summary>
     public bool Is(int index, ReadOnlySpan<byte> word) => Ascii.EqualsIgnoreCase(this[index].Span, word);
 
-    public string Text(int index) => Encoding.UTF8.GetString(this[index].Span);
+    public string GetString(int index) => Encoding.UTF8.GetString(this[index].Span);
 
     /// <exception cref="CommandException">It is no whole number, or too small.</exception>
-    public long Integer(int index, string fault = CommandException.NoInteger, long min = long.MinValue) =>
-        Integer(this[index].Span, fault) is var number && number >= min ? number : throw new CommandException(fault);
+    public long GetInteger(int index, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
+        ParseInteger(this[index].Span, error) is var number && number >= min ? number : throw new CommandException(error);
 
     /// <summary>Reads options, behind which nothing else stands.</summary>
     /// <inheritdoc cref="RequestOptions(Arguments, int, ReadOnlySpan{string})"/>
     /// <exception cref="CommandException">Something does.</exception>
-    public RequestOptions Options(int from, params ReadOnlySpan<string> known)
+    public RequestOptions ParseOptions(int from, params ReadOnlySpan<string> known)
     {
         var options = new RequestOptions(this, from, known);
-        CommandException.ThrowIf(options.Next < count);
+        CommandException.ThrowIf(options.NextIndex < count);
         return options;
     }
 
-    public IndexRange Range(int index) => new(Integer(index), Integer(index + 1));
+    public IndexRange GetRange(int index) => new(GetInteger(index), GetInteger(index + 1));
 
     /// <summary>The keys behind their number.</summary>
-    /// <param name="none">What a client is told that says a number below 1, or none.</param>
+    /// <param name="invalidCountError">What a client is told that says a number below 1, or none.</param>
     /// <param name="step">How far it is from one key to the next.</param>
     /// <exception cref="CommandException">They are not there, or one is no key.</exception>
-    public ReadOnlyMemory<byte>[] Keys(int countAt, string none, string tooMany = CommandException.Syntax, int step = 1)
+    public ReadOnlyMemory<byte>[] GetKeys(int countIndex, string invalidCountError, string tooManyError = CommandException.Syntax, int step = 1)
     {
-        var keys = Integer(countAt, none, min: 1);
-        CommandException.ThrowIf(keys > (count - countAt - 1) / step, tooMany);
+        var keys = GetInteger(countIndex, invalidCountError, min: 1);
+        CommandException.ThrowIf(keys > (count - countIndex - 1) / step, tooManyError);
         var request = this;
-        ReadOnlyMemory<byte>[] found = [.. Enumerable.Range(0, (int)keys).Select(i => request[countAt + 1 + (i * step)])];
-        Array.ForEach(found, key => CommandException.ThrowIfNoKey(key.Span));
+        ReadOnlyMemory<byte>[] found = [.. Enumerable.Range(0, (int)keys).Select(i => request[countIndex + 1 + (i * step)])];
+        Array.ForEach(found, key => CommandException.ThrowIfInvalidKey(key.Span));
         return found;
     }
 
-    public static long Integer(ReadOnlySpan<byte> text, string fault = CommandException.NoInteger) =>
-        TryInteger(text, out var number) ? number : throw new CommandException(fault);
+    public static long ParseInteger(ReadOnlySpan<byte> text, string error = CommandException.NotAnInteger) =>
+        TryParseInteger(text, out var number) ? number : throw new CommandException(error);
 
     /// <summary>Reads a number as Redis does: digits alone, with a minus or not, and no zero before them.</summary>
-    public static bool TryInteger(ReadOnlySpan<byte> text, out long number)
+    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
     {
         number = 0;
         return text is [(byte)'0'] or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..] or [>= (byte)'1' and <= (byte)'9', ..]
@@ -93,13 +93,13 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
 internal readonly record struct IndexRange(long First, long Last)
 {
     /// <summary>The first and the last of so many that are there; the last is before the first when none is.</summary>
-    public (long From, long To) Within(long count) =>
+    public (long From, long To) Resolve(long count) =>
         (Math.Max(First < 0 ? First + count : First, 0), Math.Min(Last < 0 ? Last + count : Last, count - 1));
 
     /// <summary>Whether both count from the end, and the last is before the first: then nothing is meant.</summary>
-    public bool IsBackwards => First < 0 && Last < First;
+    public bool IsInverted => First < 0 && Last < First;
 
-    /// <summary>The same as <see cref="Within"/> of a string, where an end that is before the first byte means that one.</summary>
-    public (long From, long To) WithinText(long length) =>
-        (this with { Last = Last < 0 ? Math.Max(Last, -length) : Last }).Within(length);
+    /// <summary>The same as <see cref="Resolve"/> of a string, where an end that is before the first byte means that one.</summary>
+    public (long From, long To) ResolveForString(long length) =>
+        (this with { Last = Last < 0 ? Math.Max(Last, -length) : Last }).Resolve(length);
 }

@@ -7,34 +7,34 @@ namespace KvStore.Resp;
 internal sealed class CommandException(string text = CommandException.Syntax) : Exception(text)
 {
     public const string Syntax = "ERR syntax error";
-    public const string NoInteger = "ERR value is not an integer or out of range";
+    public const string NotAnInteger = "ERR value is not an integer or out of range";
     public const string NotPositive = "ERR value is out of range, must be positive";
-    public const string NoKeys = "ERR numkeys should be greater than 0";
-    public const string NoCount = "ERR count should be greater than 0";
-    public const string NoFloat = "ERR value is not a valid float";
-    public const string WrongKind = "WRONGTYPE Operation against a key holding the wrong kind of value";
+    public const string InvalidNumKeys = "ERR numkeys should be greater than 0";
+    public const string InvalidCount = "ERR count should be greater than 0";
+    public const string NotAFloat = "ERR value is not a valid float";
+    public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string BadPayload = "ERR DUMP payload version or checksum are wrong";
-    public const string TooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+    public const string StringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
-    private static readonly string NoKey = $"ERR a key is text in UTF-8 without U+0000, of 1 to {Limits.KeyBytesMax} bytes";
+    private static readonly string InvalidKey = $"ERR a key is text in UTF-8 without U+0000, of 1 to {Limits.MaxKeyBytes} bytes";
 
     public Reply Reply => Reply.Error(Message);
 
-    public static void ThrowIf(bool isWrong, string text = Syntax)
+    public static void ThrowIf(bool condition, string text = Syntax)
     {
-        if (isWrong)
+        if (condition)
         {
             throw new CommandException(text);
         }
     }
 
-    public static void ThrowIfNoKey(ReadOnlySpan<byte> name) => ThrowIf(!Limits.IsKey(name), NoKey);
+    public static void ThrowIfInvalidKey(ReadOnlySpan<byte> name) => ThrowIf(!Limits.IsValidKey(name), InvalidKey);
 
-    public static void ThrowIfMiscounted(bool isWrong, Arguments request)
+    public static void ThrowIfWrongArity(bool condition, Arguments request)
     {
-        if (isWrong)
+        if (condition)
         {
-            throw new CommandException($"ERR wrong number of arguments for '{request.Text(0).ToLowerInvariant()}' command");
+            throw new CommandException($"ERR wrong number of arguments for '{request.GetString(0).ToLowerInvariant()}' command");
         }
     }
 }

@@ -9,18 +9,18 @@ internal enum PublicationKind : byte
     Sharded,
 
     /// <summary>How many subscribers do you have?</summary>
-    Question,
+    CountRequest,
 
     /// <summary>So many.</summary>
-    Answer,
+    CountResponse,
 }
 
 /// <summary>Something for the clients of other nodes.</summary>
 /// <param name="Channel">Of a question and its answer: the same number.</param>
-internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Text) : Message
+internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body) : Message
 {
-    private const int OwnBytes = 200;
+    private const int OverheadBytes = 200;
 
     /// <summary>The memory that it takes.</summary>
-    public int Bytes => Channel.Length + Text.Length + OwnBytes;
+    public int SizeInBytes => Channel.Length + Body.Length + OverheadBytes;
 }

@@ -27,10 +27,10 @@ internal enum ReplyKind : byte
     MapOrPairs = 2,
 
     /// <summary>Several replies to one command, one after another.</summary>
-    Several = 3,
+    Sequence = 3,
 
     /// <summary>How many clients of this node hear what it tells: a number that comes when they are told.</summary>
-    Hearers = 4,
+    ReceiverCount = 4,
 }
 
 /// <summary>What a client is told, whichever version of the protocol it speaks.</summary>
@@ -50,10 +50,10 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyM
     public static readonly Reply NullArray = new(ReplyKind.NullArray);
 
     /// <summary>Not a word.</summary>
-    public static readonly Reply None = new(ReplyKind.Several, Items: []);
+    public static readonly Reply None = new(ReplyKind.Sequence, Items: []);
 
     /// <summary>What others are to be told once the command is done, and before its client has the reply; null for nothing.</summary>
-    public IReadOnlyList<Publication>? Told { get; init; }
+    public IReadOnlyList<Publication>? Publications { get; init; }
 
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
@@ -115,13 +115,13 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyM
         output.Advance(Kind switch
         {
             ReplyKind.Null or ReplyKind.NullArray => Put(span, 0, isResp3 ? "_"u8 : Kind == ReplyKind.Null ? "$-1"u8 : "*-1"u8),
-            ReplyKind.Integer or ReplyKind.Hearers => PutHead(span, ReplyKind.Integer, Number),
+            ReplyKind.Integer or ReplyKind.ReceiverCount => PutHead(span, ReplyKind.Integer, Number),
             ReplyKind.Status or ReplyKind.Error => Put(span, 1, Text.Span),
             ReplyKind.Verbatim when isResp3 => Put(span, Put(span, PutHead(span, Kind, Text.Length + 4), "txt:"u8) - 2, Text.Span),
             ReplyKind.Double when isResp3 => Put(span, 1, Text.Span),
             ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => Put(span, PutHead(span, ReplyKind.Bulk, Text.Length), Text.Span),
             ReplyKind.MapOrPairs => PutHead(span, isResp3 ? ReplyKind.Map : ReplyKind.Array, Items!.Length / 2),
-            ReplyKind.Several => 0,
+            ReplyKind.Sequence => 0,
             ReplyKind.Pairs => PutHead(span, ReplyKind.Array, Items!.Length / (isResp3 ? 2 : 1)),
             _ => PutHead(span, isResp3 ? Kind : ReplyKind.Array, Items!.Length / (isResp3 && Kind == ReplyKind.Map ? 2 : 1)),
         });

@@ -10,33 +10,33 @@ internal readonly struct RequestOptions
     /// <param name="known">In capitals, each with how many arguments it has, if any: <c>LIMIT 2</c>.</param>
     public RequestOptions(Arguments request, int from, params ReadOnlySpan<string> known)
     {
-        (_request, Next) = (request, from);
-        while (Next < request.Count && Find(request[Next].Span, known) is { } option && Next + option.Arguments < request.Count)
+        (_request, NextIndex) = (request, from);
+        while (NextIndex < request.Count && Find(request[NextIndex].Span, known) is { } option && NextIndex + option.Arguments < request.Count)
         {
-            (_found ??= []).Add((option.Word, Next + 1));
-            Next += 1 + option.Arguments;
+            (_found ??= []).Add((option.Word, NextIndex + 1));
+            NextIndex += 1 + option.Arguments;
         }
     }
 
     /// <summary>Where the first argument stands that belongs to none of them.</summary>
-    public int Next { get; }
+    public int NextIndex { get; }
 
     /// <summary>The words in their order, and where the arguments of each begin.</summary>
     public IReadOnlyList<(string Word, int At)> All => _found ?? [];
 
     /// <summary>The first argument of a word; null when the word is not there. If it is there twice, the last one counts.</summary>
-    public ReadOnlyMemory<byte>? this[string word] => At(word) is > 0 and var at ? _request[at] : (ReadOnlyMemory<byte>?)null;
+    public ReadOnlyMemory<byte>? this[string word] => ArgumentIndex(word) is > 0 and var at ? _request[at] : (ReadOnlyMemory<byte>?)null;
 
-    public bool Has(string word) => At(word) > 0;
+    public bool Has(string word) => ArgumentIndex(word) > 0;
 
     /// <summary>Where the arguments of a word begin; 0 when it is not there.</summary>
-    public int At(string word) => _found?.FindLast(option => option.Word == word).At ?? 0;
+    public int ArgumentIndex(string word) => _found?.FindLast(option => option.Word == word).At ?? 0;
 
-    public string? Text(string word) => At(word) is > 0 and var at ? _request.Text(at) : null;
+    public string? GetString(string word) => ArgumentIndex(word) is > 0 and var at ? _request.GetString(at) : null;
 
-    /// <inheritdoc cref="Arguments.Integer(int, string, long)"/>
-    public long? Integer(string word, string fault = CommandException.NoInteger, long min = long.MinValue) =>
-        At(word) is > 0 and var at ? _request.Integer(at, fault, min) : null;
+    /// <inheritdoc cref="Arguments.GetInteger(int, string, long)"/>
+    public long? GetInteger(string word, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
+        ArgumentIndex(word) is > 0 and var at ? _request.GetInteger(at, error, min) : null;
 
     private static (string Word, int Arguments)? Find(ReadOnlySpan<byte> text, ReadOnlySpan<string> known)
     {

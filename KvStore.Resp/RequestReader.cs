@@ -22,7 +22,7 @@ internal sealed class RequestReader
     public string? Error { get; private set; }
 
     /// <summary>Whether the client has yet to show the password: until then it gets little memory.</summary>
-    public bool IsOfStranger { get; set; }
+    public bool IsUnauthenticated { get; set; }
 
     /// <summary>Takes the next request, if all of it is there.</summary>
     /// <param name="input">What has come and was not taken yet; afterwards without the request.</param>
@@ -94,14 +94,14 @@ internal sealed class RequestReader
         {
             var bytes = 0L;
             Error = line is not [(byte)'$', .. var size] ? $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'"
-                : !Arguments.TryInteger(size, out bytes) || bytes < 0 || bytes > BytesMax - _position ? "invalid bulk length"
-                : IsOfStranger && bytes > StrangersBytesMax - _position ? "unauthenticated bulk length"
+                : !Arguments.TryParseInteger(size, out bytes) || bytes < 0 || bytes > BytesMax - _position ? "invalid bulk length"
+                : IsUnauthenticated && bytes > StrangersBytesMax - _position ? "unauthenticated bulk length"
                 : null;
             _bulkLength = (int)bytes;
         }
         else if (line is [(byte)'*', .. var count])
         {
-            Error = !Arguments.TryInteger(count, out var arguments) || arguments > ArgumentsMax ? "invalid multibulk length" : null;
+            Error = !Arguments.TryParseInteger(count, out var arguments) || arguments > ArgumentsMax ? "invalid multibulk length" : null;
             _missing = (int)Math.Max(0, arguments);
         }
         else

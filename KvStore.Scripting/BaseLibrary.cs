@@ -15,10 +15,10 @@ internal static class BaseLibrary
 
     private static readonly LuaFunction Next = BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
 
-    private static readonly LuaFunction NextItem = Call.Function("ipairs", static call =>
-        call.Table(0).TryGetValue(call.Number(1) + 1, out var item) ? call.Return(call.Number(1) + 1, item) : call.Return(LuaValue.Nil));
+    private static readonly LuaFunction NextItem = LuaCall.CreateFunction("ipairs", static call =>
+        call.GetTable(0).TryGetValue(call.GetNumber(1) + 1, out var item) ? call.Return(call.GetNumber(1) + 1, item) : call.Return(LuaValue.Nil));
 
-    private static readonly LuaTable Redis = Call.Library(RedisLibrary.Members);
+    private static readonly LuaTable Redis = LuaCall.CreateLibrary(RedisLibrary.Members);
 
     /// <summary>Everything that scripts see, but for what is each one's own.</summary>
     public static readonly LuaTable Globals = MakeGlobals();
@@ -35,84 +35,84 @@ internal static class BaseLibrary
 
     private static LuaTable MakeGlobals()
     {
-        var globals = Call.TableOf(
+        var globals = LuaCall.CreateTable(
         [
             .. BasicLibrary.Instance.Functions.Where(function => Taken.Contains(function.Name))
                 .Select(function => ((LuaValue)function.Name, (LuaValue)function)),
-            .. Call.Functions(
+            .. LuaCall.CreateFunctions(
                 ("assert", Assert), ("collectgarbage", static call => call.Return(0)), ("error", RaiseError),
                 ("getmetatable", GetMetatable), ("load", Load), ("loadstring", Load),
-                ("pcall", static call => Try(call, handler: LuaValue.Nil, call.All[Math.Min(call.Count, 1)..])),
-                ("ipairs", static call => call.Return(NextItem, call.Table(0), 0)),
-                ("pairs", static call => call.Return(Next, call.Table(0), LuaValue.Nil)),
+                ("pcall", static call => Try(call, handler: LuaValue.Nil, call.Arguments[Math.Min(call.Count, 1)..])),
+                ("ipairs", static call => call.Return(NextItem, call.GetTable(0), 0)),
+                ("pairs", static call => call.Return(Next, call.GetTable(0), LuaValue.Nil)),
                 ("rawget", RawGet), ("rawset", RawSet), ("select", Select), ("setmetatable", SetMetatable), ("tonumber", ToNumber),
                 ("tostring", static call => call.ReturnText(Describe(call, call.WithAtLeast(1)[0]))),
                 ("unpack", Unpack), ("xpcall", static call => Try(call.WithAtLeast(2), call[1], []))),
-            ("_VERSION", "Lua 5.1"), ("string", Call.Library(StringLibrary.Members)), ("table", Call.Library(TableLibrary.Members)),
-            ("math", Call.Library(MathLibrary.Members)), ("bit", Call.Library(BitLibrary.Members)),
-            ("cjson", Call.Library(JsonLibrary.Members)), ("cmsgpack", Call.Library(MessagePackLibrary.Members)),
-            ("struct", Call.Library(StructLibrary.Members)), ("redis", Redis), ("server", Redis), // As Valkey calls it.
+            ("_VERSION", "Lua 5.1"), ("string", LuaCall.CreateLibrary(StringLibrary.Members)), ("table", LuaCall.CreateLibrary(TableLibrary.Members)),
+            ("math", LuaCall.CreateLibrary(MathLibrary.Members)), ("bit", LuaCall.CreateLibrary(BitLibrary.Members)),
+            ("cjson", LuaCall.CreateLibrary(JsonLibrary.Members)), ("cmsgpack", LuaCall.CreateLibrary(MessagePackLibrary.Members)),
+            ("struct", LuaCall.CreateLibrary(StructLibrary.Members)), ("redis", Redis), ("server", Redis), // As Valkey calls it.
         ]);
-        globals.Metatable = ReadOnly.MetatableFor(Call.Function("index", static call =>
+        globals.Metatable = ReadOnlyTable.MetatableFor(LuaCall.CreateFunction("index", static call =>
             throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'")));
         return globals;
     }
 
     // What a value is called in text.
-    private static string Describe(Call call, LuaValue value)
+    private static string Describe(LuaCall call, LuaValue value)
     {
         if (value.TryRead<LuaTable>(out var table) && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
         {
-            return call.Run(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
+            return call.Invoke(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
                 : throw call.Error("'tostring' must return a string to 'print'");
         }
 
-        return value == JsonLibrary.Null ? "userdata: (nil)" : Call.TextOf(value) ?? value.ToString();
+        return value == JsonLibrary.Null ? "userdata: (nil)" : LuaCall.TextOf(value) ?? value.ToString();
     }
 
-    private static int Assert(Call call) =>
-        call.WithAtLeast(1)[0].ToBoolean() ? call.Return(call.All) : throw call.Error(call.Text(1, "assertion failed!"));
+    private static int Assert(LuaCall call) =>
+        call.WithAtLeast(1)[0].ToBoolean() ? call.Return(call.Arguments) : throw call.Error(call.GetString(1, "assertion failed!"));
 
-    private static int RaiseError(Call call) => throw new LuaRuntimeException(call.State, call[0], call.Integer(1, 1));
+    private static int RaiseError(LuaCall call) => throw new LuaRuntimeException(call.State, call[0], call.GetInt32(1, 1));
 
-    private static int GetMetatable(Call call) => call.Return(
+    private static int GetMetatable(LuaCall call) => call.Return(
         !call.WithAtLeast(1)[0].TryRead<LuaTable>(out var table) || table.Metatable is not { } metatable ? LuaValue.Nil
         : metatable.TryGetValue("__metatable", out var shown) ? shown
         : metatable);
 
-    private static int SetMetatable(Call call)
+    private static int SetMetatable(LuaCall call)
     {
-        var (table, metatable) = (call.OwnTable(0), call.WithAtLeast(2)[1].Type == LuaValueType.Nil ? null : call.Table(1));
+        var (table, metatable) = (call.OwnTable(0), call.WithAtLeast(2)[1].Type == LuaValueType.Nil ? null : call.GetTable(1));
         var isProtected = table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil };
         table.Metatable = isProtected ? throw call.Error("cannot change a protected metatable") : metatable;
         return call.Return(call[0]);
     }
 
-    private static int RawGet(Call call) =>
-        call.Return(call.Table(0).TryGetValue(call.WithAtLeast(2)[1], out var value) ? value : LuaValue.Nil);
+    private static int RawGet(LuaCall call) =>
+        call.Return(call.GetTable(0).TryGetValue(call.WithAtLeast(2)[1], out var value) ? value : LuaValue.Nil);
 
-    private static int RawSet(Call call)
+    private static int RawSet(LuaCall call)
     {
         call.OwnTable(0)[call[1]] = call.WithAtLeast(3)[2];
         return call.Return(call[0]);
     }
 
-    private static int Select(Call call)
+    private static int Select(LuaCall call)
     {
-        if (Call.TextOf(call[0]) == "#")
+        if (LuaCall.TextOf(call[0]) == "#")
         {
             return call.Return(call.Count - 1);
         }
 
-        var first = call.Integer(0) is < 0 and var fromEnd ? call.Count + fromEnd : call.Integer(0);
+        var first = call.GetInt32(0) is < 0 and var fromEnd ? call.Count + fromEnd : call.GetInt32(0);
         return first < 1 ? throw call.Error("bad argument #1 to 'select' (index out of range)")
-            : call.Return(call.All[Math.Min(first, call.Count)..]);
+            : call.Return(call.Arguments[Math.Min(first, call.Count)..]);
     }
 
-    private static int Load(Call call)
+    private static int Load(LuaCall call)
     {
-        var source = call.Text(0);
-        call.ScriptRun.Spend(source.Length / Script.BytesInStep);
+        var source = call.GetString(0);
+        call.ScriptRun.Charge(source.Length / Script.SourceBytesPerStep);
         try
         {
             return call.Return(new LuaClosure(call.State, Script.Compile(source), call.ScriptRun.Globals));
@@ -123,26 +123,26 @@ internal static class BaseLibrary
         }
     }
 
-    private static int Try(Call call, LuaValue handler, ReadOnlySpan<LuaValue> arguments)
+    private static int Try(LuaCall call, LuaValue handler, ReadOnlySpan<LuaValue> arguments)
     {
         try
         {
-            return call.Return([true, .. call.Run(call[0], arguments)]);
+            return call.Return([true, .. call.Invoke(call[0], arguments)]);
         }
         catch (LuaRuntimeException e)
         {
             var error = ErrorOf(e);
             return call.Return(
-                handler.Type != LuaValueType.Nil ? [false, .. call.Run(handler, error)]
+                handler.Type != LuaValueType.Nil ? [false, .. call.Invoke(handler, error)]
                 : [false, error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var text) ? text : error]);
         }
     }
 
-    private static int ToNumber(Call call)
+    private static int ToNumber(LuaCall call)
     {
-        if (call.WithAtLeast(1).Integer(1, 10) is var radix && radix == 10)
+        if (call.WithAtLeast(1).GetInt32(1, 10) is var radix && radix == 10)
         {
-            return call.Return(Call.NumberOf(call[0]) is { } number ? number : LuaValue.Nil);
+            return call.Return(LuaCall.NumberOf(call[0]) is { } number ? number : LuaValue.Nil);
         }
 
         if (radix is < 2 or > 36)
@@ -151,7 +151,7 @@ internal static class BaseLibrary
         }
 
         // As C's strtoul: the number is one of 64 bits without a sign.
-        var (text, sum) = (call.Text(0).Trim().ToLowerInvariant(), 0.0);
+        var (text, sum) = (call.GetString(0).Trim().ToLowerInvariant(), 0.0);
         var isNegative = text.StartsWith('-');
         text = text is ['-' or '+', .. var unsigned] ? unsigned : text;
         text = radix == 16 && text is ['0', 'x', .. var digits] ? digits : text;
@@ -170,9 +170,9 @@ internal static class BaseLibrary
         return call.Return(text.Length > 0 ? sum : LuaValue.Nil);
     }
 
-    private static int Unpack(Call call)
+    private static int Unpack(LuaCall call)
     {
-        var (table, first) = (call.Table(0), call.Place(1, 1));
+        var (table, first) = (call.GetTable(0), call.Place(1, 1));
         var count = (long)call.Place(2, TableLibrary.LengthOf(table)) - first + 1;
         return count > ResultsMax ? throw call.Error("too many results to unpack")
             : call.Return([.. Enumerable.Range(0, (int)Math.Max(count, 0)).Select(i => table[(long)first + i])]);

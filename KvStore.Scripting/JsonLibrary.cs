@@ -15,10 +15,10 @@ internal static class JsonLibrary
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
     [
         ("null", Null),
-        .. Call.Functions(
+        .. LuaCall.CreateFunctions(
             ("encode", Encode), ("decode", Decode), ("encode_sparse_array", SetSparse),
             ("encode_number_precision", static call =>
-                call.Return(Json(call).Digits = Math.Clamp(call.Integer(0, Json(call).Digits), 1, 17))),
+                call.Return(Json(call).Digits = Math.Clamp(call.GetInt32(0, Json(call).Digits), 1, 17))),
             ("encode_max_depth", static call => call.Return(Json(call).EncodeDepth = DepthOf(call, Json(call).EncodeDepth))),
             ("decode_max_depth", static call => call.Return(Json(call).DecodeDepth = DepthOf(call, Json(call).DecodeDepth))),
             ("encode_invalid_numbers", static call =>
@@ -26,26 +26,26 @@ internal static class JsonLibrary
             ("encode_keep_buffer", Ignore), ("decode_invalid_numbers", Ignore)),
     ];
 
-    private static JsonOptions Json(Call call) => call.ScriptRun.Json;
+    private static CjsonOptions Json(LuaCall call) => call.ScriptRun.Json;
 
-    private static int DepthOf(Call call, int before) => Math.Clamp(call.Integer(0, before), 1, DepthMax);
+    private static int DepthOf(LuaCall call, int before) => Math.Clamp(call.GetInt32(0, before), 1, DepthMax);
 
-    private static int Ignore(Call call) => call.Return(call[0]);
+    private static int Ignore(LuaCall call) => call.Return(call[0]);
 
-    private static int SetSparse(Call call)
+    private static int SetSparse(LuaCall call)
     {
         var options = Json(call);
         options.MakesSparseObjects = call.Count > 0 ? call[0].ToBoolean() : options.MakesSparseObjects;
-        (options.SparseRatio, options.SparseFrom) = (call.Integer(1, options.SparseRatio), call.Integer(2, options.SparseFrom));
+        (options.SparseRatio, options.SparseFrom) = (call.GetInt32(1, options.SparseRatio), call.GetInt32(2, options.SparseFrom));
         return call.Return(options.MakesSparseObjects, options.SparseRatio, options.SparseFrom);
     }
 
-    private static int Encode(Call call) => call.ReturnText(Encode(WithOne(call), new StringBuilder(), call[0], depth: 0).ToString());
+    private static int Encode(LuaCall call) => call.ReturnText(Encode(WithOne(call), new StringBuilder(), call[0], depth: 0).ToString());
 
-    private static Call WithOne(Call call) => call.Count == 1 ? call
+    private static LuaCall WithOne(LuaCall call) => call.Count == 1 ? call
         : throw call.Error($"bad argument #1 to '{call.State.GetCurrentFrame().Function.Name}' (expected 1 argument)");
 
-    private static StringBuilder Encode(Call call, StringBuilder to, LuaValue value, int depth)
+    private static StringBuilder Encode(LuaCall call, StringBuilder to, LuaValue value, int depth)
     {
         call.CheckGrowing(to.Length);
         return value.Type switch
@@ -53,7 +53,7 @@ internal static class JsonLibrary
             LuaValueType.String => EncodeText(to, value.Read<string>()),
             LuaValueType.Number => to.Append(
                 double.IsFinite(value.Read<double>()) || Json(call).TakesInvalid
-                    ? NumberText.General(value.Read<double>(), Json(call).Digits)
+                    ? NumberFormat.General(value.Read<double>(), Json(call).Digits)
                     : throw call.Error("Cannot serialise number: must not be NaN or Inf")),
             LuaValueType.Boolean => to.Append(value.Read<bool>() ? "true" : "false"),
             LuaValueType.Table when depth < Json(call).EncodeDepth => EncodeTable(call, to, value.Read<LuaTable>(), depth + 1),
@@ -63,10 +63,10 @@ internal static class JsonLibrary
         };
     }
 
-    private static StringBuilder EncodeTable(Call call, StringBuilder to, LuaTable table, int depth)
+    private static StringBuilder EncodeTable(LuaCall call, StringBuilder to, LuaTable table, int depth)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
-        call.ScriptRun.Spend(1);
+        call.ScriptRun.Charge(1);
         if (LengthOf(call, table) is > 0 and var length)
         {
             for (var i = 1; i <= length; i++)
@@ -80,7 +80,7 @@ internal static class JsonLibrary
         var sign = '{';
         foreach (var (key, value) in table)
         {
-            var name = Call.TextOf(key) ?? throw call.Error("Cannot serialise table: table key must be a number or string");
+            var name = LuaCall.TextOf(key) ?? throw call.Error("Cannot serialise table: table key must be a number or string");
             Encode(call, EncodeText(to.Append(sign), name).Append(':'), value, depth);
             sign = ',';
         }
@@ -89,7 +89,7 @@ internal static class JsonLibrary
     }
 
     // Of an array; 0 for an object.
-    private static int LengthOf(Call call, LuaTable table)
+    private static int LengthOf(LuaCall call, LuaTable table)
     {
         var (length, count, options) = (0, 0, Json(call));
         foreach (var (key, _) in table)
@@ -124,9 +124,9 @@ internal static class JsonLibrary
         return to.Append('"');
     }
 
-    private static int Decode(Call call)
+    private static int Decode(LuaCall call)
     {
-        var text = WithOne(call).Text(0);
+        var text = WithOne(call).GetString(0);
         call.CheckLength(text.Length);
         var reader = new Utf8JsonReader(Encoding.Latin1.GetBytes(text), new JsonReaderOptions { MaxDepth = Json(call).DecodeDepth });
         try
@@ -186,7 +186,7 @@ internal static class JsonLibrary
 }
 
 /// <summary>How a script wants its JSON.</summary>
-internal sealed class JsonOptions
+internal sealed class CjsonOptions
 {
     public int Digits { get; set; } = 14;
 

@@ -8,13 +8,13 @@ internal static class MessagePackLibrary
 {
     private const int DepthMax = 16; // What is deeper is packed as nil.
 
-    public static readonly (LuaValue Name, LuaValue Value)[] Members = Call.Functions(
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
         ("pack", Pack), ("unpack", static call => Unpack(call, 0, int.MaxValue, tellsEnd: false)),
-        ("unpack_one", static call => Unpack(call, call.Integer(1, 0), 1, tellsEnd: true)),
-        ("unpack_limit", static call => (call.Integer(2, 0), call.Integer(1)) is var (offset, limit) && (offset, limit) != (0, 0)
+        ("unpack_one", static call => Unpack(call, call.GetInt32(1, 0), 1, tellsEnd: true)),
+        ("unpack_limit", static call => (call.GetInt32(2, 0), call.GetInt32(1)) is var (offset, limit) && (offset, limit) != (0, 0)
             ? Unpack(call, offset, limit, tellsEnd: true) : Unpack(call, 0, int.MaxValue, tellsEnd: false)));
 
-    private static int Pack(Call call)
+    private static int Pack(LuaCall call)
     {
         var result = new StringBuilder();
         for (var i = 0; i < call.Count; i++)
@@ -26,7 +26,7 @@ internal static class MessagePackLibrary
             : throw call.Error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
     }
 
-    private static StringBuilder Pack(Call call, StringBuilder to, LuaValue value, int depth)
+    private static StringBuilder Pack(LuaCall call, StringBuilder to, LuaValue value, int depth)
     {
         call.CheckGrowing(to.Length);
         return value.Type switch
@@ -39,9 +39,9 @@ internal static class MessagePackLibrary
         };
     }
 
-    private static StringBuilder PackTable(Call call, StringBuilder to, LuaTable table, int depth)
+    private static StringBuilder PackTable(LuaCall call, StringBuilder to, LuaTable table, int depth)
     {
-        call.ScriptRun.Spend(0);
+        call.ScriptRun.Charge(0);
         var count = table.Count();
         var isArray = count == TableLibrary.LengthOf(table);
         PackHead(to, count, isArray ? 0x90 : 0x80, 16, isArray ? [0, 0xDC, 0xDD] : [0, 0xDE, 0xDF]);
@@ -78,9 +78,9 @@ internal static class MessagePackLibrary
             : to.AppendBytes(0xCB, 1).AppendBytes(BitConverter.DoubleToUInt64Bits(number), 8);
     }
 
-    private static int Unpack(Call call, int offset, int limit, bool tellsEnd)
+    private static int Unpack(LuaCall call, int offset, int limit, bool tellsEnd)
     {
-        var (text, values) = (call.Text(0), new List<LuaValue>());
+        var (text, values) = (call.GetString(0), new List<LuaValue>());
         if (offset < 0 || limit < 0 || offset > text.Length)
         {
             throw call.Error(limit < 0 ? $"Invalid request to unpack with offset of {offset} and limit of {limit}."
@@ -96,7 +96,7 @@ internal static class MessagePackLibrary
         return call.Return([.. tellsEnd ? [reader.At == text.Length ? -1 : reader.At] : Array.Empty<LuaValue>(), .. values]);
     }
 
-    private sealed class Reader(Call call, string text)
+    private sealed class Reader(LuaCall call, string text)
     {
         public int At { get; set; }
 
@@ -115,7 +115,7 @@ internal static class MessagePackLibrary
                 0xCA => BitConverter.UInt32BitsToSingle((uint)Number(4)),
                 0xCB => BitConverter.UInt64BitsToDouble(Number(8)),
                 >= 0xCC and <= 0xCF => Number(1 << (sign - 0xCC)),
-                >= 0xD0 and <= 0xD3 => NumberText.Signed(Number(1 << (sign - 0xD0)), 1 << (sign - 0xD0)),
+                >= 0xD0 and <= 0xD3 => NumberFormat.Signed(Number(1 << (sign - 0xD0)), 1 << (sign - 0xD0)),
                 >= 0xD9 and <= 0xDB => Text(Number(1 << (sign - 0xD9))),
                 0xDC or 0xDD => Table(Number(2 << (sign - 0xDC)), isMap: false),
                 0xDE or 0xDF => Table(Number(2 << (sign - 0xDE)), isMap: true),
@@ -135,7 +135,7 @@ internal static class MessagePackLibrary
             return text.Substring(At - (int)length, (int)length);
         }
 
-        private ulong Number(int bytes) => NumberText.ReadBytes(Text((ulong)bytes));
+        private ulong Number(int bytes) => NumberFormat.ReadBytes(Text((ulong)bytes));
 
         private LuaTable Table(ulong count, bool isMap)
         {

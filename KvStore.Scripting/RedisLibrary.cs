@@ -14,23 +14,23 @@ internal static class RedisLibrary
     [
         ("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3), ("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2),
         ("REPL_REPLICA", 2), ("REPL_ALL", 3), ("REDIS_VERSION", Reply.RedisVersion), ("REDIS_VERSION_NUM", 0x080800),
-        .. Call.Functions(
+        .. LuaCall.CreateFunctions(
             ("call", static call => Execute(call, raises: true)), ("pcall", static call => Execute(call, raises: false)),
-            ("error_reply", static call => call.Return(ErrorOf(call.Text(0)))),
-            ("status_reply", static call => call.Return(Field("ok", call.Text(0)))),
+            ("error_reply", static call => call.Return(ErrorOf(call.GetString(0)))),
+            ("status_reply", static call => call.Return(Field("ok", call.GetString(0)))),
             ("register_function", Register), ("sha1hex", Hash), ("log", Log), ("setresp", SetProtocol),
             ("replicate_commands", static call => call.Return(true)),
             ("set_repl", static call => call.Return())), // What a script changes is in the log, and never the script.
     ];
 
     /// <summary>What a client is told of what a script returns.</summary>
-    public static Reply ToReply(ScriptRun run, LuaValue value, int depth = 0)
+    public static Reply ToReply(ScriptContext run, LuaValue value, int depth = 0)
     {
-        run.Spend(0);
+        run.Charge(0);
         return value.Type switch
         {
             LuaValueType.String => Encoding.Latin1.GetBytes(value.Read<string>()),
-            LuaValueType.Number => NumberText.Whole(value.Read<double>()),
+            LuaValueType.Number => NumberFormat.Whole(value.Read<double>()),
             LuaValueType.Boolean => value.Read<bool>() ? 1 : Reply.Null,
             LuaValueType.Table when depth == DepthMax => Reply.Error("ERR reached lua stack limit"),
             LuaValueType.Table => ToReply(run, value.Read<LuaTable>(), depth + 1),
@@ -42,11 +42,11 @@ internal static class RedisLibrary
     public static Reply Line(ReplyKind kind, string text) =>
         new(kind, Text: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
 
-    private static Reply ToReply(ScriptRun run, LuaTable table, int depth)
+    private static Reply ToReply(ScriptContext run, LuaTable table, int depth)
     {
         return table["err"].TryRead<string>(out var error) ? Line(ReplyKind.Error, error)
             : table["ok"].TryRead<string>(out var status) ? Line(ReplyKind.Status, status)
-            : Call.IsNumber(table["double"], out var number) ? Reply.Double(Score.Format(number))
+            : LuaCall.IsNumber(table["double"], out var number) ? Reply.Double(Score.Format(number))
             : table["map"].TryRead<LuaTable>(out var map) ? Reply.Map([.. map.SelectMany(pair => new[] { Of(pair.Key), Of(pair.Value) })])
             : table["set"].TryRead<LuaTable>(out var set) ? Reply.Set([.. set.Select(pair => Of(pair.Key))])
             : Enumerable.Range(1, int.MaxValue).Select(i => table[i]).TakeWhile(static item => item.Type != LuaValueType.Nil)
@@ -64,10 +64,10 @@ internal static class RedisLibrary
             ReplyKind.Error => Field("err", text),
             ReplyKind.Integer => reply.Number,
             ReplyKind.Null or ReplyKind.NullArray => isResp3 ? LuaValue.Nil : false,
-            ReplyKind.Double when isResp3 => Field("double", Call.NumberOf(text) ?? 0),
+            ReplyKind.Double when isResp3 => Field("double", LuaCall.NumberOf(text) ?? 0),
             ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => text,
-            ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 => Field("map", Call.TableOf(Items().Chunk(2).Select(pair => (pair[0], pair[1])))),
-            ReplyKind.Set when isResp3 => Field("set", Call.TableOf(Items().Select(item => (item, (LuaValue)true)))),
+            ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 => Field("map", LuaCall.CreateTable(Items().Chunk(2).Select(pair => (pair[0], pair[1])))),
+            ReplyKind.Set when isResp3 => Field("set", LuaCall.CreateTable(Items().Select(item => (item, (LuaValue)true)))),
             ReplyKind.Pairs when isResp3 => Pairs(),
             ReplyKind.MapOrPairs => Pairs(),
             _ => ArrayOf(Items()),
@@ -83,7 +83,7 @@ internal static class RedisLibrary
         ArrayOf(Enumerable.Range(first, count).Select(i => (LuaValue)Encoding.Latin1.GetString(request[i].Span)));
 
     private static LuaTable ArrayOf(IEnumerable<LuaValue> items) =>
-        Call.TableOf(items.Select((item, i) => ((LuaValue)(i + 1), item)));
+        LuaCall.CreateTable(items.Select((item, i) => ((LuaValue)(i + 1), item)));
 
     private static LuaTable Field(string name, LuaValue value) => new(0, 1) { [name] = value };
 
@@ -92,12 +92,12 @@ internal static class RedisLibrary
         Field("err", text.StartsWith('-') ? text[1..] : text.Contains(' ', StringComparison.Ordinal) ? text : $"ERR {text}");
 
     // Either a name and a function, or a table that has these and more.
-    private static int Register(Call call)
+    private static int Register(LuaCall call)
     {
-        var functions = call.ScriptRun.Functions ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
+        var functions = call.ScriptRun.RegisteredFunctions ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
         if (call.Count == 2)
         {
-            return Register(call, functions, new Function(call[0].TryRead<string>(out var name) ? name : "", call[1], null, []));
+            return Register(call, functions, new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], null, []));
         }
 
         if (call.Count != 1 || !call[0].TryRead<LuaTable>(out var table))
@@ -106,19 +106,19 @@ internal static class RedisLibrary
                 : "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).");
         }
 
-        var unknown = table.Any(static pair => Call.TextOf(pair.Key) is not ("function_name" or "callback" or "description" or "flags"));
+        var unknown = table.Any(static pair => LuaCall.TextOf(pair.Key) is not ("function_name" or "callback" or "description" or "flags"));
         return unknown ? throw call.Error("unknown argument given to redis.register_function")
-            : Register(call, functions, new Function(
-                Call.TextOf(table["function_name"]) ?? throw call.Error("redis.register_function must get a function name argument"),
-                table["callback"], Call.TextOf(table["description"]),
-                table["flags"].TryRead<LuaTable>(out var flags) ? [.. flags.Select(static pair => Call.TextOf(pair.Value) ?? "")] : []));
+            : Register(call, functions, new LibraryFunction(
+                LuaCall.TextOf(table["function_name"]) ?? throw call.Error("redis.register_function must get a function name argument"),
+                table["callback"], LuaCall.TextOf(table["description"]),
+                table["flags"].TryRead<LuaTable>(out var flags) ? [.. flags.Select(static pair => LuaCall.TextOf(pair.Value) ?? "")] : []));
     }
 
-    private static int Register(Call call, List<Function> functions, Function function)
+    private static int Register(LuaCall call, List<LibraryFunction> functions, LibraryFunction function)
     {
-        var fault = !Script.IsName(function.Name) ? Script.NoName
-            : function.Body.Type != LuaValueType.Function ? "redis.register_function must get a callback argument"
-            : function.Flags.Except(Script.Flags).Any() ? "unknown flag given"
+        var fault = !Script.IsValidName(function.Name) ? Script.InvalidNameError
+            : function.Callback.Type != LuaValueType.Function ? "redis.register_function must get a callback argument"
+            : function.Flags.Except(Script.KnownFlags).Any() ? "unknown flag given"
             : functions.Exists(other => other.Name.Equals(function.Name, StringComparison.OrdinalIgnoreCase))
                 ? "Function already exists in the library"
             : functions.Count == FunctionsMax ? $"a library has at most {FunctionsMax} functions"
@@ -127,9 +127,9 @@ internal static class RedisLibrary
         return call.Return();
     }
 
-    private static int Execute(Call call, bool raises)
+    private static int Execute(LuaCall call, bool raises)
     {
-        if (call.ScriptRun.Functions is not null)
+        if (call.ScriptRun.RegisteredFunctions is not null)
         {
             throw call.Error("a library reaches keys in its functions alone");
         }
@@ -141,12 +141,12 @@ internal static class RedisLibrary
         return reply.Kind == ReplyKind.Error && raises ? throw new LuaRuntimeException(call.State, result) : call.Return(result);
     }
 
-    private static Arguments? ReadArguments(Call call)
+    private static Arguments? ReadArguments(LuaCall call)
     {
         var (bytes, places) = (new ArrayBufferWriter<byte>(64), new (int, int)[call.Count]);
         for (var i = 0; i < places.Length; i++)
         {
-            if ((Call.IsNumber(call[i], out var number) ? NumberText.General(number, 17) : Call.TextOf(call[i])) is not { } text)
+            if ((LuaCall.IsNumber(call[i], out var number) ? NumberFormat.General(number, 17) : LuaCall.TextOf(call[i])) is not { } text)
             {
                 return null;
             }
@@ -160,19 +160,19 @@ internal static class RedisLibrary
         return new Arguments(bytes.WrittenMemory, places, places.Length);
     }
 
-    private static int Hash(Call call) =>
+    private static int Hash(LuaCall call) =>
         call.Count != 1 ? throw call.Error("wrong number of arguments")
-        : call.Return(Script.NameOf(Encoding.Latin1.GetBytes(call.Text(0))));
+        : call.Return(Script.ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
 
     // A script may run several times, so it leaves nothing in the node's log.
-    private static int Log(Call call) =>
+    private static int Log(LuaCall call) =>
         call.Count < 2 ? throw call.Error("redis.log() requires two arguments or more.")
-        : call.Number(0) is < 0 or > 3 ? throw call.Error("Invalid debug level.")
+        : call.GetNumber(0) is < 0 or > 3 ? throw call.Error("Invalid debug level.")
         : call.Return();
 
-    private static int SetProtocol(Call call)
+    private static int SetProtocol(LuaCall call)
     {
-        call.ScriptRun.IsResp3 = call.Number(0) is 2 or 3 ? call.Number(0) == 3 : throw call.Error("RESP version must be 2 or 3.");
+        call.ScriptRun.IsResp3 = call.GetNumber(0) is 2 or 3 ? call.GetNumber(0) == 3 : throw call.Error("RESP version must be 2 or 3.");
         return call.Return();
     }
 }

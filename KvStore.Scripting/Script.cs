@@ -19,9 +19,9 @@ namespace KvStore.Scripting;
 internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool IsLibrary)
 {
     /// <summary>To compile so many takes about a microsecond.</summary>
-    public const int BytesInStep = 20;
+    public const int SourceBytesPerStep = 20;
 
-    public const string NoName =
+    public const string InvalidNameError =
         "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 
     private const int KeptBytesMax = 4 << 20;
@@ -31,7 +31,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     public const string ReadOnlyFlag = "no-writes";
 
     /// <summary>All that scripts and functions can say; the others stand for states that no node is in.</summary>
-    public static readonly string[] Flags = [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+    public static readonly string[] KnownFlags = [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
     private static readonly ConcurrentDictionary<ByteString, Script> Kept = new(KeyComparer.Instance);
     private static readonly ConcurrentDictionary<ByteString, Script>.AlternateLookup<ReadOnlySpan<byte>> KeptBySource =
@@ -40,21 +40,21 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     private static long _keptBytes;
 
     /// <summary>Compiles a script, or finds it among those that were compiled lately.</summary>
-    /// <param name="keys">For whom: it takes time.</param>
+    /// <param name="txn">For whom: it takes time.</param>
     /// <exception cref="CommandException">It is no script.</exception>
-    public static Script Get(ReadOnlySpan<byte> source, Transaction keys, bool isLibrary = false)
+    public static Script GetOrCompile(ReadOnlySpan<byte> source, Transaction txn, bool isLibrary = false)
     {
         if (KeptBySource.TryGetValue(source, out var script) && script.IsLibrary == isLibrary)
         {
             return script;
         }
 
-        keys.Steps += source.Length / BytesInStep;
+        txn.Steps += source.Length / SourceBytesPerStep;
         try
         {
             var text = Encoding.Latin1.GetString(source);
             script = isLibrary ? new Script(LibraryNameOf(text), Compile(text, "@user_function"), IsReadOnly: false, isLibrary)
-                : new Script(NameOf(source), Compile(text), FlagsOf(text).Contains(ReadOnlyFlag), isLibrary);
+                : new Script(ComputeSha1(source), Compile(text), FlagsOf(text).Contains(ReadOnlyFlag), isLibrary);
         }
         catch (LuaCompileException e)
         {
@@ -71,7 +71,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     }
 
     [SuppressMessage("Security", "CA5350", Justification = "It is the protocol's, and keeps no secret.")]
-    public static string NameOf(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
+    public static string ComputeSha1(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
 
     /// <exception cref="LuaCompileException">It is none.</exception>
     public static Prototype Compile(string source, string name = "@user_script") => Rewrite(LuaState.Create().Load(source, name).Proto);
@@ -94,7 +94,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         var unknown = words.Skip(1).FirstOrDefault(static word => !word.StartsWith(Option, StringComparison.Ordinal));
         CommandException.ThrowIf(unknown is not null, $"ERR Unknown lua shebang option: {unknown}");
         string[] flags = [.. words.Skip(1).SelectMany(static word => word[Option.Length..].Split(','))];
-        unknown = flags.FirstOrDefault(static flag => !Flags.Contains(flag));
+        unknown = flags.FirstOrDefault(static flag => !KnownFlags.Contains(flag));
         CommandException.ThrowIf(unknown is not null, $"ERR Unexpected flag in script shebang: {unknown}");
         return flags;
     }
@@ -110,11 +110,11 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         CommandException.ThrowIf(unknown is not null, $"ERR Invalid metadata value given: {unknown}");
         CommandException.ThrowIf(words.Length > 2, "ERR Invalid metadata value, name argument was given multiple times");
         CommandException.ThrowIf(words.Length < 2, "ERR Library name was not given");
-        return IsName(words[1][Option.Length..]) ? words[1][Option.Length..] : throw new CommandException($"ERR {NoName}");
+        return IsValidName(words[1][Option.Length..]) ? words[1][Option.Length..] : throw new CommandException($"ERR {InvalidNameError}");
     }
 
     /// <summary>Whether a library or a function can be called so.</summary>
-    public static bool IsName(string name) => name.Length > 0 && name.All(static sign => char.IsAsciiLetterOrDigit(sign) || sign == '_');
+    public static bool IsValidName(string name) => name.Length > 0 && name.All(static sign => char.IsAsciiLetterOrDigit(sign) || sign == '_');
 
     private static string[] HeadOf(string source) =>
         source[2..].Split('\n')[0].Split(' ', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);

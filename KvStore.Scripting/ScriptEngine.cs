@@ -15,13 +15,13 @@ namespace KvStore.Scripting;
 internal sealed class ScriptEngine
 {
     /// <summary>How long a string may be.</summary>
-    public const int TextMax = 4 << 20;
+    public const int MaxStringBytes = 4 << 20;
 
     private const int LookInstructions = 500;
     private const int LookSteps = 5; // What so many instructions take, in microseconds.
     private const int KeptStackMax = 10_000;
 
-    private static readonly LuaTable Protection = ReadOnly.MetatableFor(BaseLibrary.Globals);
+    private static readonly LuaTable Protection = ReadOnlyTable.MetatableFor(BaseLibrary.Globals);
 
     // One whose script has failed does not come back: it may have left things behind.
     private static readonly ConcurrentBag<ScriptEngine> Idle = [];
@@ -38,9 +38,9 @@ internal sealed class ScriptEngine
             strings[name] = value;
         }
 
-        var look = Scripting.Call.Function("look", static call =>
+        var look = Scripting.LuaCall.CreateFunction("look", static call =>
         {
-            call.ScriptRun.Spend(LookSteps);
+            call.ScriptRun.Charge(LookSteps);
             return call.Return();
         });
         _state.SetHook(look, "", LookInstructions);
@@ -51,13 +51,13 @@ internal sealed class ScriptEngine
     /// <param name="request">Its keys and arguments, behind their number.</param>
     /// <param name="function">Its name, in capitals or not; null for a script. Its library begins anew each time.</param>
     /// <exception cref="ScriptLimitException">It takes too much.</exception>
-    /// <exception cref="TooLongException">It takes too long for this thread.</exception>
+    /// <exception cref="OffloadRequiredException">It takes too long for this thread.</exception>
     public static Reply Run(
-        Script script, CommandFunction execute, Transaction keys, Arguments request, int keyCount, bool isReadOnly, string? function = null)
+        Script script, ScriptCommandExecutor execute, Transaction keys, Arguments request, int keyCount, bool isReadOnly, string? function = null)
     {
         var (names, values) = (
             RedisLibrary.ArrayOf(request, 3, keyCount), RedisLibrary.ArrayOf(request, 3 + keyCount, request.Count - 3 - keyCount));
-        var run = new ScriptRun(keys, execute)
+        var run = new ScriptContext(keys, execute)
         {
             Globals = function is null ? GlobalsOf(("KEYS", names), ("ARGV", values)) : GlobalsOf(),
             IsReadOnly = isReadOnly || script.IsReadOnly,
@@ -67,21 +67,21 @@ internal sealed class ScriptEngine
             return Use(run, engine => RedisLibrary.ToReply(
                 run, function is null ? engine.Run(script.Code, run) : engine.Call(script, run, function, names, values))) with
             {
-                Told = run.Told,
+                Publications = run.Publications,
             };
         }
         catch (LuaRuntimeException e)
         {
-            return Describe(e, script, function) with { Told = run.Told };
+            return Describe(e, script, function) with { Publications = run.Publications };
         }
     }
 
     /// <summary>Finds out which functions a library has.</summary>
     /// <exception cref="CommandException">It does not say so.</exception>
     /// <inheritdoc cref="Run"/>
-    public static List<Function> Load(Script library, Transaction keys)
+    public static List<LibraryFunction> LoadLibrary(Script library, Transaction keys)
     {
-        var run = new ScriptRun(keys, static (_, _, _) => throw new UnreachableException()) { Globals = GlobalsOf() };
+        var run = new ScriptContext(keys, static (_, _, _) => throw new UnreachableException()) { Globals = GlobalsOf() };
         try
         {
             return Use(run, engine => engine.Load(library, run));
@@ -105,14 +105,14 @@ internal sealed class ScriptEngine
         return globals;
     }
 
-    private static T Use<T>(ScriptRun run, Func<ScriptEngine, T> use)
+    private static T Use<T>(ScriptContext run, Func<ScriptEngine, T> use)
     {
         var engine = Idle.TryTake(out var idle) ? idle : new ScriptEngine();
-        ScriptRun.Put(engine._state, run);
+        ScriptContext.Put(engine._state, run);
         try
         {
             var result = use(engine);
-            ScriptRun.Put(engine._state, null);
+            ScriptContext.Put(engine._state, null);
             if (engine._state.Stack.GetBuffer().Length <= KeptStackMax && !engine._state.IsRunning)
             {
                 Idle.Add(engine);
@@ -127,37 +127,37 @@ internal sealed class ScriptEngine
         }
     }
 
-    private LuaValue Run(Prototype code, ScriptRun run)
+    private LuaValue Run(Prototype code, ScriptContext run)
     {
-        var count = Scripting.Call.Now(_state.RunAsync(new LuaClosure(_state, code, run.Globals)));
+        var count = Scripting.LuaCall.Now(_state.RunAsync(new LuaClosure(_state, code, run.Globals)));
         var result = count == 0 ? LuaValue.Nil : _state.Stack[0];
         _state.Stack.PopUntil(0);
         return result;
     }
 
-    private List<Function> Load(Script library, ScriptRun run)
+    private List<LibraryFunction> Load(Script library, ScriptContext run)
     {
-        run.Functions = [];
+        run.RegisteredFunctions = [];
         Run(library.Code, run);
-        var functions = run.Functions;
-        run.Functions = null;
+        var functions = run.RegisteredFunctions;
+        run.RegisteredFunctions = null;
         return functions;
     }
 
-    private LuaValue Call(Script library, ScriptRun run, string name, LuaTable keys, LuaTable values)
+    private LuaValue Call(Script library, ScriptContext run, string name, LuaTable keys, LuaTable values)
     {
         var function = Load(library, run).Find(function => function.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException("ERR Function not found");
         var isReader = function.Flags.Contains(Script.ReadOnlyFlag);
         CommandException.ThrowIf(run.IsReadOnly && !isReader, "ERR Can not execute a script with write flag using *_ro command.");
         run.IsReadOnly = isReader;
-        return Scripting.Call.Now(_state.CallAsync(function.Body, [keys, values])).FirstOrDefault();
+        return Scripting.LuaCall.Now(_state.CallAsync(function.Callback, [keys, values])).FirstOrDefault();
     }
 
     private static Reply Describe(LuaRuntimeException e, Script script, string? function)
     {
         var (error, place) = (BaseLibrary.ErrorOf(e), script.IsLibrary ? "user_function" : "user_script");
-        var text = error.TryRead<LuaTable>(out var table) ? Scripting.Call.TextOf(table["err"]) ?? "ERR unknown error" : $"ERR {error}";
+        var text = error.TryRead<LuaTable>(out var table) ? Scripting.LuaCall.TextOf(table["err"]) ?? "ERR unknown error" : $"ERR {error}";
         var line = e.Message.Split(':') is [_, var where, var number, ..] && where == $" {place}" ? $":{number}" : "";
         return RedisLibrary.Line(ReplyKind.Error, $"{text} script: {function ?? script.Name}, on @{place}{line}.");
     }

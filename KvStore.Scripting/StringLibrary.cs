@@ -6,12 +6,12 @@ namespace KvStore.Scripting;
 internal static class StringLibrary
 {
     /// <summary>Joins texts and numbers: <c>a .. b .. c</c>.</summary>
-    public static readonly LuaFunction Join = Call.Function("concat", static call =>
+    public static readonly LuaFunction Join = LuaCall.CreateFunction("concat", static call =>
     {
         var (parts, length) = (new string[call.Count], 0L);
         for (var i = 0; i < parts.Length; i++)
         {
-            parts[i] = Call.TextOf(call[i]) ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
+            parts[i] = LuaCall.TextOf(call[i]) ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
             length += parts[i].Length;
         }
 
@@ -19,9 +19,9 @@ internal static class StringLibrary
         return call.Return(string.Concat(parts));
     });
 
-    public static readonly (LuaValue Name, LuaValue Value)[] Members = Call.Functions(
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
         ("byte", Byte), ("char", Char), ("find", static call => Find(call, isFind: true)), ("format", Format),
-        ("gfind", MatchAll), ("gmatch", MatchAll), ("gsub", Replace), ("len", static call => call.Return(call.Text(0).Length)),
+        ("gfind", MatchAll), ("gmatch", MatchAll), ("gsub", Replace), ("len", static call => call.Return(call.GetString(0).Length)),
         ("lower", static call => Map(call, static sign => char.IsAsciiLetterUpper(sign) ? (char)(sign | 0x20) : sign)),
         ("match", static call => Find(call, isFind: false)), ("rep", Repeat), ("reverse", Reverse), ("sub", Part),
         ("upper", static call => Map(call, static sign => char.IsAsciiLetterLower(sign) ? (char)(sign & ~0x20) : sign)));
@@ -37,64 +37,64 @@ internal static class StringLibrary
         return (first - 1, last < first ? 0 : last - first + 1);
     }
 
-    private static int Part(Call call)
+    private static int Part(LuaCall call)
     {
-        var text = call.Text(0);
-        var (start, length) = RangeOf(text, call.Integer(1), call.Integer(2, -1));
+        var text = call.GetString(0);
+        var (start, length) = RangeOf(text, call.GetInt32(1), call.GetInt32(2, -1));
         return call.ReturnText(length == 0 ? "" : text.Substring(start, length));
     }
 
-    private static int Byte(Call call)
+    private static int Byte(LuaCall call)
     {
-        var (text, first) = (call.Text(0), call.Integer(1, 1));
-        var (start, length) = RangeOf(text, first, call.Integer(2, first));
+        var (text, first) = (call.GetString(0), call.GetInt32(1, 1));
+        var (start, length) = RangeOf(text, first, call.GetInt32(2, first));
         return length > BaseLibrary.ResultsMax ? throw call.Error("string slice too long")
             : call.Return([.. text.Substring(length == 0 ? 0 : start, length).Select(static sign => (LuaValue)(int)sign)]);
     }
 
-    private static int Char(Call call) => call.Return(string.Concat(Enumerable.Range(0, call.Count).Select(i =>
-        unchecked((int)NumberText.Whole(call.Number(i))) is >= 0 and <= 255 and var code ? (char)code
+    private static int Char(LuaCall call) => call.Return(string.Concat(Enumerable.Range(0, call.Count).Select(i =>
+        unchecked((int)NumberFormat.Whole(call.GetNumber(i))) is >= 0 and <= 255 and var code ? (char)code
             : throw call.Error($"bad argument #{i + 1} to 'char' (invalid value)"))));
 
-    private static int Map(Call call, Func<char, char> map) =>
-        call.ReturnText(new string(Array.ConvertAll(call.Text(0).ToCharArray(), sign => map(sign))));
+    private static int Map(LuaCall call, Func<char, char> map) =>
+        call.ReturnText(new string(Array.ConvertAll(call.GetString(0).ToCharArray(), sign => map(sign))));
 
-    private static int Reverse(Call call)
+    private static int Reverse(LuaCall call)
     {
-        var signs = call.Text(0).ToCharArray();
+        var signs = call.GetString(0).ToCharArray();
         Array.Reverse(signs);
         return call.ReturnText(new string(signs));
     }
 
-    private static int Repeat(Call call)
+    private static int Repeat(LuaCall call)
     {
-        var (text, count) = (call.Text(0), Math.Max(call.Integer(1), 0));
+        var (text, count) = (call.GetString(0), Math.Max(call.GetInt32(1), 0));
         call.CheckLength((long)text.Length * count);
         return call.Return(new StringBuilder().Insert(0, text, text.Length == 0 ? 0 : count).ToString());
     }
 
-    private static int Find(Call call, bool isFind)
+    private static int Find(LuaCall call, bool isFind)
     {
-        var (text, pattern, start) = (call.Text(0), call.Text(1), call.Integer(2, 1));
+        var (text, pattern, start) = (call.GetString(0), call.GetString(1), call.GetInt32(2, 1));
         start = Math.Clamp(start < 0 ? text.Length + start : start - 1, 0, text.Length); // Later versions find nothing behind the end.
         if (isFind && (call[3].ToBoolean() || !pattern.AsSpan().ContainsAny(PatternSigns)))
         {
-            call.ScriptRun.Spend(text.Length / 1_000);
+            call.ScriptRun.Charge(text.Length / 1_000);
             var at = text.IndexOf(pattern, start, StringComparison.Ordinal);
             return at < 0 ? call.Return(LuaValue.Nil) : call.Return(at + 1, at + pattern.Length);
         }
 
-        var search = new Pattern(call, text, pattern);
+        var search = new PatternMatcher(call, text, pattern);
         return search.Find(start) is not { } match ? call.Return(LuaValue.Nil)
             : call.Return(isFind ? [match.Start + 1, match.End, .. search.Values(match, withWhole: false)] : search.Values(match));
     }
 
-    private static int MatchAll(Call call)
+    private static int MatchAll(LuaCall call)
     {
-        var (text, pattern, start) = (call.Text(0), call.Text(1), 0);
-        return call.Return(Call.Function("gmatch", next =>
+        var (text, pattern, start) = (call.GetString(0), call.GetString(1), 0);
+        return call.Return(LuaCall.CreateFunction("gmatch", next =>
         {
-            var search = new Pattern(next, text, pattern);
+            var search = new PatternMatcher(next, text, pattern);
             if (start > text.Length || search.Find(start) is not { } match)
             {
                 return next.Return(LuaValue.Nil);
@@ -105,15 +105,15 @@ internal static class StringLibrary
         }));
     }
 
-    private static int Replace(Call call)
+    private static int Replace(LuaCall call)
     {
-        var (text, pattern, by, left) = (call.Text(0), call.Text(1), call[2], call.Integer(3, int.MaxValue));
-        if (by.Type is not (LuaValueType.Function or LuaValueType.Table) && Call.TextOf(by) is null)
+        var (text, pattern, by, left) = (call.GetString(0), call.GetString(1), call[2], call.GetInt32(3, int.MaxValue));
+        if (by.Type is not (LuaValueType.Function or LuaValueType.Table) && LuaCall.TextOf(by) is null)
         {
             throw call.BadArgument(2, "string/function/table");
         }
 
-        var (search, result, count, at) = (new Pattern(call, text, pattern), new StringBuilder(), 0, 0);
+        var (search, result, count, at) = (new PatternMatcher(call, text, pattern), new StringBuilder(), 0, 0);
         while (count < left && at <= text.Length && search.Find(at) is { } match)
         {
             count++;
@@ -137,22 +137,22 @@ internal static class StringLibrary
         return call.Return(result.ToString(), count);
     }
 
-    private static string ReplacementOf(Call call, Pattern search, (int Start, int End) match, LuaValue by)
+    private static string ReplacementOf(LuaCall call, PatternMatcher search, (int Start, int End) match, LuaValue by)
     {
-        if (Call.TextOf(by) is { } text)
+        if (LuaCall.TextOf(by) is { } text)
         {
             return text.Contains('%', StringComparison.Ordinal) ? Fill(call, search, match, text) : text;
         }
 
         var value = by.TryRead<LuaTable>(out var table) ? table[search.Value(0, match)]
-            : call.Run(by, search.Values(match)) is [var first, ..] ? first
+            : call.Invoke(by, search.Values(match)) is [var first, ..] ? first
             : LuaValue.Nil;
         return !value.ToBoolean() ? search.Whole(match)
-            : Call.TextOf(value) ?? throw call.Error($"invalid replacement value (a {value.TypeToString()})");
+            : LuaCall.TextOf(value) ?? throw call.Error($"invalid replacement value (a {value.TypeToString()})");
     }
 
     // %0 to %9 are the match and its captures, and %% is one sign.
-    private static string Fill(Call call, Pattern search, (int Start, int End) match, string text)
+    private static string Fill(LuaCall call, PatternMatcher search, (int Start, int End) match, string text)
     {
         var result = new StringBuilder();
         for (var i = 0; i < text.Length; i++)
@@ -163,7 +163,7 @@ internal static class StringLibrary
             }
             else
             {
-                result.Append(text[i] == '0' ? search.Whole(match) : Call.TextOf(search.Value(text[i] - '1', match)));
+                result.Append(text[i] == '0' ? search.Whole(match) : LuaCall.TextOf(search.Value(text[i] - '1', match)));
                 call.CheckGrowing(result.Length);
             }
         }
@@ -171,9 +171,9 @@ internal static class StringLibrary
         return result.ToString();
     }
 
-    private static int Format(Call call)
+    private static int Format(LuaCall call)
     {
-        var (format, result, next) = (call.Text(0), new StringBuilder(), 1);
+        var (format, result, next) = (call.GetString(0), new StringBuilder(), 1);
         for (var i = 0; i < format.Length; i++)
         {
             if (format[i] != '%' || format.AsSpan(i + 1).StartsWith("%"))
@@ -195,7 +195,7 @@ internal static class StringLibrary
     }
 
     /// <param name="options">Flags, the least width, and a precision behind a point.</param>
-    private static string FormatOne(Call call, int index, string options, char kind)
+    private static string FormatOne(LuaCall call, int index, string options, char kind)
     {
         var flags = options[..^options.TrimStart("-+ #0".ToCharArray()).Length];
         var sizes = options[flags.Length..].Split('.');
@@ -208,19 +208,19 @@ internal static class StringLibrary
         int? precision = sizes.Length == 1 ? null : int.Parse($"0{sizes[1]}", CultureInfo.InvariantCulture);
         var text = kind switch
         {
-            'd' or 'i' => NumberText.Whole(call.Number(index)).ToString($"D{precision}", CultureInfo.InvariantCulture),
-            'u' => ((ulong)NumberText.Whole(call.Number(index))).ToString($"D{precision}", CultureInfo.InvariantCulture),
-            'o' => Convert.ToString(NumberText.Whole(call.Number(index)), 8).PadLeft(precision ?? 0, '0'),
+            'd' or 'i' => NumberFormat.Whole(call.GetNumber(index)).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'u' => ((ulong)NumberFormat.Whole(call.GetNumber(index))).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'o' => Convert.ToString(NumberFormat.Whole(call.GetNumber(index)), 8).PadLeft(precision ?? 0, '0'),
             'x' or 'X' => (Has('#') ? $"0{kind}" : "")
-                + NumberText.Whole(call.Number(index)).ToString($"{kind}{precision}", CultureInfo.InvariantCulture),
-            'f' => NumberText.Fixed(call.Number(index), precision ?? 6),
-            'e' => NumberText.Scientific(call.Number(index), precision ?? 6),
-            'E' => NumberText.Scientific(call.Number(index), precision ?? 6).ToUpperInvariant(),
-            'g' => NumberText.General(call.Number(index), precision ?? 6),
-            'G' => NumberText.General(call.Number(index), precision ?? 6).ToUpperInvariant(),
-            'c' => $"{(char)(byte)call.Integer(index)}",
-            's' => call.Text(index) is var value && precision < value.Length ? value[..precision.Value] : value,
-            'q' => Quote(call.Text(index)),
+                + NumberFormat.Whole(call.GetNumber(index)).ToString($"{kind}{precision}", CultureInfo.InvariantCulture),
+            'f' => NumberFormat.Fixed(call.GetNumber(index), precision ?? 6),
+            'e' => NumberFormat.Scientific(call.GetNumber(index), precision ?? 6),
+            'E' => NumberFormat.Scientific(call.GetNumber(index), precision ?? 6).ToUpperInvariant(),
+            'g' => NumberFormat.General(call.GetNumber(index), precision ?? 6),
+            'G' => NumberFormat.General(call.GetNumber(index), precision ?? 6).ToUpperInvariant(),
+            'c' => $"{(char)(byte)call.GetInt32(index)}",
+            's' => call.GetString(index) is var value && precision < value.Length ? value[..precision.Value] : value,
+            'q' => Quote(call.GetString(index)),
             _ => throw call.Error($"invalid option '%{kind}' to 'format'"),
         };
         text = (isNumber && text[0] != '-' ? Has('+') ? "+" : Has(' ') ? " " : "" : "") + text;

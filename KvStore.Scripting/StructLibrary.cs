@@ -6,24 +6,24 @@ namespace KvStore.Scripting;
 internal static class StructLibrary
 {
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
-        Call.Functions(("pack", Pack), ("unpack", Unpack), ("size", SizeOf));
+        LuaCall.CreateFunctions(("pack", Pack), ("unpack", Unpack), ("size", SizeOf));
 
-    private static int Pack(Call call)
+    private static int Pack(LuaCall call)
     {
         var (result, next) = (new StringBuilder(), 1);
-        foreach (var field in FieldsOf(call, call.Text(0)))
+        foreach (var field in FieldsOf(call, call.GetString(0)))
         {
             result.Append('\0', field.PaddingAt(result.Length));
             if (field.Kind is 's' or 'c')
             {
-                var text = call.Text(next++);
+                var text = call.GetString(next++);
                 var size = field.Kind == 's' || field.Size == 0 ? text.Length : field.Size;
                 result.Append(text, 0, size <= text.Length ? size : throw call.Error("string too short"));
                 result.Append(field.Kind == 's' ? "\0" : "");
             }
             else
             {
-                var number = field.Kind == 'x' ? 0 : call.Number(next++);
+                var number = field.Kind == 'x' ? 0 : call.GetNumber(next++);
                 var bits = field.Kind switch
                 {
                     'f' => BitConverter.SingleToUInt32Bits((float)number),
@@ -39,10 +39,10 @@ internal static class StructLibrary
         return call.ReturnText(result.ToString());
     }
 
-    private static int Unpack(Call call)
+    private static int Unpack(LuaCall call)
     {
-        var (text, at, values) = (call.Text(1), call.Integer(2, 1) - 1, new List<LuaValue>());
-        foreach (var field in FieldsOf(call, call.Text(0)))
+        var (text, at, values) = (call.GetString(1), call.GetInt32(2, 1) - 1, new List<LuaValue>());
+        foreach (var field in FieldsOf(call, call.GetString(0)))
         {
             at += field.PaddingAt(at);
             var size = field.Size;
@@ -78,16 +78,16 @@ internal static class StructLibrary
     {
         'c' => bytes,
         's' => bytes[..^1],
-        'f' => BitConverter.UInt32BitsToSingle((uint)NumberText.ReadBytes(bytes, field.IsLittleEndian)),
-        'd' => BitConverter.UInt64BitsToDouble(NumberText.ReadBytes(bytes, field.IsLittleEndian)),
-        _ when char.IsAsciiLetterUpper(field.Kind) => NumberText.ReadBytes(bytes, field.IsLittleEndian),
-        _ => NumberText.Signed(NumberText.ReadBytes(bytes, field.IsLittleEndian), Math.Min(field.Size, 8)),
+        'f' => BitConverter.UInt32BitsToSingle((uint)NumberFormat.ReadBytes(bytes, field.IsLittleEndian)),
+        'd' => BitConverter.UInt64BitsToDouble(NumberFormat.ReadBytes(bytes, field.IsLittleEndian)),
+        _ when char.IsAsciiLetterUpper(field.Kind) => NumberFormat.ReadBytes(bytes, field.IsLittleEndian),
+        _ => NumberFormat.Signed(NumberFormat.ReadBytes(bytes, field.IsLittleEndian), Math.Min(field.Size, 8)),
     };
 
-    private static int SizeOf(Call call) => call.Return(FieldsOf(call, call.Text(0)).Aggregate(0, (size, field) =>
+    private static int SizeOf(LuaCall call) => call.Return(FieldsOf(call, call.GetString(0)).Aggregate(0, (size, field) =>
         field.Size > 0 ? size + field.PaddingAt(size) + field.Size : throw call.Error("variable-size format in 'size'")));
 
-    private static IEnumerable<Field> FieldsOf(Call call, string format)
+    private static IEnumerable<Field> FieldsOf(LuaCall call, string format)
     {
         var (isLittleEndian, alignment) = (true, 1);
         for (var i = 0; i < format.Length;)
@@ -119,7 +119,7 @@ internal static class StructLibrary
         }
     }
 
-    private static int SizeOf(Call call, char kind, int? number) => kind switch
+    private static int SizeOf(LuaCall call, char kind, int? number) => kind switch
     {
         'x' or 'b' or 'B' => 1,
         'h' or 'H' => 2,

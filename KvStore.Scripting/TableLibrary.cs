@@ -7,16 +7,16 @@ namespace KvStore.Scripting;
 internal static class TableLibrary
 {
     /// <summary>How long a text is, or a table: <c>#a</c>.</summary>
-    public static readonly LuaFunction Length = Call.Function("length", static call => call.Return(
+    public static readonly LuaFunction Length = LuaCall.CreateFunction("length", static call => call.Return(
         call[0].TryRead<LuaTable>(out var table) ? LengthOf(table)
         : call[0].Type == LuaValueType.String ? call[0].Read<string>().Length
         : throw call.Error($"attempt to get length of a {call[0].TypeToString()} value")));
 
-    public static readonly (LuaValue Name, LuaValue Value)[] Members = Call.Functions(
-        ("concat", Concat), ("foreach", static call => ForEach(call, call.Table(0).Select(static pair => (pair.Key, pair.Value)))),
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
+        ("concat", Concat), ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
         ("foreachi", static call => ForEach(
-            call, Enumerable.Range(1, LengthOf(call, call.Table(0))).Select(i => ((LuaValue)i, call.Table(0)[i])))),
-        ("getn", static call => call.Return(LengthOf(call.Table(0)))), ("insert", Insert), ("maxn", MaxN), ("remove", Remove),
+            call, Enumerable.Range(1, LengthOf(call, call.GetTable(0))).Select(i => ((LuaValue)i, call.GetTable(0)[i])))),
+        ("getn", static call => call.Return(LengthOf(call.GetTable(0)))), ("insert", Insert), ("maxn", MaxN), ("remove", Remove),
         ("sort", Sort));
 
     /// <summary>The last place of a table that holds something; where some are empty, perhaps the last one before these.</summary>
@@ -43,20 +43,20 @@ internal static class TableLibrary
     }
 
     // Whatever goes through a table takes as long as it is.
-    private static int LengthOf(Call call, LuaTable table)
+    private static int LengthOf(LuaCall call, LuaTable table)
     {
         var length = LengthOf(table);
-        call.ScriptRun.Spend(length / 1_000);
+        call.ScriptRun.Charge(length / 1_000);
         return length;
     }
 
-    private static int Concat(Call call)
+    private static int Concat(LuaCall call)
     {
-        var (table, between, result) = (call.Table(0), call.Text(1, ""), new StringBuilder());
+        var (table, between, result) = (call.GetTable(0), call.GetString(1, ""), new StringBuilder());
         var (first, last) = (call.Place(2, 1), call.Place(3, LengthOf(call, table)));
         for (long i = first; i <= last; i++)
         {
-            result.Append(Call.TextOf(table[i])
+            result.Append(LuaCall.TextOf(table[i])
                 ?? throw call.Error($"invalid value ({table[i].TypeToString()}) at index {i} in table for 'concat'"));
             result.Append(i < last ? between : "");
             call.CheckGrowing(result.Length);
@@ -65,7 +65,7 @@ internal static class TableLibrary
         return call.ReturnText(result.ToString());
     }
 
-    private static int Insert(Call call)
+    private static int Insert(LuaCall call)
     {
         var table = call.OwnTable(0);
         if (call.Count == 2)
@@ -74,12 +74,12 @@ internal static class TableLibrary
             return call.Return();
         }
 
-        var (length, at) = (LengthOf(call, table), call.Integer(1));
+        var (length, at) = (LengthOf(call, table), call.GetInt32(1));
         table.Insert(at >= 1 && at <= length + 1 ? at : throw call.Error("bad argument #2 to 'insert' (position out of bounds)"), call[2]);
         return call.Return();
     }
 
-    private static int Remove(Call call)
+    private static int Remove(LuaCall call)
     {
         var table = call.OwnTable(0);
         var length = LengthOf(table);
@@ -103,7 +103,7 @@ internal static class TableLibrary
         return call.Return(removed);
     }
 
-    private static void CheckFunction(Call call, bool isOptional = false)
+    private static void CheckFunction(LuaCall call, bool isOptional = false)
     {
         if (call[1].Type != LuaValueType.Function && !(isOptional && call[1].Type == LuaValueType.Nil))
         {
@@ -112,23 +112,23 @@ internal static class TableLibrary
     }
 
     // Ends with the first thing that the function returns.
-    private static int ForEach(Call call, IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
+    private static int ForEach(LuaCall call, IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
     {
         CheckFunction(call);
-        var result = pairs.Select(pair => call.Run(call[1], pair.Key, pair.Value).FirstOrDefault())
+        var result = pairs.Select(pair => call.Invoke(call[1], pair.Key, pair.Value).FirstOrDefault())
             .FirstOrDefault(static result => result.Type != LuaValueType.Nil);
         return call.Return(result);
     }
 
-    private static int MaxN(Call call) =>
-        call.Return(call.Table(0).Select(static pair => Call.IsNumber(pair.Key, out var index) ? index : 0).Append(0).Max());
+    private static int MaxN(LuaCall call) =>
+        call.Return(call.GetTable(0).Select(static pair => LuaCall.IsNumber(pair.Key, out var index) ? index : 0).Append(0).Max());
 
-    private static int Sort(Call call)
+    private static int Sort(LuaCall call)
     {
         var (table, isLess) = (call.OwnTable(0), call[1]);
         CheckFunction(call, isOptional: true);
         var items = Enumerable.Range(1, LengthOf(call, table)).Select(i => table[i]).ToArray();
-        call.ScriptRun.Spend(items.Length / 50);
+        call.ScriptRun.Charge(items.Length / 50);
         try
         {
             Array.Sort(items, (a, b) => IsLess(a, b) ? -1 : IsLess(b, a) ? 1 : 0);
@@ -145,8 +145,8 @@ internal static class TableLibrary
 
         return call.Return();
 
-        bool IsLess(LuaValue a, LuaValue b) => isLess.Type != LuaValueType.Nil ? call.Run(isLess, a, b) is [var is1, ..] && is1.ToBoolean()
-            : Call.IsNumber(a, out var number) && Call.IsNumber(b, out var other) ? number < other
+        bool IsLess(LuaValue a, LuaValue b) => isLess.Type != LuaValueType.Nil ? call.Invoke(isLess, a, b) is [var is1, ..] && is1.ToBoolean()
+            : LuaCall.IsNumber(a, out var number) && LuaCall.IsNumber(b, out var other) ? number < other
             : a.TryRead<string>(out var text) && b.TryRead<string>(out var second) ? string.CompareOrdinal(text, second) < 0
             : throw call.Error($"attempt to compare {a.TypeToString()} with {b.TypeToString()}");
     }

@@ -61,10 +61,10 @@ public static class ServiceExtensions
     // Metrics, which Prometheus may ask for, and traces and logs when somebody receives them.
     private static void ConfigureOpenTelemetry(this IHostApplicationBuilder builder)
     {
-        var variables = new Variables(builder.Configuration);
-        var isReceived = variables.HttpAddress("OTEL_EXPORTER_OTLP_ENDPOINT") is not null;
-        var sampler = TraceSampler.Read(variables);
-        var name = variables.Text("NODE_ID") ?? builder.Environment.ApplicationName;
+        var variables = new SettingsReader(builder.Configuration);
+        var isReceived = variables.GetHttpUrl("OTEL_EXPORTER_OTLP_ENDPOINT") is not null;
+        var sampler = TraceSampler.FromEnvironment(variables);
+        var name = variables.GetString("NODE_ID") ?? builder.Environment.ApplicationName;
         variables.ThrowIfInvalid();
 
         var telemetry = builder.Services.AddOpenTelemetry()
@@ -85,13 +85,13 @@ public static class ServiceExtensions
         telemetry
             .WithTracing(tracing => (sampler is null ? tracing : tracing.SetSampler(new ParentBasedSampler(sampler)))
                 .AddAspNetCoreInstrumentation(http =>
-                    http.Filter = context => TraceSampler.MayTrace(context.Request.Path) && sampler?.Admits() != false)
+                    http.Filter = context => TraceSampler.IsTraceablePath(context.Request.Path) && sampler?.ShouldSampleCurrentRequest() != false)
                 .AddHttpClientInstrumentation(http =>
-                    http.FilterHttpRequestMessage = request => TraceSampler.MayTrace(request.RequestUri?.AbsolutePath))
+                    http.FilterHttpRequestMessage = request => TraceSampler.IsTraceablePath(request.RequestUri?.AbsolutePath))
                 .AddSource(OwnPrefix))
             .WithLogging(configureBuilder: null, logging => logging.IncludeFormattedMessage = true)
             .UseOtlpExporter();
-        builder.Services.AddHostedService<LastExport>();
+        builder.Services.AddHostedService<FinalTelemetryFlush>();
 
         // The exporters retry by themselves, and what their clients log would be exported, which is logged again.
         foreach (var client in (string[])["OtlpTraceExporter", "OtlpMetricExporter", "OtlpLogExporter"])

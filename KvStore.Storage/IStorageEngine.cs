@@ -1,7 +1,7 @@
 namespace KvStore.Storage;
 
 /// <summary>The column families of a node's store.</summary>
-internal enum StorageFamily
+internal enum ColumnFamily
 {
     /// <summary>Index of the last entry and how many there are (8 and 4 bytes, big-endian) → a batch of entries, as it came.</summary>
     Log,
@@ -23,16 +23,16 @@ internal enum StorageFamily
 internal interface IStorageEngine : IDisposable
 {
     /// <summary>The value under <paramref name="key"/>, or null when there is none.</summary>
-    byte[]? Get(StorageFamily family, ReadOnlySpan<byte> key);
+    byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
 
     /// <summary>The same without the disk.</summary>
     /// <returns>False when only the disk knows.</returns>
-    bool TryGet(StorageFamily family, ReadOnlySpan<byte> key, out byte[]? value);
+    bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value);
 
     /// <summary>The rows of a family as they are now; later commits do not change them.</summary>
-    /// <param name="isKept">Whether what is read stays in memory, in place of what was read before.</param>
-    /// <param name="isInMemory">Whether it ends with a <see cref="TooLongException"/> where only the disk knows.</param>
-    IStorageView OpenView(StorageFamily family, bool isKept = false, bool isInMemory = false);
+    /// <param name="fillCache">Whether what is read stays in memory, in place of what was read before.</param>
+    /// <param name="cacheOnly">Whether it ends with a <see cref="OffloadRequiredException"/> where only the disk knows.</param>
+    IStorageView OpenView(ColumnFamily family, bool fillCache = false, bool cacheOnly = false);
 
     /// <summary>An empty batch; it takes effect in <see cref="Commit"/> and not before.</summary>
     IStorageBatch CreateBatch();
@@ -41,38 +41,38 @@ internal interface IStorageEngine : IDisposable
     /// An empty batch for many rows of one family, which must come in the order of their keys. It costs a fraction of the other one, and is
     /// durable after its <see cref="Commit"/> in any case, with all that was committed before; but each takes a few milliseconds.
     /// </summary>
-    IStorageBatch CreateSortedBatch(StorageFamily family);
+    IStorageBatch CreateSortedBatch(ColumnFamily family);
 
     /// <summary>Applies the batch as a whole. Nothing of it is visible to a reader before that.</summary>
-    /// <param name="isSynced">
+    /// <param name="sync">
     /// Whether it is fsynced when this returns (DURABLE). Else it is durable with the next synced one; a crash before that may
     /// take it away, but never together with keeping a batch that came later.
     /// </param>
     /// <exception cref="StorageException">Nobody knows whether it is on disk: the process must end.</exception>
-    void Commit(IStorageBatch batch, bool isSynced = true);
+    void Commit(IStorageBatch batch, bool sync = true);
 
     /// <summary>Deletes the files that hold nothing but keys before <paramref name="end"/>, at once and for good.</summary>
-    void DeleteFiles(StorageFamily family, ReadOnlySpan<byte> end);
+    void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end);
 }
 
 /// <summary>Changes that take effect together, in the order in which they were made.</summary>
 internal interface IStorageBatch : IDisposable
 {
-    void Put(StorageFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
+    void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
-    void Delete(StorageFamily family, ReadOnlySpan<byte> key);
+    void Delete(ColumnFamily family, ReadOnlySpan<byte> key);
 
     /// <summary>Removes every key from <paramref name="from"/> on, up to and without <paramref name="end"/>.</summary>
-    void DeleteRange(StorageFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end);
+    void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end);
 }
 
 /// <summary>One family as of one moment; one thread at a time may read it.</summary>
 internal interface IStorageView : IDisposable
 {
     /// <summary>The rows from a key on, in the order of the keys. Whoever asks again ends the reading before.</summary>
-    /// <param name="valueBytesMax">How much is needed of each value.</param>
+    /// <param name="maxValueBytes">How much is needed of each value.</param>
     /// <exception cref="StorageException">The engine could not read on.</exception>
-    IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from = default, int valueBytesMax = int.MaxValue);
+    IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from = default, int maxValueBytes = int.MaxValue);
 
     /// <summary>The same backwards, from the last row before a key on.</summary>
     IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end);

@@ -3,7 +3,7 @@ namespace KvStore.Storage;
 /// <summary>Which entry each of the newest idempotency keys stands for.</summary>
 internal sealed class IdempotencyKeys
 {
-    private const int CountMax = 100_000;
+    private const int MaxCount = 100_000;
 
     private readonly Dictionary<string, IdempotencyRow> _byKey = new(StringComparer.Ordinal);
     private readonly Queue<IdempotencyRow> _applied = new(); // Ascending by index.
@@ -18,7 +18,7 @@ internal sealed class IdempotencyKeys
     {
         if (entry.IdempotencyKey.Length > 0)
         {
-            _byKey[entry.IdempotencyKey] = RowOf(entry);
+            _byKey[entry.IdempotencyKey] = CreateRow(entry);
         }
     }
 
@@ -37,7 +37,7 @@ internal sealed class IdempotencyKeys
     {
         _byKey[row.Key] = row;
         _applied.Enqueue(row);
-        if (_applied.Count <= CountMax)
+        if (_applied.Count <= MaxCount)
         {
             return null;
         }
@@ -48,7 +48,7 @@ internal sealed class IdempotencyKeys
     }
 
     /// <summary>What is kept of an entry.</summary>
-    public static IdempotencyRow RowOf(Entry entry) =>
+    public static IdempotencyRow CreateRow(Entry entry) =>
         new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
 
     public void Clear()

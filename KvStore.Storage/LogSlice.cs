@@ -4,14 +4,14 @@ namespace KvStore.Storage;
 /// Consecutive entries as they stand in the log: an encoded <see cref="Store.Batch"/>. That is its entries one after the other, so a slice
 /// at their borders is a batch, and so are two in a row: nobody decodes them for that.
 /// </summary>
-internal readonly record struct LogSlice(long First, int Count, ByteString Batch)
+internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
 {
-    public long Last => First + Count - 1;
+    public long LastIndex => FirstIndex + Count - 1;
 
     /// <summary>Those of its entries that are between two indexes.</summary>
-    public LogSlice Between(long first, long last)
+    public LogSlice Slice(long first, long last)
     {
-        (first, last) = (Math.Max(first, First), Math.Min(last, Last));
+        (first, last) = (Math.Max(first, FirstIndex), Math.Min(last, LastIndex));
         var count = (int)(last - first + 1);
         if (count == Count)
         {
@@ -20,7 +20,7 @@ internal readonly record struct LogSlice(long First, int Count, ByteString Batch
 
         var input = Batch.CreateCodedInput();
         var zero = input.Position;
-        var start = Skip(first - First);
+        var start = Skip(first - FirstIndex);
         return new LogSlice(first, count, UnsafeByteOperations.UnsafeWrap(Batch.Memory[start..Skip(count)]));
 
         int Skip(long entries)

@@ -6,41 +6,41 @@ namespace KvStore.Storage;
 /// </content>
 internal sealed partial class NodeStore
 {
-    private const int BytesMax = 4 << 20; // Written while others wait.
-    private const int SortedBytesMax = 32 << 20;
+    private const int MaxBatchBytes = 4 << 20; // Written while others wait.
+    private const int MaxIngestBytes = 32 << 20;
 
     private Application? _application;
 
     /// <summary>From how many rows on they become files; with fewer, those cost more than they save. Tests make it small.</summary>
-    public int SortedFrom { get; set; } = 10_000;
+    public int MinIngestRows { get; set; } = 10_000;
 
     /// <summary>The bytes of entries with many rows that are not in the state yet.</summary>
-    public long BlockBytes => Newer.BlockBytes;
+    public long BlockBytes => Unapplied.BlockBytes;
 
     /// <summary>Begins to put entries into the state; <see cref="EndApply"/> follows.</summary>
     /// <param name="target">All up to here are committed and shown.</param>
-    /// <param name="entriesMax">How many entries at most; a few MiB of them is also enough at once.</param>
-    /// <param name="isLong">Whether what is returned takes so long that the loop must not wait for it.</param>
+    /// <param name="maxEntries">How many entries at most; a few MiB of them is also enough at once.</param>
+    /// <param name="isBulk">Whether what is returned takes so long that the loop must not wait for it.</param>
     /// <returns>What writes their rows.</returns>
-    public Action BeginApply(long target, int entriesMax, out bool isLong)
+    public Action BeginApply(long target, int maxEntries, out bool isBulk)
     {
-        Invariant.Holds(_pending is null && target > AppliedIndex && target <= LastIndex,
+        Invariant.Check(_pending is null && target > AppliedIndex && target <= LastIndex,
             $"SAME LOG: applying up to {target}, from {AppliedIndex} on, in a log that ends at {LastIndex}.");
         var (upTo, bytes, rows, entries, batch) = (AppliedIndex, 0L, 0, new List<Entry>(), _engine.CreateBatch());
-        while (upTo < target && entries.Count < entriesMax && bytes < (rows > 0 ? SortedBytesMax : BytesMax))
+        while (upTo < target && entries.Count < maxEntries && bytes < (rows > 0 ? MaxIngestBytes : MaxBatchBytes))
         {
-            var entry = Newer.At(++upTo)!;
+            var entry = Unapplied.GetEntry(++upTo)!;
             entries.Add(entry);
             rows += entry.Block?.Count ?? 0;
-            bytes += entry.Parts.Count == 0 ? entry.Value.Length + entry.Rows.Length : entry.Parts.Sum(part => part.Value.Length);
+            bytes += entry.Mutations.Count == 0 ? entry.Value.Length + entry.PackedRows.Length : entry.Mutations.Sum(part => part.Value.Length);
             if (entry.IdempotencyKey.Length > 0)
             {
-                ApplyIdempotency(batch, IdempotencyKeys.RowOf(entry));
+                ApplyIdempotency(batch, IdempotencyKeys.CreateRow(entry));
             }
         }
 
-        isLong = rows >= SortedFrom;
-        var application = _application = new Application(_view, upTo, batch, isLong ? _engine.CreateSortedBatch(_view.Active) : null);
+        isBulk = rows >= MinIngestRows;
+        var application = _application = new Application(_view, upTo, batch, isBulk ? _engine.CreateSortedBatch(_view.Active) : null);
         return () => Write(application, entries);
     }
 
@@ -54,15 +54,15 @@ internal sealed partial class NodeStore
             {
                 // A crash may come between the rows and *applied*. Then the next start finds how far they are, and ends this.
                 using var begun = _engine.CreateBatch();
-                begun.Put(StorageFamily.Meta, ApplyingRow, BigEndian(upTo));
+                begun.Put(ColumnFamily.Meta, ApplyingRow, BigEndian(upTo));
                 _engine.Commit(begun);
                 _engine.Commit(sorted);
             }
 
-            _engine.Commit(batch, isSynced: false);
+            _engine.Commit(batch, sync: false);
             AppliedIndex = upTo;
-            _rows.RemoveAll(row => row.Last <= upTo);
-            Newer.Forget(upTo); // After the write: a reader looks here first, and then into the state.
+            _recentLogRows.RemoveAll(row => row.LastIndex <= upTo);
+            Unapplied.RemoveApplied(upTo); // After the write: a reader looks here first, and then into the state.
         }
 
         batch.Dispose();
@@ -72,9 +72,9 @@ internal sealed partial class NodeStore
 
     /// <summary>Both at once.</summary>
     /// <inheritdoc cref="BeginApply"/>
-    public void Apply(long target, int entriesMax)
+    public void Apply(long target, int maxEntries)
     {
-        BeginApply(target, entriesMax, out _)();
+        BeginApply(target, maxEntries, out _)();
         EndApply();
     }
 
@@ -85,16 +85,16 @@ internal sealed partial class NodeStore
 
         // In the order of the keys: the engine's memory is a sorted list, and each place is found near the one before. Halves what
         // that search takes of a follower's CPU, from 17 % to 9.
-        foreach (var row in NewerVersions.Merge(entries))
+        foreach (var row in UnappliedEntries.Merge(entries))
         {
             if (sorted is null)
             {
-                ForgetEnd(batch, row.Key.Span);
+                DeleteExpiryRow(batch, row.Key.Span);
             }
 
             if (row.IsDeleted)
             {
-                EndedValues += row.HasEnded ? 1 : 0;
+                ExpiredKeyCount += row.IsExpiration ? 1 : 0;
                 rows.Delete(family, row.Key.Span);
             }
             else
@@ -103,37 +103,37 @@ internal sealed partial class NodeStore
             }
         }
 
-        foreach (var id in entries.Where(entry => entry.Dropped.Count > 0).SelectMany(entry => entry.Dropped))
+        foreach (var id in entries.Where(entry => entry.DroppedCollectionIds.Count > 0).SelectMany(entry => entry.DroppedCollectionIds))
         {
-            var elements = ElementRow.RangeOf(id.Span);
-            batch.DeleteRange(family, elements.From.Span, elements.End.Span);
+            var elements = ElementRow.GetRange(id.Span);
+            batch.DeleteRange(family, elements.Start.Span, elements.End.Span);
         }
 
-        batch.Put(StorageFamily.Meta, AppliedRow, BigEndian(upTo));
+        batch.Put(ColumnFamily.Meta, AppliedRow, BigEndian(upTo));
     }
 
     /// <param name="ends">Takes when it ends, which stands before all keys: sorted rows could not.</param>
-    private void PutState(IStorageBatch rows, IStorageBatch ends, StorageFamily family, in StateRow row, ArrayBufferWriter<byte> buffer)
+    private void PutState(IStorageBatch rows, IStorageBatch ends, ColumnFamily family, in StateRow row, ArrayBufferWriter<byte> buffer)
     {
-        Changes.Note(row.Kind);
+        Changes.ObserveType(row.Type);
         buffer.ResetWrittenCount();
         row.Encode(buffer);
         rows.Put(family, row.Key.Span, buffer.WrittenSpan);
-        if (row.NextEndMs is > 0 and var endsAtMs)
+        if (row.NextExpiryMs is > 0 and var endsAtMs)
         {
-            ends.Put(family, EndRowOf(endsAtMs, row.Key.Span), []);
-            _hasEnds = true;
+            ends.Put(family, CreateExpiryKey(endsAtMs, row.Key.Span), []);
+            _hasExpiryRows = true;
         }
     }
 
     // As far as that is known without a look at the disk, which would hold up the loop; FindExpired finds the others. Only stores whose
     // values end pay for it.
-    private void ForgetEnd(IStorageBatch batch, ReadOnlySpan<byte> key)
+    private void DeleteExpiryRow(IStorageBatch batch, ReadOnlySpan<byte> key)
     {
-        if (_hasEnds && !ElementRow.IsOne(key) && _engine.TryGet(_view.Active, key, out var row) && row is not null
-            && StateRow.Decode(default, row).NextEndMs is > 0 and var atMs)
+        if (_hasExpiryRows && !ElementRow.IsElementKey(key) && _engine.TryGet(_view.Active, key, out var row) && row is not null
+            && StateRow.Decode(default, row).NextExpiryMs is > 0 and var atMs)
         {
-            batch.Delete(_view.Active, EndRowOf(atMs, key));
+            batch.Delete(_view.Active, CreateExpiryKey(atMs, key));
         }
     }
 

@@ -6,7 +6,7 @@ namespace KvStore.Storage;
 /// </content>
 internal sealed partial class NodeStore
 {
-    private const int BackupPartBytes = 32 << 10;
+    private const int BackupChunkBytes = 32 << 10;
 
     private readonly List<IdempotencyRow> _incomingKeys = [];
     private IStorageBatch? _incomingRows;
@@ -16,114 +16,114 @@ internal sealed partial class NodeStore
     private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(Inactive);
 
     /// <summary>Opens the state at *applied* for a follower.</summary>
-    public SnapshotReader OpenSnapshot(int partBytes)
+    public SnapshotReader OpenSnapshot(int chunkBytes)
     {
         var state = _engine.OpenView(_view.Active);
         var view = new StateView(state, []) { Index = AppliedIndex };
-        return new(view, new SnapshotPart(), [.. Idempotency.Applied], partBytes) { Stored = Saved.Format >= 1 ? state : null };
+        return new(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes) { RawRows = Saved.Format >= 1 ? state : null };
     }
 
     /// <summary>
     /// Takes in the next part of a leader's state; with the last one it takes the place of log and state, in the next
     /// <see cref="Commit"/>.
     /// </summary>
-    public void TakeSnapshot(SnapshotPart part)
+    public void InstallSnapshot(SnapshotChunk chunk)
     {
-        Invariant.Holds(_incoming is null, $"SAME END: the snapshot at {part.Index} comes before the one at {AppliedIndex} is in place.");
-        if (part.Number == 0)
+        Invariant.Check(_incoming is null, $"SAME END: the snapshot at {chunk.Index} comes before the one at {AppliedIndex} is in place.");
+        if (chunk.Number == 0)
         {
             _incomingKeys.Clear();
             DropIncomingRows();
             Clear(Inactive);
         }
 
-        _incomingKeys.AddRange(part.Idempotency);
-        TakeRows(part.Rows);
-        foreach (var block in part.Stored)
+        _incomingKeys.AddRange(chunk.Idempotency);
+        InstallRows(chunk.Rows);
+        foreach (var block in chunk.RawBlocks)
         {
-            TakeStored(block.Span);
+            InstallRawBlock(block.Span);
         }
 
-        if (_incomingRows is not null && (part.IsLast || _incomingBytes >= SortedBytesMax))
+        if (_incomingRows is not null && (chunk.IsLast || _incomingBytes >= MaxIngestBytes))
         {
             _engine.Commit(_incomingRows);
             DropIncomingRows();
         }
 
-        if (!part.IsLast)
+        if (!chunk.IsLast)
         {
             return;
         }
 
-        Pending.DeleteRange(StorageFamily.Log, [], AboveAll);
-        Pending.DeleteRange(StorageFamily.Meta, KeysRow, [.. KeysRow, 0xFF]);
+        Pending.DeleteRange(ColumnFamily.Log, [], AboveAll);
+        Pending.DeleteRange(ColumnFamily.Meta, KeysRow, [.. KeysRow, 0xFF]);
         Idempotency.Clear();
         _incomingKeys.ForEach(row => ApplyIdempotency(Pending, row));
-        Pending.Put(StorageFamily.Meta, ActiveRow, [Inactive == StorageFamily.StateB ? (byte)1 : (byte)0]);
-        Pending.Put(StorageFamily.Meta, AppliedRow, BigEndian(part.Index));
-        Pending.Delete(StorageFamily.Meta, ApplyingRow);
-        _incoming = ViewOf(part.Index, Inactive);
-        AppliedIndex = part.Index;
-        _rows.Clear();
+        Pending.Put(ColumnFamily.Meta, ActiveRow, [Inactive == ColumnFamily.StateB ? (byte)1 : (byte)0]);
+        Pending.Put(ColumnFamily.Meta, AppliedRow, BigEndian(chunk.Index));
+        Pending.Delete(ColumnFamily.Meta, ApplyingRow);
+        _incoming = CreateView(chunk.Index, Inactive);
+        AppliedIndex = chunk.Index;
+        _recentLogRows.Clear();
     }
 
     /// <summary>Opens everything that is in the log, committed or not: it is for when nobody is left who could tell.</summary>
     public SnapshotReader OpenBackup(long timeMs)
     {
-        var newer = Newer.Copy(isNewest: true);
+        var newer = Unapplied.Copy(includeHidden: true);
         var starts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
-        var head = new SnapshotPart { Terms = { starts }, TimeMs = timeMs, Format = Saved.Format };
-        var keys = newer.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.RowOf);
+        var head = new SnapshotChunk { Terms = { starts }, TimeMs = timeMs, Format = Saved.Format };
+        var keys = newer.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow);
         var view = new StateView(_engine.OpenView(Latest.Active), newer) { Index = LastIndex };
-        return new SnapshotReader(view, head, Idempotency.Applied.ToArray().Concat(keys), BackupPartBytes);
+        return new SnapshotReader(view, head, Idempotency.Applied.ToArray().Concat(keys), BackupChunkBytes);
     }
 
     /// <summary>Puts a backup into an empty store, which belongs to no cluster: another one can be founded from it.</summary>
-    public void Restore(IEnumerable<SnapshotPart> backup)
+    public void Restore(IEnumerable<SnapshotChunk> backup)
     {
-        var saved = new SavedState();
-        foreach (var part in backup)
+        var saved = new HardState();
+        foreach (var chunk in backup)
         {
-            RequireReadable(part.Format, "The snapshot");
-            TakeSnapshot(part);
-            if (part.Number == 0)
+            RequireReadable(chunk.Format, "The snapshot");
+            InstallSnapshot(chunk);
+            if (chunk.Number == 0)
             {
-                var terms = part.Terms.Chunk(2).Select(start => new TermStart(start[0], start[1])).ToList();
-                saved = new SavedState(terms is [.., var last] ? last.Term : 0, ClockMs: part.TimeMs, Format: part.Format) { Terms = terms };
+                var terms = chunk.Terms.Chunk(2).Select(start => new TermStart(start[0], start[1])).ToList();
+                saved = new HardState(terms is [.., var last] ? last.Term : 0, ClusterTimeMs: chunk.TimeMs, Format: chunk.Format) { Terms = terms };
             }
         }
 
         Commit(saved);
     }
 
-    private void TakeRows(IEnumerable<SnapshotRow> rows)
+    private void InstallRows(IEnumerable<SnapshotRow> rows)
     {
         using var ends = _engine.CreateBatch();
         var buffer = new ArrayBufferWriter<byte>();
         foreach (var row in rows)
         {
-            PutState(IncomingRows, ends, Inactive, new(row.Key.Memory, row.Version, row.Value.Memory, row.ExpiresAtMs, row.Kind), buffer);
+            PutState(IncomingRows, ends, Inactive, new(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type), buffer);
             _incomingBytes += row.Key.Length + buffer.WrittenCount;
         }
 
-        _engine.Commit(ends, isSynced: false);
+        _engine.Commit(ends, sync: false);
     }
 
-    private void TakeStored(ReadOnlySpan<byte> block)
+    private void InstallRawBlock(ReadOnlySpan<byte> block)
     {
         _incomingBytes += block.Length;
         while (!block.IsEmpty)
         {
-            var key = SnapshotReader.TakeFrom(ref block);
-            var row = SnapshotReader.TakeFrom(ref block);
+            var key = SnapshotReader.ReadLengthPrefixed(ref block);
+            var row = SnapshotReader.ReadLengthPrefixed(ref block);
             IncomingRows.Put(Inactive, key, row);
             if (row.IsEmpty)
             {
-                _hasEnds = true; // Such a row says when a value ends.
+                _hasExpiryRows = true; // Such a row says when a value ends.
             }
             else
             {
-                Changes.Note(StateRow.KindOf(row));
+                Changes.ObserveType(StateRow.DecodeType(row));
             }
         }
     }

@@ -4,7 +4,7 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// What a node keeps: the log, one row for each batch, the bytes as they came; behind it the state, the newest version of each
-/// key up to *applied*; and in memory what is newer. The loop changes it; any thread reads <see cref="Shown"/> and <see cref="Newest"/>.
+/// key up to *applied*; and in memory what is newer. The loop changes it; any thread reads <see cref="Visible"/> and <see cref="LogTail"/>.
 /// </summary>
 internal sealed partial class NodeStore : IDisposable
 {
@@ -18,26 +18,26 @@ internal sealed partial class NodeStore : IDisposable
 
     private readonly IStorageEngine _engine;
     private readonly Random _random;
-    private readonly CutFiles? _cuts;
+    private readonly TruncatedEntryArchive? _archive;
     private IStorageBatch? _pending; // What the next Commit makes durable.
     private volatile View _view; // What readers take, as a whole.
     private View? _incoming; // A snapshot that takes its place with the next Commit.
-    private volatile bool _hasEnds; // Whether values in the state end.
+    private volatile bool _hasExpiryRows; // Whether values in the state end.
 
-    private NodeStore(IStorageEngine engine, string storeId, Random random, CutFiles? cuts)
+    private NodeStore(IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive)
     {
-        (_engine, StoreId, _random, _cuts) = (engine, storeId, random, cuts);
-        (Shown, Newest) = (new KeySource(this, isNewest: false), new KeySource(this, isNewest: true));
+        (_engine, StoreId, _random, _archive) = (engine, storeId, random, archive);
+        (Visible, LogTail) = (new KeySource(this, includeHidden: false), new KeySource(this, includeHidden: true));
         Saved = LoadSaved();
         AppliedIndex = DurableIndex = Meta(AppliedRow) is { } applied ? BinaryPrimitives.ReadInt64BigEndian(applied) : 0;
-        _view = ViewOf(AppliedIndex, Meta(ActiveRow) is [1] ? StorageFamily.StateB : StorageFamily.StateA);
+        _view = CreateView(AppliedIndex, Meta(ActiveRow) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA);
         using (var state = engine.OpenView(_view.Active))
         {
-            _hasEnds = EndsIn(state).Any();
-            Changes.Note(state.Rows(ElementRow.RangeOf(ElementRow.UsersId).End).Any() ? ValueKind.Hash : ValueKind.String);
+            _hasExpiryRows = ReadExpiryRows(state).Any();
+            Changes.ObserveType(state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any() ? DataType.Hash : DataType.String);
         }
 
-        using (var meta = engine.OpenView(StorageFamily.Meta))
+        using (var meta = engine.OpenView(ColumnFamily.Meta))
         {
             foreach (var (_, row) in meta.Rows(KeysRow).TakeWhile(row => row.Key.AsSpan().StartsWith(KeysRow)))
             {
@@ -54,14 +54,14 @@ internal sealed partial class NodeStore : IDisposable
 
         Clear(Inactive); // A snapshot that was not finished, or the state that one has replaced.
 
-        byte[]? Meta(byte[] name) => engine.Get(StorageFamily.Meta, name);
+        byte[]? Meta(byte[] name) => engine.Get(ColumnFamily.Meta, name);
     }
 
     /// <summary>Made with the store: an empty disk gets another one.</summary>
     public string StoreId { get; private set; }
 
     /// <summary>What the core saved last.</summary>
-    public SavedState Saved { get; private set => (field, Terms) = (value, LogTerms.From(value.Terms)); }
+    public HardState Saved { get; private set => (field, Terms) = (value, LogTerms.From(value.Terms)); }
 
     /// <summary>Where the terms began, of all that is on disk; any thread.</summary>
     public LogTerms Terms { get; private set; } = LogTerms.Empty;
@@ -75,28 +75,28 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Up to here it does so on disk.</summary>
     public long DurableIndex { get; private set; }
 
-    public long LastIndex => Newer.LastIndex;
+    public long LastIndex => Unapplied.LastIndex;
 
     /// <summary>How many keys are gone since the start because their values have ended; any thread.</summary>
-    public long EndedValues { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+    public long ExpiredKeyCount { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
 
     /// <summary>Which entry an idempotency key stands for.</summary>
     public IdempotencyKeys Idempotency { get; } = new();
 
     /// <summary>Which keys have changed, shown or not; any thread.</summary>
-    public KeyChanges Changes { get; } = new();
+    public KeyChangeTracker Changes { get; } = new();
 
     /// <summary>Told on the loop of each entry once it is shown, and with null when anything may have changed.</summary>
-    public Action<Entry?>? WhenShown { get; set; }
+    public Action<Entry?>? OnVisible { get; set; }
 
     // The loop's own view: it sees a snapshot before it is on disk.
     private View Latest => _incoming ?? _view;
 
-    private NewerVersions Newer => Latest.Newer;
+    private UnappliedEntries Unapplied => Latest.Newer;
 
     private IStorageBatch Pending => _pending ??= _engine.CreateBatch();
 
-    private StorageFamily Inactive => _view.Active == StorageFamily.StateA ? StorageFamily.StateB : StorageFamily.StateA;
+    private ColumnFamily Inactive => _view.Active == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
 
     /// <summary>Opens the store in a folder, or makes one there.</summary>
     /// <param name="nodeId">Whose it is; null for whoever's.</param>
@@ -106,7 +106,7 @@ internal sealed partial class NodeStore : IDisposable
         var engine = new RocksDbEngine(Path.Combine(directory, "db"));
         try
         {
-            return Open(engine, nodeId, Random.Shared, new CutFiles(Path.Combine(directory, "cut")));
+            return Open(engine, nodeId, Random.Shared, new TruncatedEntryArchive(Path.Combine(directory, "cut")));
         }
         catch
         {
@@ -117,11 +117,11 @@ internal sealed partial class NodeStore : IDisposable
 
     /// <summary>Opens the store that an engine holds, or makes one there.</summary>
     /// <param name="random">Makes ids; any thread may use it.</param>
-    /// <param name="cuts">Where entries are saved that a new leader lacks; null for nowhere.</param>
+    /// <param name="archive">Where entries are saved that a new leader lacks; null for nowhere.</param>
     /// <inheritdoc cref="Open(string, string?)"/>
-    public static NodeStore Open(IStorageEngine engine, string? nodeId, Random random, CutFiles? cuts = null)
+    public static NodeStore Open(IStorageEngine engine, string? nodeId, Random random, TruncatedEntryArchive? archive = null)
     {
-        var row = engine.Get(StorageFamily.Meta, StoreRow);
+        var row = engine.Get(ColumnFamily.Meta, StoreRow);
         var owner = row is null ? new StoreOwner { StoreId = random.GetHexString(32, lowercase: true) } : StoreOwner.Parser.ParseFrom(row);
         if (nodeId is not null && owner.NodeId.Length > 0 && owner.NodeId != nodeId)
         {
@@ -130,13 +130,13 @@ internal sealed partial class NodeStore : IDisposable
                 + $"Set NODE_ID={owner.NodeId}, or give this node a DATA_DIR of its own.");
         }
 
-        var store = new NodeStore(engine, owner.StoreId, random, cuts); // It writes nothing before it knows that it can read all.
+        var store = new NodeStore(engine, owner.StoreId, random, archive); // It writes nothing before it knows that it can read all.
         if (owner.NodeId.Length == 0)
         {
             // A new store, or a restored snapshot, which is whose who starts with it.
             owner.NodeId = nodeId ?? "";
             using var batch = engine.CreateBatch();
-            batch.Put(StorageFamily.Meta, StoreRow, owner.ToByteArray());
+            batch.Put(ColumnFamily.Meta, StoreRow, owner.ToByteArray());
             engine.Commit(batch);
         }
 
@@ -144,18 +144,18 @@ internal sealed partial class NodeStore : IDisposable
     }
 
     /// <summary>The disk counts as another one with the next <see cref="Commit"/>.</summary>
-    public void Rename(string storeId)
+    public void SetStoreId(string storeId)
     {
-        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(StorageFamily.Meta, StoreRow));
+        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, StoreRow));
         StoreId = owner.StoreId = storeId;
-        Pending.Put(StorageFamily.Meta, StoreRow, owner.ToByteArray());
+        Pending.Put(ColumnFamily.Meta, StoreRow, owner.ToByteArray());
     }
 
     /// <summary>Makes durable what was appended, cut and installed since the last call, with one fsync.</summary>
-    /// <param name="isSynced">Always, but for a mistake.</param>
+    /// <param name="sync">Always, but for a mistake.</param>
     /// <returns>False when there was nothing.</returns>
     /// <exception cref="StorageException">Nobody knows what is on disk now: the process must end.</exception>
-    public bool Commit(SavedState? saved, bool isSynced = true)
+    public bool Commit(HardState? saved, bool sync = true)
     {
         if (saved is not null)
         {
@@ -167,47 +167,47 @@ internal sealed partial class NodeStore : IDisposable
             return false;
         }
 
-        _engine.Commit(_pending, isSynced);
+        _engine.Commit(_pending, sync);
         DurableIndex = AppliedIndex;
         _pending.Dispose();
         _pending = null;
         if (_incoming is not null)
         {
-            Changes.BeginAll();
+            Changes.BeginChangeAll();
             _view = _incoming; // Readers see the old state until here, and the new one from here on.
             _incoming = null;
-            Changes.End();
-            WhenShown?.Invoke(null);
+            Changes.EndChange();
+            OnVisible?.Invoke(null);
             Clear(Inactive);
         }
 
         return true;
     }
 
-    public void Show(long index)
+    public void MakeVisible(long index)
     {
-        if (Newer.At(index) is { } entry)
+        if (Unapplied.GetEntry(index) is { } entry)
         {
-            Changes.Begin(entry);
-            Newer.Show(index);
-            Changes.End();
-            WhenShown?.Invoke(entry);
+            Changes.BeginChange(entry);
+            Unapplied.MakeVisible(index);
+            Changes.EndChange();
+            OnVisible?.Invoke(entry);
         }
     }
 
     /// <summary>Some keys whose values have ended and are still in the log and in the state. It reads the disk; any one thread.</summary>
-    public List<byte[]> FindExpired(long nowMs, int countMax)
+    public List<byte[]> FindExpired(long nowMs, int maxCount)
     {
         var (expired, replaced, active) = (new List<byte[]>(), new List<byte[]>(), _view.Active);
         using var state = _engine.OpenView(active);
-        foreach (var (atMs, key) in _hasEnds ? EndsIn(state).TakeWhile(end => end.AtMs <= nowMs && expired.Count < countMax) : [])
+        foreach (var (atMs, key) in _hasExpiryRows ? ReadExpiryRows(state).TakeWhile(end => end.AtMs <= nowMs && expired.Count < maxCount) : [])
         {
-            if (!(_engine.Get(active, key) is { } row && StateRow.Decode(key, row).NextEndMs == atMs))
+            if (!(_engine.Get(active, key) is { } row && StateRow.Decode(key, row).NextExpiryMs == atMs))
             {
-                replaced.Add(EndRowOf(atMs, key)); // The key has another value by now, or none.
+                replaced.Add(CreateExpiryKey(atMs, key)); // The key has another value by now, or none.
             }
-            else if (Newest.Read(key) is { Value: { } value } found
-                && new StateRow(key, found.At.Index, value, found.ExpiresAtMs, found.Kind).NextEndMs is > 0 and var nextMs && nextMs <= nowMs)
+            else if (LogTail.Read(key) is { Value: { } value } found
+                && new StateRow(key, found.Position.Index, value, found.ExpiresAtMs, found.Type).NextExpiryMs is > 0 and var nextMs && nextMs <= nowMs)
             {
                 expired.Add(key);
             }
@@ -217,7 +217,7 @@ internal sealed partial class NodeStore : IDisposable
         {
             using var batch = _engine.CreateBatch();
             replaced.ForEach(row => batch.Delete(active, row));
-            _engine.Commit(batch, isSynced: false);
+            _engine.Commit(batch, sync: false);
         }
 
         return expired;
@@ -230,24 +230,24 @@ internal sealed partial class NodeStore : IDisposable
         _engine.Dispose();
     }
 
-    private View ViewOf(long appliedIndex, StorageFamily active) => new(new NewerVersions(appliedIndex), active, new RecentRows(Changes));
+    private View CreateView(long appliedIndex, ColumnFamily active) => new(new UnappliedEntries(appliedIndex), active, new RowCache(Changes));
 
     private void ApplyIdempotency(IStorageBatch batch, IdempotencyRow row)
     {
-        batch.Put(StorageFamily.Meta, KeyOf(row), row.ToByteArray());
+        batch.Put(ColumnFamily.Meta, KeyOf(row), row.ToByteArray());
         if (Idempotency.Apply(row) is { } oldest)
         {
-            batch.Delete(StorageFamily.Meta, KeyOf(oldest));
+            batch.Delete(ColumnFamily.Meta, KeyOf(oldest));
         }
 
         static byte[] KeyOf(IdempotencyRow row) => [.. KeysRow, .. BigEndian(row.Index)];
     }
 
     // The state has a row for each value that ends, so that whoever leads finds those whose time has come.
-    private static IEnumerable<(long AtMs, byte[] Key)> EndsIn(IStorageView state) => state.Rows().TakeWhile(row => row.Key[0] == 0)
+    private static IEnumerable<(long AtMs, byte[] Key)> ReadExpiryRows(IStorageView state) => state.Rows().TakeWhile(row => row.Key[0] == 0)
         .Select(row => (BinaryPrimitives.ReadInt64BigEndian(row.Key.AsSpan(1)), row.Key[(1 + sizeof(long))..]));
 
-    private static byte[] EndRowOf(long atMs, ReadOnlySpan<byte> key) => [0, .. BigEndian(atMs), .. key]; // No key begins with 0.
+    private static byte[] CreateExpiryKey(long atMs, ReadOnlySpan<byte> key) => [0, .. BigEndian(atMs), .. key]; // No key begins with 0.
 
     private static byte[] BigEndian(long number)
     {
@@ -256,7 +256,7 @@ internal sealed partial class NodeStore : IDisposable
         return bytes;
     }
 
-    private void Clear(StorageFamily family)
+    private void Clear(ColumnFamily family)
     {
         using var rows = _engine.OpenView(family);
         if (!rows.Rows().Any())
@@ -266,16 +266,16 @@ internal sealed partial class NodeStore : IDisposable
 
         using var batch = _engine.CreateBatch();
         batch.DeleteRange(family, [], AboveAll);
-        _engine.Commit(batch, isSynced: false);
+        _engine.Commit(batch, sync: false);
     }
 
     // Rule 16.
     private static void RequireReadable(int format, string what)
     {
-        if (format > Formats.Newest)
+        if (format > FormatVersions.Latest)
         {
             throw new StorageException(
-                $"{what} has format {format}, and this version reads up to {Formats.Newest}: a newer version has written it. Start that one.");
+                $"{what} has format {format}, and this version reads up to {FormatVersions.Latest}: a newer version has written it. Start that one.");
         }
     }
 
@@ -285,5 +285,5 @@ internal sealed partial class NodeStore : IDisposable
 }
 
 /// <summary>What the core saves, as JSON.</summary>
-[JsonSerializable(typeof(SavedState))]
-internal sealed partial class StoreJson : JsonSerializerContext;
+[JsonSerializable(typeof(HardState))]
+internal sealed partial class StoreJsonContext : JsonSerializerContext;

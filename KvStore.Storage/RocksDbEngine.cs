@@ -68,7 +68,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         _db = rocksdb_open_column_families(
             Options, directory, Names.Length, Names, [.. Names.Select(_ => Options)], _families, out var error);
         _open = new OpenDatabase(_db, _families);
-        if (TakeError(error) is { } message)
+        if (ConsumeError(error) is { } message)
         {
             throw new StorageException(message.Contains("/LOCK", StringComparison.Ordinal)
                 ? $"The database in '{directory}' is open in another process: stop that one first ({message})."
@@ -87,30 +87,30 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
     }
 
-    public byte[]? Get(StorageFamily family, ReadOnlySpan<byte> key)
+    public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
         ThrowOn(Get(family, key, Reads, out var value));
         return value;
     }
 
-    public bool TryGet(StorageFamily family, ReadOnlySpan<byte> key, out byte[]? value)
+    public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
         var error = Get(family, key, CachedReads, out value);
         rocksdb_free(error); // It says that the disk would have to be read.
         return error == 0;
     }
 
-    public IStorageView OpenView(StorageFamily family, bool isKept, bool isInMemory)
+    public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
     {
-        var (use, options) = (_open.Use(), isInMemory ? CachedReads : isKept ? Reads : Scans);
-        return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), use, isInMemory);
+        var (use, options) = (_open.Use(), cacheOnly ? CachedReads : fillCache ? Reads : Scans);
+        return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), use, cacheOnly);
     }
 
     public IStorageBatch CreateBatch() => new Batch(_families);
 
-    public IStorageBatch CreateSortedBatch(StorageFamily family) => new SortedBatch(family, _incoming);
+    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new SortedBatch(family, _incoming);
 
-    public void Commit(IStorageBatch batch, bool isSynced)
+    public void Commit(IStorageBatch batch, bool sync)
     {
         if (batch is SortedBatch sorted)
         {
@@ -120,16 +120,16 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             return;
         }
 
-        rocksdb_write(_db, isSynced ? SyncedWrites : UnsyncedWrites, ((Batch)batch).Native, out var error);
+        rocksdb_write(_db, sync ? SyncedWrites : UnsyncedWrites, ((Batch)batch).Native, out var error);
         ThrowOn(error);
-        if (isSynced)
+        if (sync)
         {
             var synced = rocksdb_get_latest_sequence_number(_db);
             RandomAccess.Write(_synced, MemoryMarshal.AsBytes(new ReadOnlySpan<long>(in synced)), 0);
         }
     }
 
-    public void DeleteFiles(StorageFamily family, ReadOnlySpan<byte> end)
+    public void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end)
     {
         rocksdb_delete_file_in_range_cf(_db, _families[(int)family], default, 0, end, end.Length, out var error);
         ThrowOn(error);
@@ -141,7 +141,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         _synced.Dispose();
     }
 
-    private nint Get(StorageFamily family, ReadOnlySpan<byte> key, nint options, out byte[]? value)
+    private nint Get(ColumnFamily family, ReadOnlySpan<byte> key, nint options, out byte[]? value)
     {
         using var use = _open.Use();
         var slice = rocksdb_get_pinned_cf(_db, options, _families[(int)family], key, key.Length, out var error);
@@ -154,7 +154,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     private static void ThrowOn(nint error)
     {
-        if (TakeError(error) is { } message)
+        if (ConsumeError(error) is { } message)
         {
             throw new StorageException($"The database failed: {message}. If it is damaged, {Remedy}");
         }
@@ -198,13 +198,13 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         public nint Native { get; } = rocksdb_writebatch_create();
 
-        public void Put(StorageFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
             rocksdb_writebatch_put_cf(Native, families[(int)family], key, key.Length, value, value.Length);
 
-        public void Delete(StorageFamily family, ReadOnlySpan<byte> key) =>
+        public void Delete(ColumnFamily family, ReadOnlySpan<byte> key) =>
             rocksdb_writebatch_delete_cf(Native, families[(int)family], key, key.Length);
 
-        public void DeleteRange(StorageFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
             rocksdb_writebatch_delete_range_cf(Native, families[(int)family], from, from.Length, end, end.Length);
 
         public void Dispose() => rocksdb_writebatch_destroy(Native);
@@ -212,27 +212,27 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     // Rows as files of the database. What comes with new collections stands behind that of older ones, so elements have a file of their own:
     // as a rule it lies beside all others, and is never merged with them.
-    private sealed class SortedBatch(StorageFamily family, string directory) : IStorageBatch
+    private sealed class SortedBatch(ColumnFamily family, string directory) : IStorageBatch
     {
         private readonly List<string> _paths = [];
         private nint _writer;
         private bool _isOfElements;
 
-        public StorageFamily Family => family;
+        public ColumnFamily Family => family;
 
-        public void Put(StorageFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
             rocksdb_sstfilewriter_put(WriterFor(key), key, key.Length, value, value.Length, out var error);
             ThrowOn(error);
         }
 
-        public void Delete(StorageFamily family, ReadOnlySpan<byte> key)
+        public void Delete(ColumnFamily family, ReadOnlySpan<byte> key)
         {
             rocksdb_sstfilewriter_delete(WriterFor(key), key, key.Length, out var error);
             ThrowOn(error);
         }
 
-        public void DeleteRange(StorageFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) => throw new NotSupportedException();
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) => throw new NotSupportedException();
 
         public string[] Finish()
         {
@@ -263,10 +263,10 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
         private nint WriterFor(ReadOnlySpan<byte> key)
         {
-            if (_writer == 0 || ElementRow.IsOne(key) != _isOfElements)
+            if (_writer == 0 || ElementRow.IsElementKey(key) != _isOfElements)
             {
                 Finish();
-                _isOfElements = ElementRow.IsOne(key);
+                _isOfElements = ElementRow.IsElementKey(key);
                 _paths.Add(Path.Combine(directory, Guid.NewGuid().ToString()));
                 _writer = rocksdb_sstfilewriter_create(Environment, Options);
                 rocksdb_sstfilewriter_open(_writer, _paths[^1], out var error);
@@ -278,17 +278,17 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     // An iterator sees the database as it was when it was made.
-    private sealed class View(nint iterator, Use use, bool isInMemory) : IStorageView
+    private sealed class View(nint iterator, Use use, bool cacheOnly) : IStorageView
     {
         private ReadOnlySpan<byte> Key => new(rocksdb_iter_key(iterator, out var length), (int)length);
 
         private ReadOnlySpan<byte> Value => new(rocksdb_iter_value(iterator, out var length), (int)length);
 
-        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int valueBytesMax)
+        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
         {
             for (rocksdb_iter_seek(iterator, from.Span, from.Length); IsAtRow(); rocksdb_iter_next(iterator))
             {
-                yield return Read(valueBytesMax);
+                yield return Read(maxValueBytes);
             }
         }
 
@@ -329,17 +329,17 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             }
 
             rocksdb_iter_get_error(iterator, out var error);
-            if (isInMemory && error != 0)
+            if (cacheOnly && error != 0)
             {
                 rocksdb_free(error);
-                throw new TooLongException();
+                throw new OffloadRequiredException();
             }
 
             ThrowOn(error);
             return false;
         }
 
-        private (byte[] Key, byte[] Value) Read(int valueBytesMax = int.MaxValue) =>
-            (Key.ToArray(), Copy(rocksdb_iter_value(iterator, out var length), Math.Min(length, valueBytesMax)));
+        private (byte[] Key, byte[] Value) Read(int maxValueBytes = int.MaxValue) =>
+            (Key.ToArray(), Copy(rocksdb_iter_value(iterator, out var length), Math.Min(length, maxValueBytes)));
     }
 }

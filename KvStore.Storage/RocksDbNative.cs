@@ -72,7 +72,7 @@ internal static unsafe partial class RocksDbNative
 
     /// <summary>Takes over an error message of a call.</summary>
     /// <returns>The message, or null when the call went well.</returns>
-    public static string? TakeError(nint error)
+    public static string? ConsumeError(nint error)
     {
         var message = Utf8StringMarshaller.ConvertToManaged((byte*)error);
         rocksdb_free(error);

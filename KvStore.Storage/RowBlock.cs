@@ -7,35 +7,35 @@ namespace KvStore.Storage;
 /// <remarks>Behind the rows stands where each of them ends (32 bits), and how many there are.</remarks>
 internal sealed class RowBlock
 {
-    private const int HeadBytes = sizeof(int) + sizeof(long) + 1; // How long the key is, when the value ends, and what it is.
+    private const int HeaderBytes = sizeof(int) + sizeof(long) + 1; // How long the key is, when the value ends, and what it is.
 
     private readonly ReadOnlyMemory<byte> _rows;
     private readonly ReadOnlyMemory<byte> _ends;
     private readonly long _version;
 
     /// <param name="bytes">What <see cref="Pack"/> has made, which must stay as it is.</param>
-    /// <param name="version">The entry's index.</param>
+    /// <param name="index">The entry's index.</param>
     /// <exception cref="StorageException">It is something else, or not whole.</exception>
-    public RowBlock(ReadOnlyMemory<byte> bytes, long version)
+    public RowBlock(ReadOnlyMemory<byte> bytes, long index)
     {
         Count = bytes.Length < sizeof(int) ? -1 : BinaryPrimitives.ReadInt32LittleEndian(bytes.Span[^sizeof(int)..]);
         var rowBytes = bytes.Length - ((Count + 1L) * sizeof(int));
-        if (Count <= 0 || rowBytes < (long)Count * HeadBytes)
+        if (Count <= 0 || rowBytes < (long)Count * HeaderBytes)
         {
-            throw new StorageException($"Entry {version} is damaged: its rows are not whole.");
+            throw new StorageException($"Entry {index} is damaged: its rows are not whole.");
         }
 
-        (_rows, _ends, _version) = (bytes[..(int)rowBytes], bytes[(int)rowBytes..^sizeof(int)], version);
+        (_rows, _ends, _version) = (bytes[..(int)rowBytes], bytes[(int)rowBytes..^sizeof(int)], index);
         if (StartOf(Count) != rowBytes)
         {
-            throw new StorageException($"Entry {version} is damaged: its rows end at byte {StartOf(Count)} of {rowBytes}.");
+            throw new StorageException($"Entry {index} is damaged: its rows end at byte {StartOf(Count)} of {rowBytes}.");
         }
     }
 
     /// <summary>How many rows there are.</summary>
     public int Count { get; }
 
-    /// <summary>The <see cref="KeyChanges.HashOf"/> of each key, ascending. Most who look for a key need no more.</summary>
+    /// <summary>The <see cref="KeyChangeTracker.HashKey"/> of each key, ascending. Most who look for a key need no more.</summary>
     public int[] Hashes => field ??= HashAll();
 
     /// <summary>All rows, in the order of their keys, deleted ones too.</summary>
@@ -47,10 +47,10 @@ internal sealed class RowBlock
         {
             var row = _rows[StartOf(at)..StartOf(at + 1)];
             var head = row.Span;
-            var valueAt = HeadBytes + BinaryPrimitives.ReadInt32LittleEndian(head);
+            var valueAt = HeaderBytes + BinaryPrimitives.ReadInt32LittleEndian(head);
             return new StateRow(
-                row[HeadBytes..valueAt], _version, row[valueAt..],
-                BinaryPrimitives.ReadInt64LittleEndian(head[sizeof(int)..]), (ValueKind)head[HeadBytes - 1]);
+                row[HeaderBytes..valueAt], _version, row[valueAt..],
+                BinaryPrimitives.ReadInt64LittleEndian(head[sizeof(int)..]), (DataType)head[HeaderBytes - 1]);
         }
     }
 
@@ -62,20 +62,20 @@ internal sealed class RowBlock
         var (ends, end) = (new int[rows.Length + 1], 0);
         for (var i = 0; i < rows.Length; i++)
         {
-            ends[i] = end += HeadBytes + rows[i].Key.Length + rows[i].Value.Length;
+            ends[i] = end += HeaderBytes + rows[i].Key.Length + rows[i].Value.Length;
         }
 
         ends[^1] = rows.Length;
         var bytes = new byte[end + (ends.Length * sizeof(int))];
         var rest = bytes.AsSpan();
-        foreach (var row in rows.Select(StateRow.Of))
+        foreach (var row in rows.Select(StateRow.FromWrite))
         {
             BinaryPrimitives.WriteInt32LittleEndian(rest, row.Key.Length);
             BinaryPrimitives.WriteInt64LittleEndian(rest[sizeof(int)..], row.ExpiresAtMs);
-            rest[HeadBytes - 1] = (byte)row.Kind;
-            row.Key.Span.CopyTo(rest[HeadBytes..]);
-            row.Value.Span.CopyTo(rest[(HeadBytes + row.Key.Length)..]);
-            rest = rest[(HeadBytes + row.Key.Length + row.Value.Length)..];
+            rest[HeaderBytes - 1] = (byte)row.Type;
+            row.Key.Span.CopyTo(rest[HeaderBytes..]);
+            row.Value.Span.CopyTo(rest[(HeaderBytes + row.Key.Length)..]);
+            rest = rest[(HeaderBytes + row.Key.Length + row.Value.Length)..];
         }
 
         foreach (var number in ends)
@@ -90,11 +90,11 @@ internal sealed class RowBlock
     public ReadOnlySpan<byte> KeyAt(int at)
     {
         var row = _rows.Span[StartOf(at)..];
-        return row.Slice(HeadBytes, BinaryPrimitives.ReadInt32LittleEndian(row));
+        return row.Slice(HeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(row));
     }
 
     /// <summary>Where the first row at or behind a key is.</summary>
-    public int Find(ReadOnlySpan<byte> key, out bool isThere)
+    public int LowerBound(ReadOnlySpan<byte> key, out bool isThere)
     {
         var (first, last) = (0, Count - 1);
         while (first <= last)
@@ -115,9 +115,9 @@ internal sealed class RowBlock
     }
 
     /// <summary>Those in a range, without its limit.</summary>
-    public IEnumerable<StateRow> In(RowRange range)
+    public IEnumerable<StateRow> Scan(RowRange range)
     {
-        var (first, end) = (Find(range.From.Span, out _), Find(range.End.Span, out _));
+        var (first, end) = (LowerBound(range.Start.Span, out _), LowerBound(range.End.Span, out _));
         for (var i = first; i < end; i++)
         {
             yield return this[range.IsReverse ? first + end - 1 - i : i];
@@ -129,7 +129,7 @@ internal sealed class RowBlock
         var hashes = new int[Count];
         for (var i = 0; i < Count; i++)
         {
-            hashes[i] = KeyChanges.HashOf(KeyAt(i));
+            hashes[i] = KeyChangeTracker.HashKey(KeyAt(i));
         }
 
         Array.Sort(hashes);

@@ -1,19 +1,19 @@
 namespace KvStore.Storage;
 
 /// <summary>Rows in the order of their keys' bytes.</summary>
-/// <param name="From">The first that may be among them.</param>
+/// <param name="Start">The first that may be among them.</param>
 /// <param name="End">The first that is behind them.</param>
 /// <param name="IsReverse">Whether they begin at the end.</param>
 /// <param name="Limit">How many at most.</param>
 internal readonly record struct RowRange(
-    ReadOnlyMemory<byte> From, ReadOnlyMemory<byte> End, bool IsReverse = false, int Limit = int.MaxValue)
+    ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, bool IsReverse = false, int Limit = int.MaxValue)
 {
-    public bool Equals(RowRange other) => From.Span.SequenceEqual(other.From.Span) && End.Span.SequenceEqual(other.End.Span)
+    public bool Equals(RowRange other) => Start.Span.SequenceEqual(other.Start.Span) && End.Span.SequenceEqual(other.End.Span)
         && (IsReverse, Limit) == (other.IsReverse, other.Limit);
 
-    public override int GetHashCode() => HashCode.Combine(From.Length, End.Length, IsReverse, Limit);
+    public override int GetHashCode() => HashCode.Combine(Start.Length, End.Length, IsReverse, Limit);
 
-    public bool Contains(ReadOnlySpan<byte> key) => key.SequenceCompareTo(From.Span) >= 0 && key.SequenceCompareTo(End.Span) < 0;
+    public bool Contains(ReadOnlySpan<byte> key) => key.SequenceCompareTo(Start.Span) >= 0 && key.SequenceCompareTo(End.Span) < 0;
 }
 
 /// <summary>
@@ -22,7 +22,7 @@ internal readonly record struct RowRange(
 /// </summary>
 internal static class ElementRow
 {
-    public const byte Mark = 0xFE;
+    public const byte Marker = 0xFE;
 
     public const int IdBytes = 16;
 
@@ -35,28 +35,28 @@ internal static class ElementRow
     /// <summary>What users stand under; the next one, and before all collections.</summary>
     public static readonly byte[] UsersId = [.. new byte[IdBytes - 1], 2];
 
-    public static bool IsOne(ReadOnlySpan<byte> key) => key is [Mark, ..];
+    public static bool IsElementKey(ReadOnlySpan<byte> key) => key is [Marker, ..];
 
-    public static byte[] KeyOf(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Mark, .. id, .. element];
+    public static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
     /// <summary>The writes in an entry of the log, without elements: those change with what stands under their key.</summary>
-    public static IEnumerable<Entry> WritesOf(Entry entry) => entry.Writes.Where(write => !IsOne(write.Key.Span));
+    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) => entry.Writes.Where(write => !IsElementKey(write.Key.Span));
 
     /// <summary>What all elements of a collection begin with.</summary>
-    public static ReadOnlySpan<byte> CollectionOf(ReadOnlySpan<byte> key) => key[..(1 + IdBytes)];
+    public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..(1 + IdBytes)];
 
     /// <summary>What an element is called in its collection.</summary>
-    public static ReadOnlyMemory<byte> ElementOf(ReadOnlyMemory<byte> key) => key[(1 + IdBytes)..];
+    public static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[(1 + IdBytes)..];
 
     /// <summary>All elements of a collection whose names begin so.</summary>
-    public static RowRange RangeOf(ReadOnlySpan<byte> id, ReadOnlySpan<byte> prefix = default)
+    public static RowRange GetRange(ReadOnlySpan<byte> id, ReadOnlySpan<byte> prefix = default)
     {
-        var from = KeyOf(id, prefix);
-        return new RowRange(from, EndOf(from));
+        var from = CreateKey(id, prefix);
+        return new RowRange(from, GetUpperBound(from));
     }
 
     /// <summary>The first key behind all that begin like one.</summary>
-    public static byte[] EndOf(ReadOnlySpan<byte> prefix)
+    public static byte[] GetUpperBound(ReadOnlySpan<byte> prefix)
     {
         var end = prefix.TrimEnd((byte)0xFF).ToArray();
         end[^1]++;

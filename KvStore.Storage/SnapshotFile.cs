@@ -8,26 +8,26 @@ internal static class SnapshotFile
     private const int HeaderBytes = 12;
 
     /// <summary>Writes a backup.</summary>
-    /// <param name="share">Which share of the time it may work: writes go on meanwhile, and would wait for their turn.</param>
-    public static async Task WriteAsync(SnapshotReader backup, Stream file, double share, CancellationToken cancellationToken)
+    /// <param name="dutyCycle">Which share of the time it may work: writes go on meanwhile, and would wait for their turn.</param>
+    public static async Task WriteAsync(SnapshotReader backup, Stream file, double dutyCycle, CancellationToken cancellationToken)
     {
         for (var isLast = false; !isLast;)
         {
             var startedAt = Stopwatch.GetTimestamp();
-            var part = backup.Read();
-            var bytes = new byte[HeaderBytes + part.CalculateSize()];
-            part.WriteTo(bytes.AsSpan(HeaderBytes));
+            var chunk = backup.ReadChunk();
+            var bytes = new byte[HeaderBytes + chunk.CalculateSize()];
+            chunk.WriteTo(bytes.AsSpan(HeaderBytes));
             BinaryPrimitives.WriteInt32LittleEndian(bytes, bytes.Length - HeaderBytes);
             BinaryPrimitives.WriteUInt64LittleEndian(bytes.AsSpan(4), XxHash3.HashToUInt64(bytes.AsSpan(HeaderBytes)));
             await file.WriteAsync(bytes, cancellationToken);
-            isLast = part.IsLast;
-            await Task.Delay(Stopwatch.GetElapsedTime(startedAt) * ((1 / share) - 1), cancellationToken);
+            isLast = chunk.IsLast;
+            await Task.Delay(Stopwatch.GetElapsedTime(startedAt) * ((1 / dutyCycle) - 1), cancellationToken);
         }
     }
 
     /// <summary>Reads a backup.</summary>
     /// <exception cref="StorageException">It is no backup, or not whole.</exception>
-    public static IEnumerable<SnapshotPart> Read(Stream file)
+    public static IEnumerable<SnapshotChunk> Read(Stream file)
     {
         var header = new byte[HeaderBytes];
         for (var isLast = false; !isLast;)
@@ -41,9 +41,9 @@ internal static class SnapshotFile
                 throw new StorageException($"This is no snapshot, or it is damaged near byte {file.Position}: take another one.");
             }
 
-            var part = SnapshotPart.Parser.ParseFrom(bytes);
-            isLast = part.IsLast;
-            yield return part;
+            var chunk = SnapshotChunk.Parser.ParseFrom(bytes);
+            isLast = chunk.IsLast;
+            yield return chunk;
         }
     }
 }

@@ -2,7 +2,7 @@ namespace KvStore.Storage;
 
 /// <summary>The state at an index with all that stands with it, in parts: for a follower, or for a file.</summary>
 /// <param name="head">What the first part says beside its rows.</param>
-internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumerable<IdempotencyRow> idempotency, int partBytes)
+internal sealed class SnapshotReader(StateView view, SnapshotChunk head, IEnumerable<IdempotencyRow> idempotency, int chunkBytes)
     : IDisposable
 {
     private const int BlockBytes = 64 << 10;
@@ -16,10 +16,10 @@ internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumera
     /// <summary>
     /// The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of each.
     /// </summary>
-    public IStorageView? Stored { get; init; }
+    public IStorageView? RawRows { get; init; }
 
-    /// <summary>Takes the next key, or value, off one of a part's <see cref="SnapshotPart.Stored"/>.</summary>
-    public static ReadOnlySpan<byte> TakeFrom(ref ReadOnlySpan<byte> block)
+    /// <summary>Takes the next key, or value, off one of a part's <see cref="SnapshotChunk.RawBlocks"/>.</summary>
+    public static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
     {
         var bytes = block.Slice(sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(block));
         block = block[(sizeof(int) + bytes.Length)..];
@@ -27,22 +27,22 @@ internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumera
     }
 
     /// <summary>Reads the next part, which there must be; any one thread.</summary>
-    public SnapshotPart Read()
+    public SnapshotChunk ReadChunk()
     {
-        var part = _number == 0 ? head : new SnapshotPart();
-        (part.Index, part.Number) = (view.Index, _number++);
+        var chunk = _number == 0 ? head : new SnapshotChunk();
+        (chunk.Index, chunk.Number) = (view.Index, _number++);
         var bytes = 0;
-        for (; bytes < partBytes && _idempotency.MoveNext(); bytes += _idempotency.Current.CalculateSize())
+        for (; bytes < chunkBytes && _idempotency.MoveNext(); bytes += _idempotency.Current.CalculateSize())
         {
-            part.Idempotency.Add(_idempotency.Current);
+            chunk.Idempotency.Add(_idempotency.Current);
         }
 
-        while (bytes < partBytes && !part.IsLast)
+        while (bytes < chunkBytes && !chunk.IsLast)
         {
-            bytes += Stored is null ? AddRow(part) : AddBlock(part, Stored);
+            bytes += RawRows is null ? AddRow(chunk) : AddBlock(chunk, RawRows);
         }
 
-        return part;
+        return chunk;
     }
 
     public void Dispose()
@@ -52,29 +52,29 @@ internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumera
         view.Dispose();
     }
 
-    private int AddRow(SnapshotPart part)
+    private int AddRow(SnapshotChunk chunk)
     {
-        part.IsLast = !_rows.MoveNext();
-        if (part.IsLast)
+        chunk.IsLast = !_rows.MoveNext();
+        if (chunk.IsLast)
         {
             return 0;
         }
 
-        part.Rows.Add(_rows.Current);
+        chunk.Rows.Add(_rows.Current);
         return _rows.Current.CalculateSize();
     }
 
-    private int AddBlock(SnapshotPart part, IStorageView stored)
+    private int AddBlock(SnapshotChunk chunk, IStorageView stored)
     {
         _block.ResetWrittenCount();
         _nextKey = stored.Visit(_nextKey, (key, value) =>
         {
             Write(key);
             Write(value);
-            return _block.WrittenCount < Math.Min(partBytes, BlockBytes);
+            return _block.WrittenCount < Math.Min(chunkBytes, BlockBytes);
         });
-        part.Stored.Add(ByteString.CopyFrom(_block.WrittenSpan));
-        part.IsLast = _nextKey is null;
+        chunk.RawBlocks.Add(ByteString.CopyFrom(_block.WrittenSpan));
+        chunk.IsLast = _nextKey is null;
         return _block.WrittenCount;
     }
 
@@ -89,9 +89,9 @@ internal sealed class SnapshotReader(StateView view, SnapshotPart head, IEnumera
     private static SnapshotRow RowOf(StateRow row) => new()
     {
         Key = UnsafeByteOperations.UnsafeWrap(row.Key),
-        Version = row.Version,
+        Index = row.Index,
         Value = UnsafeByteOperations.UnsafeWrap(row.Value),
         ExpiresAtMs = row.ExpiresAtMs,
-        Kind = row.Kind,
+        Type = row.Type,
     };
 }

@@ -2,53 +2,53 @@ namespace KvStore.Storage;
 
 /// <summary>A key with its value, the version that wrote it, and when it ends: milliseconds since 1970, 0 for never.</summary>
 internal readonly record struct StateRow(
-    ReadOnlyMemory<byte> Key, long Version, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0, ValueKind Kind = ValueKind.String)
+    ReadOnlyMemory<byte> Key, long Index, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0, DataType Type = DataType.String)
 {
     /// <summary>On disk version and end stand before the value, big-endian, and what it is.</summary>
-    public const int HeadBytes = (2 * sizeof(long)) + 1;
+    public const int HeaderBytes = (2 * sizeof(long)) + 1;
 
     // What is deleted has ended before all times.
     private const long DeletedMs = long.MinValue;
-    private const long EndedMs = long.MinValue + 1;
+    private const long ExpiredMs = long.MinValue + 1;
 
     /// <summary>Of a change: whether the key has no value any more.</summary>
-    public bool IsDeleted => ExpiresAtMs <= EndedMs;
+    public bool IsDeleted => ExpiresAtMs <= ExpiredMs;
 
     /// <summary>Of a change: whether it has none because its time was over.</summary>
-    public bool HasEnded => ExpiresAtMs == EndedMs;
+    public bool IsExpiration => ExpiresAtMs == ExpiredMs;
 
     /// <summary>When there is something to delete: all that stands under a key, or fields of a hash; 0 for never.</summary>
-    public long NextEndMs => ElementRow.IsOne(Key.Span) ? 0
-        : Kind == ValueKind.Hash && CollectionHead.Parser.ParseFrom(Value.Span).NextEndMs is > 0 and var nextMs
+    public long NextExpiryMs => ElementRow.IsElementKey(Key.Span) ? 0
+        : Type == DataType.Hash && CollectionMetadata.Parser.ParseFrom(Value.Span).NextFieldExpiryMs is > 0 and var nextMs
             && (ExpiresAtMs == 0 || nextMs < ExpiresAtMs) ? nextMs
         : ExpiresAtMs;
 
     /// <summary>What a write leaves behind.</summary>
-    public static StateRow Of(Entry write) => new(
+    public static StateRow FromWrite(Entry write) => new(
         write.Key.Memory, write.Index, write.Value.Memory,
-        write.IsEnd ? EndedMs : write.IsDelete ? DeletedMs : write.ExpiresAtMs, write.Kind);
+        write.IsExpiration ? ExpiredMs : write.IsDelete ? DeletedMs : write.ExpiresAtMs, write.Type);
 
     /// <summary>From what stands on disk, which must stay as it is.</summary>
     public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row) => new(
-        key, BinaryPrimitives.ReadInt64BigEndian(row.Span), row[HeadBytes..],
-        BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]), KindOf(row.Span));
+        key, BinaryPrimitives.ReadInt64BigEndian(row.Span), row[HeaderBytes..],
+        BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]), DecodeType(row.Span));
 
     /// <summary>What that is which stands on disk.</summary>
-    public static ValueKind KindOf(ReadOnlySpan<byte> row) => (ValueKind)row[HeadBytes - 1];
+    public static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
 
     /// <summary>Writes what stands on disk.</summary>
     public void Encode(IBufferWriter<byte> output)
     {
-        var row = output.GetSpan(HeadBytes + Value.Length);
-        BinaryPrimitives.WriteInt64BigEndian(row, Version);
+        var row = output.GetSpan(HeaderBytes + Value.Length);
+        BinaryPrimitives.WriteInt64BigEndian(row, Index);
         BinaryPrimitives.WriteInt64BigEndian(row[sizeof(long)..], ExpiresAtMs);
-        row[HeadBytes - 1] = (byte)Kind;
-        Value.Span.CopyTo(row[HeadBytes..]);
-        output.Advance(HeadBytes + Value.Length);
+        row[HeaderBytes - 1] = (byte)Type;
+        Value.Span.CopyTo(row[HeaderBytes..]);
+        output.Advance(HeaderBytes + Value.Length);
     }
 
     /// <summary>Where the keys from one on begin on disk: before them stands when values end.</summary>
-    public static ReadOnlyMemory<byte> FirstFrom(ReadOnlyMemory<byte> key) => key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
+    public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) => key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
 
     /// <summary>Rows with newer ones in their places, deleted ones too.</summary>
     /// <param name="newer">In the same order.</param>
@@ -100,7 +100,7 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : 
     public LogTerms Terms { get; init; } = LogTerms.Empty;
 
     /// <summary>The last entry that it shows.</summary>
-    public LogPosition Token => Terms.At(Newer.Select(row => row.Version).Append(Index).Max());
+    public LogPosition Token => Terms.PositionAt(Newer.Select(row => row.Index).Append(Index).Max());
 
     /// <summary>
     /// Values that ended until then are not shown, in milliseconds since 1970; 0 for what the log says, which is the same on all
@@ -109,23 +109,23 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : 
     public long NowMs { get; init; }
 
     /// <summary>Whether a key is for whoever reads; null when all are.</summary>
-    public Predicate<ReadOnlyMemory<byte>>? IsReadable { get; set; }
+    public Predicate<ReadOnlyMemory<byte>>? KeyFilter { get; set; }
 
-    private List<StateRow> Newer => field ??= [.. NewerVersions.Merge(newer)];
+    private List<StateRow> Newer => field ??= [.. UnappliedEntries.Merge(newer)];
 
     // Ids of collections that the newer entries have dropped, and whose elements are in the state yet.
     private HashSet<ByteString> Dropped =>
-        field ??= newer.SelectMany(entry => entry.Dropped).ToHashSet(KeyComparer.Instance);
+        field ??= newer.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
     /// <summary>The keys, in the order of their bytes. Whoever asks again ends the reading before.</summary>
     /// <param name="from">Only this key and those behind it.</param>
     public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> from = default) =>
-        AllRows(from).TakeWhile(row => !ElementRow.IsOne(row.Key.Span)).Where(row => IsReadable?.Invoke(row.Key) != false);
+        AllRows(from).TakeWhile(row => !ElementRow.IsElementKey(row.Key.Span)).Where(row => KeyFilter?.Invoke(row.Key) != false);
 
     /// <summary>The same, and behind them the elements of all collections.</summary>
     public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default)
     {
-        var first = StateRow.FirstFrom(from);
+        var first = StateRow.GetSeekKey(from);
         var next = Newer.FindIndex(row => row.Key.Span.SequenceCompareTo(first.Span) >= 0);
         return StateRow.Merge(next < 0 ? [] : Newer[next..], state.Rows(first).Select(row => StateRow.Decode(row.Key, row.Value)))
             .Where(row => (row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs) && (Dropped.Count == 0 || !Dropped.Contains(IdOf(row))));
@@ -134,5 +134,5 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : 
     public void Dispose() => state.Dispose();
 
     private static ByteString IdOf(StateRow row) =>
-        ElementRow.IsOne(row.Key.Span) ? UnsafeByteOperations.UnsafeWrap(row.Key.Slice(1, ElementRow.IdBytes)) : ByteString.Empty;
+        ElementRow.IsElementKey(row.Key.Span) ? UnsafeByteOperations.UnsafeWrap(row.Key.Slice(1, ElementRow.IdBytes)) : ByteString.Empty;
 }

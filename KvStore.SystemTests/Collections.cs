@@ -10,12 +10,12 @@ namespace KvStore.SystemTests;
 public sealed class AppHostClusterTests : ICollectionFixture<ClusterFixture>;
 
 /// <summary>Tests that share an in-process cluster.</summary>
-[CollectionDefinition(FlushedCluster.Name)]
-public sealed class FlushedClusterTests : ICollectionFixture<FlushedCluster>;
+[CollectionDefinition(FlushableCluster.Name)]
+public sealed class FlushedClusterTests : ICollectionFixture<FlushableCluster>;
 
 /// <summary>These tests run one after another, and beside nothing else.</summary>
 [CollectionDefinition(Name, DisableParallelization = true)]
-public sealed class MachineTests
+public sealed class NamespaceTests
 {
     public const string Name = "Machines";
 }

@@ -17,7 +17,7 @@ internal static class FreePort
     private static int _taken = Random.Shared.Next(Count); // Another run on the same machine begins elsewhere.
 
     /// <summary>The next port of the loopback address that nobody listens on.</summary>
-    public static int Take()
+    public static int Next()
     {
         for (var left = Count; left > 0; left--)
         {

@@ -7,7 +7,7 @@ internal static class Repository
     public static string Root { get; } = Find(new DirectoryInfo(AppContext.BaseDirectory));
 
     /// <summary>A file or folder of it.</summary>
-    public static string PathOf(params string[] parts) => Path.Combine([Root, .. parts]);
+    public static string GetPath(params string[] parts) => Path.Combine([Root, .. parts]);
 
     private static string Find(DirectoryInfo? folder) => folder is null
         ? throw new InvalidOperationException($"No folder above {AppContext.BaseDirectory} has a KvStore.sln.")

@@ -33,7 +33,7 @@ internal static partial class WebApp
 
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(options.Nodes);
-        builder.Services.AddSingleton<Login>();
+        builder.Services.AddSingleton<LoginMiddleware>();
         builder.Services.AddSingleton<NodeClient>();
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
@@ -69,7 +69,7 @@ internal static partial class WebApp
         });
 
         var app = builder.Build();
-        app.Use(app.Services.GetRequiredService<Login>().GuardAsync);
+        app.Use(app.Services.GetRequiredService<LoginMiddleware>().GuardAsync);
         app.MapDefaultEndpoints();
         app.MapStaticAssets();
         app.MapRazorComponents<App>().AddInteractiveServerRenderMode().DisableAntiforgery(); // There is no form that the browser posts.

@@ -19,17 +19,17 @@ internal sealed record WebOptions(
     /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">One message per variable that is wrong.</exception>
     public static WebOptions Read(IConfiguration configuration)
     {
-        var variables = new Variables(configuration);
-        var nodes = variables.Nodes().Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "It was not asked yet."));
-        var token = variables.Text("WEB_TOKEN");
+        var variables = new SettingsReader(configuration);
+        var nodes = variables.GetNodes().Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "It was not asked yet."));
+        var token = variables.GetString("WEB_TOKEN");
         if (token is { Length: < TokenLengthMin })
         {
-            variables.Refuse("WEB_TOKEN", $"a secret of {TokenLengthMin} characters or more");
+            variables.AddError("WEB_TOKEN", $"a secret of {TokenLengthMin} characters or more");
         }
 
         var options = new WebOptions(
-            [.. nodes], variables.ClusterSecret(), Certificates.Read(variables, TimeProvider.System),
-            token ?? RandomNumberGenerator.GetHexString(32), token is not null, variables.HttpAddress("ASPIRE_DASHBOARD_URL"));
+            [.. nodes], variables.GetClusterSecret(), Certificates.FromEnvironment(variables, TimeProvider.System),
+            token ?? RandomNumberGenerator.GetHexString(32), token is not null, variables.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
         variables.ThrowIfInvalid();
         return options;
     }

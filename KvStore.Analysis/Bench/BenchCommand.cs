@@ -17,11 +17,11 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             console.WriteLine($"{Path.GetTempPath()} is in memory, where an fsync costs nothing. Name a folder on a disk: TMPDIR=…");
         }
 
-        var stores = new List<Store>();
+        var stores = new List<LocalCluster>();
         try
         {
             AddOthers(stores, settings);
-            stores.Add(new KvStoreNodes(maxDelayMs: 0, settings.Followers));
+            stores.Add(new KvStoreCluster(maxDelayMs: 0, settings.Followers));
             foreach (var store in stores)
             {
                 await store.StartAsync(cancellationToken);
@@ -56,13 +56,13 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         }
     }
 
-    private static void Fill(Store store, BenchSettings settings, CancellationToken cancellationToken)
+    private static void Fill(LocalCluster store, BenchSettings settings, CancellationToken cancellationToken)
     {
         var writer = Contenders(store, reads: false, settings.ValueBytes).First();
-        Turn.Take(writer, FillConnections, Enumerable.Range(0, settings.Keys), TimeSpan.MaxValue, cancellationToken);
+        Measurement.Take(writer, FillConnections, Enumerable.Range(0, settings.Keys), TimeSpan.MaxValue, cancellationToken);
     }
 
-    private void Compete(List<Store> stores, BenchSettings settings, CancellationToken cancellationToken)
+    private void Compete(List<LocalCluster> stores, BenchSettings settings, CancellationToken cancellationToken)
     {
         var contenders = stores.SelectMany(store => Contenders(store, settings.Reads, settings.ValueBytes)).ToList();
         var results = Measure(contenders, settings, cancellationToken);
@@ -74,7 +74,7 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         }
     }
 
-    private void AddOthers(List<Store> stores, BenchSettings settings)
+    private void AddOthers(List<LocalCluster> stores, BenchSettings settings)
     {
         var followers = settings.Followers;
         foreach (var program in settings.Alone ? [] : new[] { "redis-server", "valkey-server", "etcd" })
@@ -86,13 +86,13 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             }
             else if (stores.All(store => store.Name != name)) // Valkey may be installed under both names.
             {
-                stores.Add(program == "etcd" ? new EtcdNodes(name, followers) : new RedisNodes(program, name, followers));
+                stores.Add(program == "etcd" ? new EtcdCluster(name, followers) : new RedisReplicationGroup(program, name, followers));
             }
         }
     }
 
     // The results of each number of connections.
-    private List<List<Result>> Measure(List<Contender> contenders, BenchSettings settings, CancellationToken cancellationToken)
+    private List<List<BenchResult>> Measure(List<BenchTarget> contenders, BenchSettings settings, CancellationToken cancellationToken)
     {
         Round(0, settings.Connections.Max()); // Code is compiled in its last form only after a while: this one does not count.
         var what = $"{(settings.Reads ? "Reads" : "Writes")} of {settings.ValueBytes:N0} bytes; "
@@ -100,22 +100,22 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         return [.. settings.Connections.Select(connections =>
         {
             var rounds = Enumerable.Range(1, Rounds).Select(number => Round(number, connections)).ToList();
-            var results = contenders.Select((contender, i) => new Result(contender.Name, rounds.ConvertAll(turns => turns[i]))).ToList();
+            var results = contenders.Select((contender, i) => new BenchResult(contender.Name, rounds.ConvertAll(turns => turns[i]))).ToList();
             BenchTables.Write(console, $"{what}; connections: {connections}", results);
             return results;
         })];
 
         // The same keys for every contender of a round.
-        List<Turn> Round(int number, int connections) => contenders.ConvertAll(contender => Turn.Take(
+        List<Measurement> Round(int number, int connections) => contenders.ConvertAll(contender => Measurement.Take(
             contender, connections, RandomKeys(number, settings.Keys), TimeSpan.FromSeconds(settings.Seconds), cancellationToken));
     }
 
-    private static IEnumerable<Contender> Contenders(Store store, bool reads, int valueBytes)
+    private static IEnumerable<BenchTarget> Contenders(LocalCluster store, bool reads, int valueBytes)
     {
         var waiting = reads ? RedisProtocol.Reads() : RedisProtocol.Writes(store.WriteQuorum, valueBytes);
-        if (store is not KvStoreNodes kvStore)
+        if (store is not KvStoreCluster kvStore)
         {
-            yield return new(store.Name, store, store.Nodes[0], store is RedisNodes ? waiting
+            yield return new(store.Name, store, store.Nodes[0], store is RedisReplicationGroup ? waiting
                 : reads ? HttpProtocol.EtcdReads() : HttpProtocol.EtcdWrites(valueBytes));
             yield break;
         }

@@ -21,7 +21,7 @@ internal static class BenchPlot
 
     /// <param name="all">The results of each number of connections, with all followers.</param>
     /// <param name="oneKilled">The same with a follower less.</param>
-    public static void Save(List<List<Result>> all, List<List<Result>> oneKilled, BenchSettings settings)
+    public static void Save(List<List<BenchResult>> all, List<List<BenchResult>> oneKilled, BenchSettings settings)
     {
         var panels = new Multiplot { Layout = new Columns() };
         panels.AddPlots(2);
@@ -34,7 +34,7 @@ internal static class BenchPlot
         panels.GetPlot(0).HideLegend();
         File.WriteAllText(settings.Plot!, Svg(panels));
 
-        void Draw(Plot plot, string title, Func<Turn, double> latencyMs)
+        void Draw(Plot plot, string title, Func<Measurement, double> latencyMs)
         {
             AddLines(plot, oneKilled, latencyMs, isSolid: false);
             AddLines(plot, all, latencyMs, isSolid: true);
@@ -55,7 +55,7 @@ internal static class BenchPlot
         }
     }
 
-    private static void AddLines(Plot plot, List<List<Result>> results, Func<Turn, double> latencyMs, bool isSolid)
+    private static void AddLines(Plot plot, List<List<BenchResult>> results, Func<Measurement, double> latencyMs, bool isSolid)
     {
         foreach (var (i, contender) in results[0].Index())
         {

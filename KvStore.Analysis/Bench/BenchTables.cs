@@ -6,7 +6,7 @@ namespace KvStore.Analysis.Bench;
 /// <summary>Rounds on the console.</summary>
 internal static class BenchTables
 {
-    private static readonly (string Name, string Format, Func<Turn, double> Of)[] Columns =
+    private static readonly (string Name, string Format, Func<Measurement, double> Of)[] Columns =
     [
         ("per second", "N0", turn => turn.PerSecond),
         ("median ms", "0.00", turn => turn.MedianMs),
@@ -18,7 +18,7 @@ internal static class BenchTables
     ];
 
     /// <summary>Writes a table of each contender's medians, with its throughput as a multiple of the first one's.</summary>
-    public static void Write(IAnsiConsole console, string title, IReadOnlyList<Result> results)
+    public static void Write(IAnsiConsole console, string title, IReadOnlyList<BenchResult> results)
     {
         var table = new Table().Border(TableBorder.Rounded).Title(title).Caption("leader, followers, client: µs of CPU for an operation");
         table.AddColumn("");
@@ -26,7 +26,7 @@ internal static class BenchTables
         table.AddColumn(new TableColumn($"times {results[0].Name}").RightAligned().NoWrap());
         foreach (var result in results)
         {
-            var ratio = Summary.Of(result.Rounds.Zip(results[0].Rounds, (one, first) => one.PerSecond / first.PerSecond));
+            var ratio = SampleStatistics.Of(result.Rounds.Zip(results[0].Rounds, (one, first) => one.PerSecond / first.PerSecond));
             table.AddRow([
                 result.Name, .. Columns.Select(column => result.Median(column.Of).ToString(column.Format, CultureInfo.InvariantCulture)),
                 $"{ratio.Median:0.00} ({ratio.Min:0.00} to {ratio.Max:0.00})",

@@ -12,7 +12,7 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
     public override async Task<int> ExecuteAsync(CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
     {
         var files = PrepareFiles(settings.Output);
-        using var own = settings.Leader is null ? new KvStoreNodes(MaxDelayMs) : null;
+        using var own = settings.Leader is null ? new KvStoreCluster(MaxDelayMs) : null;
         if (own is not null)
         {
             console.WriteLine("Starting a cluster");

@@ -22,8 +22,8 @@ internal sealed record QuorumStep(int WriteQuorum, IReadOnlyList<MeasuredWrite> 
 
     /// <summary>The latency of the successful writes.</summary>
     /// <exception cref="AnalysisException">There was none.</exception>
-    public Summary Latency { get; } = Writes.Any(write => write.Outcome == MeasuredWrite.Success)
-        ? Summary.Of(Writes.Where(write => write.Outcome == MeasuredWrite.Success).Select(write => write.LatencyMs))
+    public SampleStatistics Latency { get; } = Writes.Any(write => write.Outcome == MeasuredWrite.Success)
+        ? SampleStatistics.Of(Writes.Where(write => write.Outcome == MeasuredWrite.Success).Select(write => write.LatencyMs))
         : throw new AnalysisException($"No write with W={WriteQuorum} succeeded.");
 
     /// <summary>

@@ -61,11 +61,11 @@ internal static class SnapshotCommand
 
     private static async Task DownloadAsync(Uri node, Stream file)
     {
-        var variables = new Variables(new ConfigurationBuilder().AddEnvironmentVariables().Build());
+        var variables = new SettingsReader(new ConfigurationBuilder().AddEnvironmentVariables().Build());
         var handler = new SocketsHttpHandler();
-        handler.ConnectCallback = Certificates.Read(variables, TimeProvider.System) is { } certificates ? certificates.ConnectAsync : null;
+        handler.ConnectCallback = Certificates.FromEnvironment(variables, TimeProvider.System) is { } certificates ? certificates.ConnectAsync : null;
         using var client = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
-        if (variables.ClusterSecret() is { } secret)
+        if (variables.GetClusterSecret() is { } secret)
         {
             client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", secret);
         }
@@ -88,7 +88,7 @@ internal static class SnapshotCommand
 
         using var store = NodeStore.Open(directory, nodeId: null);
         using var backup = store.OpenBackup(store.Bounds.TimeMs);
-        await SnapshotFile.WriteAsync(backup, file, share: 1, CancellationToken.None);
+        await SnapshotFile.WriteAsync(backup, file, dutyCycle: 1, CancellationToken.None);
     }
 
     private static string Restore(string path, string directory)

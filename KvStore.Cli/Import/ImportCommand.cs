@@ -26,7 +26,7 @@ internal static class ImportCommand
 
         try
         {
-            var move = new Move(target, stop.Token);
+            var move = new Importer(target, stop.Token);
             return await Task.Run(() => File.Exists(from) ? move.Run(from) : move.Run(AddressOf(from)!)) ? 0 : 1;
         }
         catch (Exception e) when (Unwrap(e) is IOException or RdbException or UnauthorizedAccessException)

@@ -22,7 +22,7 @@ internal sealed class RespClient : IDisposable
 
     /// <summary>Connects, shows the password, and selects the database, as the address says.</summary>
     /// <param name="server">Such as <c>redis://user:password@host:6379/0</c>, or with <c>rediss</c> for TLS.</param>
-    /// <param name="isSpooled">Whether more will come than can be used at once; see <see cref="Spool"/>.</param>
+    /// <param name="isSpooled">Whether more will come than can be used at once; see <see cref="SpoolStream"/>.</param>
     /// <exception cref="IOException">The server cannot be reached, or does not want this client.</exception>
     public RespClient(Uri server, bool isSpooled = false)
     {
@@ -44,7 +44,7 @@ internal sealed class RespClient : IDisposable
             Authenticate(secured, server.Host);
         }
 
-        Input = new RdbInput(isSpooled ? new Spool(_stream) : _stream);
+        Input = new RdbReader(isSpooled ? new SpoolStream(_stream) : _stream);
         if (server.UserInfo.Length > 0)
         {
             AskOrFail(["AUTH", .. server.UserInfo.Split(':', 2).Where(part => part.Length > 0).Select(Uri.UnescapeDataString)]);
@@ -57,7 +57,7 @@ internal sealed class RespClient : IDisposable
     }
 
     /// <summary>What the server sends.</summary>
-    public RdbInput Input { get; }
+    public RdbReader Input { get; }
 
     public static int DatabaseOf(Uri server) =>
         int.TryParse(server.AbsolutePath.TrimStart('/'), CultureInfo.InvariantCulture, out var database) ? database : 0;
@@ -141,8 +141,8 @@ internal sealed class RespClient : IDisposable
     // Whom the system trusts, or TLS_CA_CERT_FILE: one of the two servers may have a public certificate, and the other one its own.
     private static void Authenticate(SslStream stream, string host)
     {
-        var variables = new Variables(new ConfigurationBuilder().AddEnvironmentVariables().Build());
-        var certificates = Certificates.Read(variables, TimeProvider.System);
+        var variables = new SettingsReader(new ConfigurationBuilder().AddEnvironmentVariables().Build());
+        var certificates = Certificates.FromEnvironment(variables, TimeProvider.System);
         string? fault = null;
         try
         {
@@ -150,7 +150,7 @@ internal sealed class RespClient : IDisposable
             {
                 TargetHost = host,
                 RemoteCertificateValidationCallback = (_, shown, chain, errors) => errors == SslPolicyErrors.None
-                    || (certificates is not null && (fault = certificates.FaultOf(ShownCertificate.Of(shown, chain), host, host)) is null),
+                    || (certificates is not null && (fault = certificates.GetValidationError(RemoteCertificate.From(shown, chain), host, host)) is null),
             });
         }
         catch (AuthenticationException e)

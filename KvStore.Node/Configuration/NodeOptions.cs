@@ -9,7 +9,7 @@ internal record ReplicaOptions : RaftOptions
     public TimeSpan WriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>Entries that are put into the state at once; more hold up the loop.</summary>
-    public int ApplyEntries { get; init; } = 2_000;
+    public int MaxApplyEntries { get; init; } = 2_000;
 }
 
 /// <summary>The settings of one node: variables of the environment, read and checked once, at the start.</summary>
@@ -50,7 +50,7 @@ internal sealed record NodeOptions : ReplicaOptions
     public int FollowerCount => Nodes.Count - 1;
 
     /// <summary>Where <c>NODES</c> says that a node is.</summary>
-    public Uri AddressOf(string nodeId) => Addresses.First(node => node.Id == nodeId).Address;
+    public Uri GetAddress(string nodeId) => Addresses.First(node => node.Id == nodeId).Address;
 
     /// <summary>Reads and checks all settings.</summary>
     /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
@@ -58,11 +58,11 @@ internal sealed record NodeOptions : ReplicaOptions
     /// </exception>
     public static NodeOptions Read(IConfiguration configuration)
     {
-        var variables = new Variables(configuration);
-        var (nodes, nodeId) = (variables.Nodes(), variables.Text("NODE_ID") ?? "");
+        var variables = new SettingsReader(configuration);
+        var (nodes, nodeId) = (variables.GetNodes(), variables.GetString("NODE_ID") ?? "");
         if (nodes.Count > 0 && nodes.All(node => node.Id != nodeId))
         {
-            variables.Refuse("NODE_ID", $"a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
+            variables.AddError("NODE_ID", $"a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
         }
 
         var followers = Math.Max(1, nodes.Count - 1);
@@ -71,65 +71,65 @@ internal sealed record NodeOptions : ReplicaOptions
             NodeId = nodeId,
             Nodes = [.. nodes.Select(node => node.Id)],
             Addresses = nodes,
-            PublicUrl = variables.HttpAddress("PUBLIC_URL"),
+            PublicUrl = variables.GetHttpUrl("PUBLIC_URL"),
             WriteQuorum = Whole("WRITE_QUORUM", 1, followers, Math.Min(3, followers), "how many followers must confirm a write"),
             MinDelayMs = Whole("MIN_DELAY_MS", 0, DelayMsMax, 0, "the shortest simulated lag"),
             MaxDelayMs = Whole("MAX_DELAY_MS", 0, DelayMsMax, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(
                 Whole("WRITE_TIMEOUT_MS", 1, DelayMsMax, 5000, "how long a write waits for its quorum")),
-            DataDirectory = Path.GetFullPath(variables.Text("DATA_DIR") ?? Path.Combine("data", nodeId)),
-            ClusterSecret = variables.ClusterSecret(),
-            Certificates = Certificates.Read(variables, TimeProvider.System),
+            DataDirectory = Path.GetFullPath(variables.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
+            ClusterSecret = variables.GetClusterSecret(),
+            Certificates = Certificates.FromEnvironment(variables, TimeProvider.System),
             RedisPort = Port("REDIS_PORT", 0, "where Redis clients are served, 0 for any that is free"),
             RedisPublicPort = Port("REDIS_PUBLIC_PORT", 1, "by which Redis clients reach this node"),
-            RedisPassword = variables.Text("REDIS_PASSWORD"),
-            UsesRuntimeSockets = !OperatingSystem.IsLinux() || variables.Text("SOCKETS") == "runtime",
-            AllowFlush = variables.Text("ALLOW_FLUSH") == "true",
+            RedisPassword = variables.GetString("REDIS_PASSWORD"),
+            UsesRuntimeSockets = !OperatingSystem.IsLinux() || variables.GetString("SOCKETS") == "runtime",
+            AllowFlush = variables.GetString("ALLOW_FLUSH") == "true",
         };
-        var lagFault = FaultInLag(options.MinDelayMs, options.MaxDelayMs, options.WriteTimeout);
+        var lagFault = ValidateLag(options.MinDelayMs, options.MaxDelayMs, options.WriteTimeout);
         if (lagFault is not null && options.WriteTimeout > TimeSpan.Zero) // Or the time-out has been refused.
         {
-            variables.Refuse(options.MinDelayMs > options.MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"less. {lagFault}");
+            variables.AddError(options.MinDelayMs > options.MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"less. {lagFault}");
         }
 
-        if (nodes.Any(node => node.Id == nodeId && node.Address.Scheme == Uri.UriSchemeHttps) && options.Certificates?.Own is null)
+        if (nodes.Any(node => node.Id == nodeId && node.Address.Scheme == Uri.UriSchemeHttps) && options.Certificates?.LocalCertificate is null)
         {
-            variables.Refuse("TLS_CERT_FILE", "a PEM file with the node's certificate, since NODES says https");
+            variables.AddError("TLS_CERT_FILE", "a PEM file with the node's certificate, since NODES says https");
         }
 
-        if (variables.Text("ALLOW_FLUSH") is not (null or "true" or "false"))
+        if (variables.GetString("ALLOW_FLUSH") is not (null or "true" or "false"))
         {
-            variables.Refuse("ALLOW_FLUSH", "true or false: whether Redis clients may delete all keys at once");
+            variables.AddError("ALLOW_FLUSH", "true or false: whether Redis clients may delete all keys at once");
         }
 
-        if (variables.Text("SOCKETS") is not (null or "runtime"))
+        if (variables.GetString("SOCKETS") is not (null or "runtime"))
         {
-            variables.Refuse("SOCKETS", "runtime, or nothing: whether .NET's own sockets are used");
+            variables.AddError("SOCKETS", "runtime, or nothing: whether .NET's own sockets are used");
         }
 
         // Some shells and env files keep the quotes, which then are a part of the name.
-        if (variables.Text("DATA_DIR") is ['"' or '\'', ..])
+        if (variables.GetString("DATA_DIR") is ['"' or '\'', ..])
         {
-            variables.Refuse("DATA_DIR", "a path without quotes");
+            variables.AddError("DATA_DIR", "a path without quotes");
         }
 
-        if (variables.Text(WebHostDefaults.ServerUrlsKey)?.Split(';').All(IsAddress) == false)
+        if (variables.GetString(WebHostDefaults.ServerUrlsKey)?.Split(';').All(IsAddress) == false)
         {
-            variables.Refuse(WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
+            variables.AddError(WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
         }
 
         variables.ThrowIfInvalid();
         return options;
 
         int? Port(string name, int min, string meaning) =>
-            variables.Text(name) is null ? null : Whole(name, min, ushort.MaxValue, 0, meaning);
+            variables.GetString(name) is null ? null : Whole(name, min, ushort.MaxValue, 0, meaning);
 
         int Whole(string name, int min, int max, int unset, string meaning)
         {
-            var number = variables.Number(name, min, max, unset, meaning);
+            var number = variables.GetNumber(name, min, max, unset, meaning);
             if (number != Math.Floor(number))
             {
-                variables.Refuse(name, $"a whole number: {meaning}");
+                variables.AddError(name, $"a whole number: {meaning}");
             }
 
             return (int)number;
@@ -137,7 +137,7 @@ internal sealed record NodeOptions : ReplicaOptions
     }
 
     /// <summary>What is wrong with a simulated lag, in words; null when it is 0 ≤ min ≤ max &lt; the write timeout.</summary>
-    public static string? FaultInLag(long minMs, long maxMs, TimeSpan writeTimeout) =>
+    public static string? ValidateLag(long minMs, long maxMs, TimeSpan writeTimeout) =>
         minMs >= 0 && minMs <= maxMs && maxMs < writeTimeout.TotalMilliseconds
             ? null
             : $"The simulated lag must be 0 <= minimum <= maximum < {writeTimeout.TotalMilliseconds:0} ms (the write timeout).";

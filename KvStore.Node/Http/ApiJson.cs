@@ -33,10 +33,10 @@ internal sealed record KeyInfo(
     /// <summary>What a key holds.</summary>
     /// <param name="elements">Those of a collection.</param>
     /// <param name="token">What a session has seen with it; null for nothing more.</param>
-    public static KeyInfo Of(ReadOnlySpan<byte> key, ReadResult found, object? elements = null, string? token = null)
+    public static KeyInfo Create(ReadOnlySpan<byte> key, ReadResult found, object? elements = null, string? token = null)
     {
-        var (type, at) = (found.Value is null || found.Kind == ValueKind.String ? null : CollectionJson.NameOf(found.Kind), found.At);
-        var (text, base64) = found.Value is { } value && type is null ? ApiJson.TextOf(value.Span) : default;
+        var (type, at) = (found.Value is null || found.Type == DataType.String ? null : CollectionJson.GetTypeName(found.Type), found.Position);
+        var (text, base64) = found.Value is { } value && type is null ? ApiJson.ToTextOrBase64(value.Span) : default;
         DateTime? end = found.ExpiresAtMs == 0 ? null
             : DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(found.ExpiresAtMs, LastMs)).UtcDateTime;
         return new KeyInfo(Encoding.UTF8.GetString(key), elements ?? text, base64, type, end, at.Index, at.Term, token ?? at.ToString());
@@ -62,7 +62,7 @@ internal sealed record LagInfo(int MinDelayMs, int MaxDelayMs);
 /// <summary><c>POST /admin/replication/{follower}/pause</c> and <c>/resume</c>, <c>/admin/handover</c> and <c>/admin/cut</c>.</summary>
 internal sealed record AdminInfo(string Status, string Node);
 
-/// <summary>The body of <c>POST /keys</c>, for the OpenAPI document; it is read by <see cref="JsonFields"/>.</summary>
+/// <summary>The body of <c>POST /keys</c>, for the OpenAPI document; it is read by <see cref="JsonBodyReader"/>.</summary>
 internal sealed record WriteBody(string Key, string? Value, string? ValueBase64 = null, double? TtlSeconds = null);
 
 /// <summary>The body of <c>POST /batch</c>, for the OpenAPI document.</summary>
@@ -99,7 +99,7 @@ internal static class ApiJson
     public static JsonSerializerOptions Options { get; } = Configure(new JsonSerializerOptions());
 
     /// <summary>A value as it stands in JSON: as text, or in base64 when it is not UTF-8.</summary>
-    public static (string? Text, string? Base64) TextOf(ReadOnlySpan<byte> value) =>
+    public static (string? Text, string? Base64) ToTextOrBase64(ReadOnlySpan<byte> value) =>
         Utf8.IsValid(value) ? (Encoding.UTF8.GetString(value), null) : (null, Convert.ToBase64String(value));
 
     /// <summary>Sets the rules of the contract.</summary>
@@ -108,13 +108,13 @@ internal static class ApiJson
         options.PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower;
         options.DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull;
         options.Encoder = Encoder;
-        options.TypeInfoResolverChain.Insert(0, ApiTypes.Default);
+        options.TypeInfoResolverChain.Insert(0, ApiJsonContext.Default);
         return options;
     }
 
     /// <summary>Writes an answer, or a part of one.</summary>
-    /// <typeparam name="T">One of <see cref="ApiTypes"/>.</typeparam>
-    public static byte[] Write<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
+    /// <typeparam name="T">One of <see cref="ApiJsonContext"/>.</typeparam>
+    public static byte[] Serialize<T>(T value) => JsonSerializer.SerializeToUtf8Bytes(value, (JsonTypeInfo<T>)Options.GetTypeInfo(typeof(T)));
 }
 
 /// <summary>What answers and bodies consist of is worked out by the compiler, so that a node starts faster and can be a native program.</summary>
@@ -137,4 +137,4 @@ internal static class ApiJson
 [JsonSerializable(typeof(LagInfo))]
 [JsonSerializable(typeof(AdminInfo))]
 [JsonSerializable(typeof(ApiProblem))]
-internal sealed partial class ApiTypes : JsonSerializerContext;
+internal sealed partial class ApiJsonContext : JsonSerializerContext;

@@ -51,34 +51,34 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
 
     /// <summary>Of 401: how the client can show who it is.</summary>
     [JsonIgnore]
-    public string? Scheme { get; init; }
+    public string? Challenge { get; init; }
 
     /// <summary>What the client sent is wrong, and will be the next time.</summary>
     public static ApiProblem Unprocessable(string detail) => new(StatusCodes.Status422UnprocessableEntity, detail);
 
     /// <summary>A refusal that passes: the client may come back in a second.</summary>
-    public static ApiProblem Busy(string detail) => new(StatusCodes.Status503ServiceUnavailable, detail);
+    public static ApiProblem Unavailable(string detail) => new(StatusCodes.Status503ServiceUnavailable, detail);
 
     /// <summary>What a client sent, short enough for a <see cref="Detail"/> that says what is wrong with it.</summary>
-    public static string Shorten(string sent) =>
+    public static string Truncate(string sent) =>
         sent.Length <= ShownMax ? sent : $"{sent[..(char.IsHighSurrogate(sent[ShownMax - 1]) ? ShownMax - 1 : ShownMax)]}…";
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
         var headers = httpContext.Response.Headers;
-        (headers.Location, headers[Session.TokenHeader]) = (Location, Token);
-        headers.WWWAuthenticate = Scheme ?? headers.WWWAuthenticate; // The other nodes' endpoint has named it.
+        (headers.Location, headers[SessionToken.HeaderName]) = (Location, Token);
+        headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate; // The other nodes' endpoint has named it.
         headers.Allow = Allow ?? headers.Allow; // Routing may have named the methods.
-        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteEndpoints.Unknown)
+        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteEndpoints.UnknownOutcome)
         {
             headers.RetryAfter = "1"; // By then it has passed, as a rule.
         }
 
-        return JsonAnswer.Of(this, Status, MediaType).ExecuteAsync(httpContext);
+        return JsonResponse.Create(this, Status, MediaType).ExecuteAsync(httpContext);
     }
 }
 
-/// <summary>Ends a request with a problem, wherever that is found; <see cref="Errors"/> answers it.</summary>
+/// <summary>Ends a request with a problem, wherever that is found; <see cref="ErrorHandling"/> answers it.</summary>
 internal sealed class ApiException(ApiProblem problem) : Exception(problem.Detail)
 {
     public ApiProblem Problem => problem;
@@ -93,8 +93,8 @@ internal sealed class ApiException(ApiProblem problem) : Exception(problem.Detai
 
     /// <summary>Reads a whole number out of a path, a query or a header.</summary>
     /// <exception cref="ApiException">It is none, or out of its range.</exception>
-    public static long Number(string name, string text, long min = 0, long max = long.MaxValue) =>
+    public static long ParseInteger(string name, string text, long min = 0, long max = long.MaxValue) =>
         long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= min && number <= max ? number
             : throw new ApiException(ApiProblem.Unprocessable(
-                $"{name} is '{ApiProblem.Shorten(text)}': it is a whole number from {min} to {max}."));
+                $"{name} is '{ApiProblem.Truncate(text)}': it is a whole number from {min} to {max}."));
 }

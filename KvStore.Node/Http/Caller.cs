@@ -1,6 +1,6 @@
 using System.Net.Http.Headers;
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Node.Http;
@@ -12,42 +12,42 @@ namespace KvStore.Node.Http;
 internal sealed class Caller
 {
     private readonly HttpContext _context;
-    private readonly Users _users;
+    private readonly UserStore _users;
     private readonly User? _user; // Null for whoever may do everything.
 
     private Caller(HttpContext context)
     {
-        (_context, _users) = (context, context.RequestServices.GetRequiredService<Users>());
-        if (_users.Newest.AreSet && !ClusterSecret.IsShownBy(context))
+        (_context, _users) = (context, context.RequestServices.GetRequiredService<UserStore>());
+        if (_users.Current.HasStoredUsers && !ClusterSecret.IsPresented(context))
         {
             var user = Authenticate();
-            _user = user.IsLimited ? user : null;
+            _user = user.IsRestricted ? user : null;
         }
     }
 
     /// <exception cref="ApiException">It is nobody whom the cluster knows.</exception>
-    public static Caller Of(HttpContext context) => new(context);
+    public static Caller Authenticate(HttpContext context) => new(context);
 
     /// <summary>Whether there is anything that the caller may not do.</summary>
-    public bool IsLimited => _user is not null;
+    public bool IsRestricted => _user is not null;
 
     /// <summary>Ends a call that its caller may not make.</summary>
     /// <param name="command">What does the same for Redis clients.</param>
     /// <exception cref="ApiException">The caller may not.</exception>
-    public void Check(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    public void Authorize(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
         if (Deny(command, arguments) is { } denial)
         {
-            _users.Denials.Add(denial.Word, "toplevel", denial.What, _user!.Name, Describe());
+            _users.Log.Add(denial.ReasonName, "toplevel", denial.Subject, _user!.Name, Describe());
             throw new ApiException(new ApiProblem(
-                StatusCodes.Status403Forbidden, $"{denial.DescribeFor(_user)}. ACL SETUSER gives it more, from any Redis client."));
+                StatusCodes.Status403Forbidden, $"{denial.Describe(_user)}. ACL SETUSER gives it more, from any Redis client."));
         }
     }
 
     /// <summary>Whether the caller may see what a key holds.</summary>
-    public bool MayRead(ReadOnlyMemory<byte> key) => Deny("get", key) is null;
+    public bool CanRead(ReadOnlyMemory<byte> key) => Deny("get", key) is null;
 
-    private Denial? Deny(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    private AclDenial? Deny(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
         if (_user is null)
         {
@@ -55,13 +55,13 @@ internal sealed class Caller
         }
 
         var name = Encoding.UTF8.GetBytes(command);
-        return _user.Deny(Command.Find(name)!, Arguments.Of([name, .. arguments]));
+        return _user.Check(Command.Find(name)!, Arguments.Create([name, .. arguments]));
     }
 
     private User Authenticate()
     {
         var header = _context.Request.Headers.Authorization.ToString();
-        if (header.Length == 0 && _users.Newest.Find(User.Default) is { IsOpen: true } open)
+        if (header.Length == 0 && _users.Current.Find(User.DefaultName) is { IsPasswordless: true } open)
         {
             return open;
         }
@@ -73,12 +73,12 @@ internal sealed class Caller
             ? Encoding.UTF8.GetString(shown, 0, length).Split(':', 2) : [];
         if (words is [var name, var password])
         {
-            if (_users.Find(name, Encoding.UTF8.GetBytes(password)) is { } user)
+            if (_users.Authenticate(name, Encoding.UTF8.GetBytes(password)) is { } user)
             {
                 return user;
             }
 
-            _users.Denials.Add("auth", "toplevel", "http", name, Describe());
+            _users.Log.Add("auth", "toplevel", "http", name, Describe());
         }
 
         throw new ApiException(new ApiProblem(
@@ -87,7 +87,7 @@ internal sealed class Caller
                 : "This cluster has users: send a name and a password, as curl --user NAME:PASSWORD does. Where it follows to another node, "
                     + "it needs --location-trusted too.")
         {
-            Scheme = "Basic realm=\"KvStore\", charset=\"UTF-8\"",
+            Challenge = "Basic realm=\"KvStore\", charset=\"UTF-8\"",
         });
     }
 

@@ -4,31 +4,31 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Where other nodes connect; see <see cref="PeerLinks"/>.</summary>
+/// <summary>Where other nodes connect; see <see cref="PeerConnectionManager"/>.</summary>
 internal static class ReplicateEndpoint
 {
     /// <summary>Maps it. Every call needs the cluster secret.</summary>
-    public static void MapReplicate(this IEndpointRouteBuilder app) =>
-        app.Map(PeerLinks.Path, TalkAsync).ExcludeFromDescription();
+    public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) =>
+        app.Map(PeerConnectionManager.Path, TalkAsync).ExcludeFromDescription();
 
-    private static async Task<IResult> TalkAsync(HttpContext context, PeerLinks links)
+    private static async Task<IResult> TalkAsync(HttpContext context, PeerConnectionManager links)
     {
-        var (hasSecret, upgrade) = (ClusterSecret.IsShown(context), context.Features.GetRequiredFeature<IHttpUpgradeFeature>());
-        context.Response.Headers.Upgrade = PeerLinks.Protocol;
+        var (hasSecret, upgrade) = (ClusterSecret.IsPresentedOrNotConfigured(context), context.Features.GetRequiredFeature<IHttpUpgradeFeature>());
+        context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = hasSecret ? default : "Bearer";
-        if (hasSecret && !(upgrade.IsUpgradableRequest && context.Request.Headers.Upgrade.Contains(PeerLinks.Protocol)))
+        if (hasSecret && !(upgrade.IsUpgradableRequest && context.Request.Headers.Upgrade.Contains(PeerConnectionManager.Protocol)))
         {
             return new ApiProblem(
                 StatusCodes.Status426UpgradeRequired,
-                $"Here the nodes of a cluster talk to one another: send 'Upgrade: {PeerLinks.Protocol}'.");
+                $"Here the nodes of a cluster talk to one another: send 'Upgrade: {PeerConnectionManager.Protocol}'.");
         }
 
-        if (links.CutOffReason is { } reason)
+        if (links.IsolationReason is { } reason)
         {
-            return ApiProblem.Busy(reason);
+            return ApiProblem.Unavailable(reason);
         }
 
-        if (links.Refuse(context, hasSecret, out var peer) is { } refusal)
+        if (links.AcceptHandshake(context, hasSecret, out var peer) is { } refusal)
         {
             return new ApiProblem(hasSecret ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized, refusal);
         }
@@ -40,7 +40,7 @@ internal static class ReplicateEndpoint
 
         await upgrade.UpgradeAsync();
         context.Features.Get<Transport.SocketConnection>()?.MoveTo(links.Poller!); // Its messages are for the loop, which reads them itself.
-        await links.TalkAsync(peer!, context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport);
+        await links.RunConnectionAsync(peer!, context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport);
         context.Abort(); // The server would wait for what is left to be written.
         return Results.Empty;
     }

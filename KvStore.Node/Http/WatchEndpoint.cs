@@ -8,7 +8,7 @@ namespace KvStore.Node.Http;
 /// <c>GET /watch</c>: the committed changes, in the order of the log, as server-sent events. The framework's own writer of these knows no
 /// comments and no id without an event, and waits for clients that do not read.
 /// </summary>
-internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime lifetime)
+internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime)
 {
     private const string LastEventIdHeader = "Last-Event-ID";
 
@@ -32,17 +32,17 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
 
     private async Task BeginAsync(HttpContext context, string? prefix, string? from)
     {
-        _ = Caller.Of(context); // Who is nobody is told so at once.
-        long? next = from is null ? null : ApiException.Number("from", from);
+        _ = Caller.Authenticate(context); // Who is nobody is told so at once.
+        long? next = from is null ? null : ApiException.ParseInteger("from", from);
         if ((string?)context.Request.Headers[LastEventIdHeader] is { } id) // Whoever comes back sends it, with the URL as it was.
         {
             var last = LogPosition.Parse(id) ?? throw new ApiException(ApiProblem.Unprocessable(
-                $"{LastEventIdHeader} is '{ApiProblem.Shorten(id)}': give the id of an event, such as 3-17."));
-            Session.Check((await loop.ReadAfterAsync(last, static _ => true)).Outcome, last, context, loop);
+                $"{LastEventIdHeader} is '{ApiProblem.Truncate(id)}': give the id of an event, such as 3-17."));
+            SessionToken.ThrowIfReadFailed((await loop.ReadAfterAsync(last, static _ => true)).Outcome, last, context, loop);
             next = last.Index + 1;
         }
 
-        var (seen, first) = await loop.CallAsync(replica =>
+        var (seen, first) = await loop.QueryAsync(replica =>
         {
             var index = Math.Max(0, (next - 1) ?? replica.Raft.ApplicableIndex);
             return (new LogPosition(replica.Raft.Terms.TermAt(index), index), replica.Raft.FirstIndex);
@@ -52,12 +52,12 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
         {
             ApiException.ThrowIf(
                 Interlocked.Increment(ref _watchers) > WatchersMax,
-                ApiProblem.Busy($"{WatchersMax} clients watch this node already: ask another one."));
+                ApiProblem.Unavailable($"{WatchersMax} clients watch this node already: ask another one."));
             await WatchAsync(context, Encoding.UTF8.GetBytes(prefix ?? ""), seen);
         }
         catch (ApiException e) when (context.Response.HasStarted)
         {
-            Write(context.Response.BodyWriter, $"event: lost\ndata: {Encoding.UTF8.GetString(ApiJson.Write(e.Problem))}\n\n");
+            Write(context.Response.BodyWriter, $"event: lost\ndata: {Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem))}\n\n");
         }
         finally
         {
@@ -78,8 +78,8 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
                 Write(body, $": changes from version {seen.Index + 1} on\nid: {seen}\n\n");
             }
 
-            await StateStream.FlushAsync(context);
-            var sentAt = loop.Now;
+            await StateStreamer.FlushAsync(context);
+            var sentAt = loop.Timestamp;
             do
             {
                 var changes = await ReadAsync(seen.Index + 1).WaitAsync(context.RequestAborted);
@@ -89,11 +89,11 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
                     return;
                 }
 
-                var caller = Caller.Of(context); // Whose rights may be others by now.
+                var caller = Caller.Authenticate(context); // Whose rights may be others by now.
                 foreach (var (at, events) in changes!)
                 {
                     await WriteAsync(context, at, events.FindAll(
-                        change => change.Key.Span.StartsWith(prefix) && caller.MayRead(change.Key.Memory)));
+                        change => change.Key.Span.StartsWith(prefix) && caller.CanRead(change.Key.Memory)));
                     seen = at;
                 }
             }
@@ -111,7 +111,7 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
             Write(body, i < events.Count - 1 ? "\n" : $"id: {at}\n\n");
             if (body.UnflushedBytes > FlushBytes)
             {
-                await StateStream.FlushAsync(context);
+                await StateStreamer.FlushAsync(context);
             }
         }
     }
@@ -135,15 +135,15 @@ internal sealed class WatchEndpoint(NodeLoop loop, IHostApplicationLifetime life
     {
         var read = await loop.ReadWhenAsync(
             raft => raft.ApplicableIndex >= from || lifetime.ApplicationStopping.IsCancellationRequested,
-            SilenceMax, replica => replica.FindChanges(from));
+            SilenceMax, replica => replica.CreateChangeReader(from));
         await Task.Yield(); // It may read the disk; see SocketThreads.
         return read()?.Select(entry => new Change(
-            new LogPosition(entry.Term, entry.Index), [.. ElementRow.WritesOf(entry).Select(Describe)])).ToList();
+            new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(Describe)])).ToList();
     }
 
     private static (ByteString Key, byte[] Event) Describe(Entry write) => (write.Key, [
         .. write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8,
-        .. ApiJson.Write(KeyInfo.Of(write.Key.Span, ReadResult.Of(write))),
+        .. ApiJson.Serialize(KeyInfo.Create(write.Key.Span, ReadResult.FromWrite(write))),
         (byte)'\n']);
 
     private static void Write(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);

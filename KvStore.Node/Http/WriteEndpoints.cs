@@ -7,63 +7,63 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>Writes: the leader takes them, and every other node says where it is.</summary>
-internal sealed class WriteEndpoints(NodeLoop loop, NodeOptions options, NodeMetrics metrics)
+internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, NodeMetrics metrics)
 {
     /// <summary>The outcome of a write that is in the log and may or may not spread (HONEST).</summary>
-    public const string Unknown = "unknown";
+    public const string UnknownOutcome = "unknown";
 
     /// <summary>The outcome of a write that was not logged (HONEST).</summary>
-    public const string Rejected = "rejected";
+    public const string RejectedOutcome = "rejected";
 
     public const string IdempotencyKeyHeader = "Idempotency-Key";
 
-    public const int IdempotencyKeyMax = 255;
+    public const int MaxIdempotencyKeyLength = 255;
 
     private const int BriefBytes = 1_000;
 
     public static void Map(IEndpointRouteBuilder app)
     {
         app.MapPost("/keys", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadPutAsync))
-            .WithJsonBody<WriteBody>().WithConditions().WithIdempotencyKey().WithSession().Produces<WriteInfo>();
+            .WithJsonBody<WriteBody>().WithPreconditionHeaders().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
         app.MapPost("/batch", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadBatchAsync))
-            .WithJsonBody<BatchBody>().WithIdempotencyKey().WithSession().Produces<WriteInfo>();
+            .WithJsonBody<BatchBody>().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
         app.MapDelete(
             "/keys/{key}", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadDeleteAsync))
-            .WithKeyInPath().WithConditions().WithIdempotencyKey().WithSession().Produces<WriteInfo>();
+            .WithKeyInPath().WithPreconditionHeaders().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
         app.MapGet("/writes/{version}", (HttpContext context, string version, string? term, WriteEndpoints writes) =>
-                writes.ReadStatusAsync(Caller.Of(context), version, term))
-            .OnLeader().Produces<WriteStatusInfo>();
+                writes.ReadStatusAsync(Caller.Authenticate(context), version, term))
+            .RequireLeader().Produces<WriteStatusInfo>();
     }
 
     private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readAsync)
     {
         if (loop.Status is { IsLeader: false } status)
         {
-            return Leadership.Elsewhere(context, loop, status.LeaderId); // Before it looks at the body, which may be anything.
+            return LeaderRouting.RejectWrite(context, loop, status.LeaderId); // Before it looks at the body, which may be anything.
         }
 
-        var (startedAt, caller) = (loop.Now, Caller.Of(context));
+        var (startedAt, caller) = (loop.Timestamp, Caller.Authenticate(context));
         var request = await readAsync(context);
         foreach (var asked in request.Writes)
         {
-            caller.Check(asked.Value is null ? "del" : "set", asked.Key);
+            caller.Authorize(asked.Value is null ? "del" : "set", asked.Key);
         }
 
-        var (idempotencyKey, seen) = (ReadIdempotencyKey(context.Request.Headers), Session.Read(context) ?? default);
+        var (idempotencyKey, seen) = (ReadIdempotencyKey(context.Request.Headers), SessionToken.Read(context) ?? default);
         var span = Activity.Current is { IsAllDataRequested: true } current ? current : null;
-        var write = new PendingCommand(request.Writes[0].Key, loop.Now)
+        var write = new PendingCommand(request.Writes[0].Key, loop.Timestamp)
         {
-            Decide = request.Decide,
+            Execute = request.Execute,
             Trace = span?.Context ?? default,
-            After = seen,
+            SessionPosition = seen,
             IdempotencyKey = idempotencyKey,
-            Fingerprint = idempotencyKey is null ? 0 : request.Fingerprint(),
-            IsBrief = request.Writes is [{ Value: null or { Length: < BriefBytes } }],
+            Fingerprint = idempotencyKey is null ? 0 : request.ComputeFingerprint(),
+            HasShortReply = request.Writes is [{ Value: null or { Length: < BriefBytes } }],
         };
-        await loop.ProposeAsync(write);
-        var result = await write.Done;
-        metrics.Answered(result.Outcome, loop.ElapsedSince(startedAt), (result as WriteResult.Success)?.Lag ?? default);
-        span?.PutOutcome(result);
+        await loop.SubmitAsync(write);
+        var result = await write.Completion;
+        metrics.RecordWrite(result.Outcome, loop.ElapsedSince(startedAt), (result as WriteResult.Success)?.Lag ?? default);
+        span?.SetWriteOutcome(result);
         return result switch
         {
             WriteResult.Success done => Confirmed(done),
@@ -73,7 +73,7 @@ internal sealed class WriteEndpoints(NodeLoop loop, NodeOptions options, NodeMet
                 + $"Got {unknown.ReplicatedTo}/{unknown.WriteQuorum} confirmations. {unknown.Reason} "
                 + $"The write may stay or vanish; GET /writes/{unknown.Version}?term={unknown.Term} tells what became of it.")
             {
-                Outcome = Unknown,
+                Outcome = UnknownOutcome,
                 ReplicatedTo = unknown.ReplicatedTo,
                 WriteQuorum = unknown.WriteQuorum,
                 Version = unknown.Version,
@@ -81,10 +81,10 @@ internal sealed class WriteEndpoints(NodeLoop loop, NodeOptions options, NodeMet
                 Token = TokenOf(new LogPosition(unknown.Term, unknown.Version)),
             },
             WriteResult.Rejected rejected => Refused(rejected.Reason),
-            WriteResult.NotLeader other => Refused("Another node begins to lead.") with { Leader = loop.PeerOf(other.LeaderId)?.Url },
-            WriteResult.Unchanged same => (request.Failure ?? KeyEndpoints.KeyNotFound) with { Token = TokenOf(same.At) },
-            WriteResult.SessionLost => Session.Lost(seen) with { Outcome = Rejected },
-            WriteResult.OtherWrite => Invalid("The Idempotency-Key belongs to another write: take a new key for a new write."),
+            WriteResult.NotLeader other => Refused("Another node begins to lead.") with { Leader = loop.FindPeer(other.LeaderId)?.Url },
+            WriteResult.Unchanged same => (request.PreconditionFailure ?? ReadEndpoints.KeyNotFound) with { Token = TokenOf(same.At) },
+            WriteResult.SessionLost => SessionToken.Lost(seen) with { Outcome = RejectedOutcome },
+            WriteResult.IdempotencyConflict => Invalid("The Idempotency-Key belongs to another write: take a new key for a new write."),
             _ => throw new UnreachableException(),
         };
 
@@ -92,48 +92,48 @@ internal sealed class WriteEndpoints(NodeLoop loop, NodeOptions options, NodeMet
         {
             var (at, headers, (key, value, _, _)) = (new LogPosition(done.Term, done.Version), context.Response.Headers, request.Writes[0]);
             var token = TokenOf(at);
-            (headers[Session.TokenHeader], headers.ETag) = (token, Condition.TagOf(at));
+            (headers[SessionToken.HeaderName], headers.ETag) = (token, Precondition.FormatETag(at));
             var (name, count) = request.IsBatch ? (null, request.Writes.Length) : (Encoding.UTF8.GetString(key), (int?)null);
-            var (text, base64) = request.IsBatch || value is null ? default : ApiJson.TextOf(value);
-            return JsonAnswer.Of(new WriteInfo(
+            var (text, base64) = request.IsBatch || value is null ? default : ApiJson.ToTextOrBase64(value);
+            return JsonResponse.Create(new WriteInfo(
                 "success", name, text, base64, count, done.ReplicatedTo, options.FollowerCount, done.WriteQuorum,
                 Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6), done.Version, done.Term, done.IsCommitted, token));
         }
 
         // A repeated write may be older than what was read since.
-        string TokenOf(LogPosition at) => seen.Or(at).ToString();
+        string TokenOf(LogPosition at) => seen.Max(at).ToString();
     }
 
     /// <summary>A write that was not logged, for a reason that passes.</summary>
-    public static ApiProblem Refused(string reason) => ApiProblem.Busy($"{reason} Nothing was written.") with { Outcome = Rejected };
+    public static ApiProblem Refused(string reason) => ApiProblem.Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
 
     private static ApiProblem Invalid(string reason) =>
-        new(StatusCodes.Status422UnprocessableEntity, $"{reason} Nothing was written.") { Outcome = Rejected };
+        new(StatusCodes.Status422UnprocessableEntity, $"{reason} Nothing was written.") { Outcome = RejectedOutcome };
 
     // What a client names a write by, so that sending it again is the same write.
     private static string? ReadIdempotencyKey(IHeaderDictionary headers) => headers[IdempotencyKeyHeader] switch
     {
         { Count: 0 } => null,
-        [{ } sent] when sent.Trim() is { Length: > 0 and <= IdempotencyKeyMax } key && key.All(c => c is > ' ' and < '\x7F') => key,
+        [{ } sent] when sent.Trim() is { Length: > 0 and <= MaxIdempotencyKeyLength } key && key.All(c => c is > ' ' and < '\x7F') => key,
         _ => throw new ApiException(
-            Invalid($"A write has one Idempotency-Key, of 1 to {IdempotencyKeyMax} visible ASCII characters without spaces.")),
+            Invalid($"A write has one Idempotency-Key, of 1 to {MaxIdempotencyKeyLength} visible ASCII characters without spaces.")),
     };
 
     private async Task<IResult> ReadStatusAsync(Caller caller, string versionText, string? termText)
     {
-        long? term = termText is null ? null : ApiException.Number("term", termText);
-        return await loop.CallAsync<IResult>(replica =>
+        long? term = termText is null ? null : ApiException.ParseInteger("term", termText);
+        return await loop.QueryAsync<IResult>(replica =>
         {
-            var (raft, last) = (replica.Raft, replica.ReadStatus().LastIndex);
+            var (raft, last) = (replica.Raft, replica.RefreshStatus().LastIndex);
             if (!long.TryParse(versionText, NumberStyles.None, CultureInfo.InvariantCulture, out var version) || version < 1
                 || (version > last && term is null))
             {
                 return NeverGiven(last);
             }
 
-            return raft.Has(new LogPosition(term ?? raft.Terms.TermAt(version), version)) switch
+            return raft.ContainsEntry(new LogPosition(term ?? raft.Terms.TermAt(version), version)) switch
             {
-                null => ApiProblem.Busy(
+                null => ApiProblem.Unavailable(
                     $"This node cannot know yet what became of version {version} of term {term}: ask again, or another node."),
                 false => Gone(
                     $"Version {version} is of term {raft.Terms.TermAt(version)} now: the write of term {term} was lost in a failover."),
@@ -145,12 +145,12 @@ internal sealed class WriteEndpoints(NodeLoop loop, NodeOptions options, NodeMet
 
         IResult Tell(Entry write, Replica replica)
         {
-            caller.Check("get", WriteReports.KeyOf(write).Memory);
-            return JsonAnswer.Of(WriteReports.StatusOf(write, replica));
+            caller.Authorize("get", WriteReportEndpoints.KeyOf(write).Memory);
+            return JsonResponse.Create(WriteReportEndpoints.StatusOf(write, replica));
         }
 
         ApiProblem NeverGiven(long last) =>
-            new(StatusCodes.Status404NotFound, $"No write has version {ApiProblem.Shorten(versionText)}; the log ends at {last}.");
+            new(StatusCodes.Status404NotFound, $"No write has version {ApiProblem.Truncate(versionText)}; the log ends at {last}.");
 
         static ApiProblem Gone(string detail) => new(StatusCodes.Status410Gone, detail);
     }

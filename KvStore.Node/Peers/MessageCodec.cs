@@ -15,7 +15,7 @@ namespace KvStore.Node.Peers;
 internal static class MessageCodec
 {
     /// <summary>The longest message that is read.</summary>
-    public const int BytesMax = 64 << 20;
+    public const int MaxMessageBytes = 64 << 20;
 
     private const int FieldKinds = 32; // Is added to the kind of a message whose fields are in protobuf.
     private const int HeadBytes = sizeof(int) + 1 + sizeof(int);
@@ -23,10 +23,10 @@ internal static class MessageCodec
     // By their place here they are named on the wire.
     private static readonly JsonTypeInfo[] Kinds =
     [
-        MessageJson.Default.PreVote, MessageJson.Default.PreVoteResponse, MessageJson.Default.RequestVote, MessageJson.Default.VoteResponse,
-        MessageJson.Default.TimeoutNow, MessageJson.Default.Probe, MessageJson.Default.AppendEntries, MessageJson.Default.AppendResponse,
-        MessageJson.Default.Fetch, MessageJson.Default.Fetched, MessageJson.Default.InstallSnapshot, MessageJson.Default.SnapshotResponse,
-        MessageJson.Default.Rejected,
+        MessageJsonContext.Default.PreVote, MessageJsonContext.Default.PreVoteResponse, MessageJsonContext.Default.RequestVote, MessageJsonContext.Default.VoteResponse,
+        MessageJsonContext.Default.TimeoutNow, MessageJsonContext.Default.Probe, MessageJsonContext.Default.AppendEntries, MessageJsonContext.Default.AppendResponse,
+        MessageJsonContext.Default.FetchRequest, MessageJsonContext.Default.FetchResponse, MessageJsonContext.Default.InstallSnapshot, MessageJsonContext.Default.SnapshotResponse,
+        MessageJsonContext.Default.Rejected,
     ];
 
     /// <summary>Adds a message.</summary>
@@ -52,7 +52,7 @@ internal static class MessageCodec
         }
 
         var fieldBytes = output.WrittenCount - start - HeadBytes;
-        output.Write(message is Publication { Text: var text } ? text.Span : []);
+        output.Write(message is Publication { Body: var text } ? text.Span : []);
         (message.Payload as IMessage)?.WriteTo(output);
 
         // The head comes last, when all behind it is there.
@@ -74,9 +74,9 @@ internal static class MessageCodec
             return false;
         }
 
-        if (length is < 0 or > BytesMax)
+        if (length is < 0 or > MaxMessageBytes)
         {
-            throw new InvalidDataException($"A message of {length} bytes was announced, and the longest has {BytesMax}.");
+            throw new InvalidDataException($"A message of {length} bytes was announced, and the longest has {MaxMessageBytes}.");
         }
 
         if (!reader.TryReadExact(length, out var bytes))
@@ -106,12 +106,12 @@ internal static class MessageCodec
                 : ReadFields(bytes, Kinds[kind - FieldKinds].Type);
             if (message is EntriesMessage { Count: > 0 } entries)
             {
-                var sent = SentEntries.Parser.ParseFrom(rest);
-                (entries.Payload, entries.Bytes) = (sent, sent.Batch.Length);
+                var sent = EntriesPayload.Parser.ParseFrom(rest);
+                (entries.Payload, entries.PayloadBytes) = (sent, sent.Batch.Length);
             }
             else if (message is InstallSnapshot)
             {
-                message.Payload = SnapshotPart.Parser.ParseFrom(rest);
+                message.Payload = SnapshotChunk.Parser.ParseFrom(rest);
             }
 
             return message;
@@ -128,13 +128,13 @@ internal static class MessageCodec
         AppendEntries { Terms: null, Configs: null } entries => new EntriesFields
         {
             Sender = SenderOf(message),
-            First = entries.First,
+            First = entries.FirstIndex,
             Count = entries.Count,
             LagMs = { entries.LagMs ?? [] },
             Round = entries.Round,
             HasMajority = entries.HasMajority,
-            ClockMs = entries.ClockMs,
-            Visible = { entries.Visible },
+            ClockMs = entries.ClusterTimeMs,
+            Visible = { entries.VisibleIndexes },
         },
         AppendResponse response => new ResponseFields
         {
@@ -146,9 +146,9 @@ internal static class MessageCodec
             NeedsProbe = response.NeedsProbe,
             HasGap = response.HasGap,
             Round = response.Round,
-            WallMs = response.WallMs,
-            HearsMajority = response.HearsMajority,
-            IsSlow = response.IsSlow,
+            WallMs = response.WallClockMs,
+            HearsMajority = response.HasActiveMajority,
+            IsSlow = response.IsDiskSlow,
         },
         _ => null,
     };
@@ -168,8 +168,8 @@ internal static class MessageCodec
         {
             Round = fields.Round,
             HasMajority = fields.HasMajority,
-            ClockMs = fields.ClockMs,
-            Visible = fields.Visible,
+            ClusterTimeMs = fields.ClockMs,
+            VisibleIndexes = fields.Visible,
         }, fields.Sender);
 
     private static (Message Message, Sender Sender) Read(ResponseFields fields) =>
@@ -179,9 +179,9 @@ internal static class MessageCodec
             NeedsProbe = fields.NeedsProbe,
             HasGap = fields.HasGap,
             Round = fields.Round,
-            WallMs = fields.WallMs,
-            HearsMajority = fields.HearsMajority,
-            IsSlow = fields.IsSlow,
+            WallClockMs = fields.WallMs,
+            HasActiveMajority = fields.HearsMajority,
+            IsDiskSlow = fields.IsSlow,
         }, fields.Sender);
 
     private static Sender SenderOf(Message message) =>
@@ -198,9 +198,9 @@ internal static class MessageCodec
 [JsonSerializable(typeof(Probe))]
 [JsonSerializable(typeof(AppendEntries))]
 [JsonSerializable(typeof(AppendResponse))]
-[JsonSerializable(typeof(Fetch))]
-[JsonSerializable(typeof(Fetched))]
+[JsonSerializable(typeof(FetchRequest))]
+[JsonSerializable(typeof(FetchResponse))]
 [JsonSerializable(typeof(InstallSnapshot))]
 [JsonSerializable(typeof(SnapshotResponse))]
 [JsonSerializable(typeof(Rejected))]
-internal sealed partial class MessageJson : JsonSerializerContext;
+internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -13,7 +13,7 @@ namespace KvStore.Node.Peers;
 internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Message> receive, Action canSend, TimeProvider time)
     : IPeerConnection
 {
-    private const int WaitingBytesMax = MessageCodec.BytesMax;
+    private const int WaitingBytesMax = MessageCodec.MaxMessageBytes;
     private const int PublishedBytesMax = 4 << 20; // The log's entries wait behind them.
     private const int KeptBytesMax = 1 << 20;
 
@@ -64,7 +64,7 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
         }
     }
 
-    public void LookAtTheTime(bool isLate)
+    public void CheckKeepAlive(bool isLate)
     {
         if (isLate)
         {

@@ -43,7 +43,7 @@ internal static class Glob
     }
 
     /// <summary>What everything begins with that matches.</summary>
-    public static ReadOnlyMemory<byte> PrefixOf(ReadOnlyMemory<byte> pattern) => pattern[..WordOf(pattern.Span).Length];
+    public static ReadOnlyMemory<byte> GetLiteralPrefix(ReadOnlyMemory<byte> pattern) => pattern[..WordOf(pattern.Span).Length];
 
     // Up to the first sign that stands for others.
     private static ReadOnlySpan<byte> WordOf(ReadOnlySpan<byte> pattern) =>

@@ -13,10 +13,10 @@ internal sealed class CommandQueue(
     RaftLimits limits, IKeySource newest, ClusterTime clock, TimeProvider time, IReplicaOutput output, ILogger log)
 {
     /// <summary>How long a command may take where others wait: a few milliseconds.</summary>
-    public const int StepsMax = 5_000;
+    public const int MaxShortSteps = 5_000;
 
     // What has taken fewer may take longer again, if only because the machine is busy.
-    private const int StepsAgainMax = 10 * StepsMax;
+    private const int StepsAgainMax = 10 * MaxShortSteps;
 
     private const int WaitingBytesMax = 64 << 20;
 
@@ -28,40 +28,40 @@ internal sealed class CommandQueue(
     private int _undecided; // Those among them for which no batch is to wait.
 
     /// <summary>How many wait for their turn; any thread.</summary>
-    public int Waiting => _queue.Count;
+    public int QueuedCount => _queue.Count;
 
     /// <summary>How many have no answer yet, without those that wait for their keys; any thread.</summary>
-    public int Open => Volatile.Read(ref _open) - Waits.Count;
+    public int InFlightCount => Volatile.Read(ref _open) - Blocked.Count;
 
     /// <summary>Those that have found nothing, and wait until one of their keys gets a value.</summary>
-    public KeyWaits Waits { get; } = new(key => newest.Read(key.Span), time);
+    public BlockedCommands Blocked { get; } = new(key => newest.Read(key.Span), time);
 
     /// <summary>
-    /// Takes a command; <see cref="PendingCommand.Done"/> has the answer. It decides on what the keys hold now, before its turn comes: so
+    /// Takes a command; <see cref="PendingCommand.Completion"/> has the answer. It decides on what the keys hold now, before its turn comes: so
     /// the loop does not wait for the disk. Any thread.
     /// </summary>
     /// <returns>
     /// Ends when the client's next command may be decided: at once, or when what this one reads has come from disk. Behind one that
-    /// <see cref="PendingCommand.IsLong"/> then, it waits for the answer.
+    /// <see cref="PendingCommand.IsLongRunning"/> then, it waits for the answer.
     /// </returns>
-    public Task AddAsync(PendingCommand command)
+    public Task SubmitAsync(PendingCommand command)
     {
         Interlocked.Increment(ref _open);
-        return !command.IsLong && TryDecide(command, StepsMax, isInMemory: true) ? Task.CompletedTask : DecideElsewhereAsync(command);
+        return !command.IsLongRunning && TryExecute(command, MaxShortSteps, isInMemory: true) ? Task.CompletedTask : ExecuteOnWorkerAsync(command);
     }
 
     /// <summary>Has a command decide, perhaps anew, where nobody waits for it. Then it takes its turn.</summary>
-    public Task DecideElsewhereAsync(PendingCommand command)
+    public Task ExecuteOnWorkerAsync(PendingCommand command)
     {
         Interlocked.Increment(ref _undecided);
-        var isLong = command.IsLong;
-        return output.RunAsync(
+        var isLong = command.IsLongRunning;
+        return output.RunOnWorkerAsync(
             () =>
             {
-                if (!TryDecide(command, isLong ? long.MaxValue : StepsMax))
+                if (!TryExecute(command, isLong ? long.MaxValue : MaxShortSteps))
                 {
-                    command.IsLong = true;
-                    _ = DecideElsewhereAsync(command);
+                    command.IsLongRunning = true;
+                    _ = ExecuteOnWorkerAsync(command);
                 }
 
                 Interlocked.Decrement(ref _undecided);
@@ -70,27 +70,27 @@ internal sealed class CommandQueue(
     }
 
     /// <summary>Has a command wait no longer for its keys. If it has found something by now, it is too late.</summary>
-    public void EndWait(PendingCommand command)
+    public void CancelBlocking(PendingCommand command)
     {
-        if (Waits.Remove(command))
+        if (Blocked.Remove(command))
         {
-            Answer(command, new WriteResult.Unchanged(default));
+            Complete(command, new WriteResult.Unchanged(default));
         }
 
-        command.WaitsFor = null; // Its turn may be yet to come.
+        command.BlockingKeys = null; // Its turn may be yet to come.
     }
 
     /// <summary>Gives all that wait for keys their turn: the leader has to tell them that it can take no writes.</summary>
-    public void EndWaits() => Waits.RemoveAll().ForEach(Enqueue);
+    public void UnblockAll() => Blocked.RemoveAll().ForEach(Enqueue);
 
-    /// <inheritdoc cref="GroupCommit.Delay"/>
-    public TimeSpan Delay() => _groupCommit.Delay(Waiting, Open - Volatile.Read(ref _undecided), clock.Elapsed);
+    /// <inheritdoc cref="GroupCommit.GetDelay"/>
+    public TimeSpan GetBatchDelay() => _groupCommit.GetDelay(QueuedCount, InFlightCount - Volatile.Read(ref _undecided), clock.Elapsed);
 
     /// <summary>Takes the command whose turn it is; null when there is none.</summary>
     /// <param name="isSettingsTurn">Whether that may be a change of the settings.</param>
-    public PendingCommand? Take(bool isSettingsTurn)
+    public PendingCommand? Dequeue(bool isSettingsTurn)
     {
-        if (!_queue.TryPeek(out var command) || (command.Configure is not null && !isSettingsTurn))
+        if (!_queue.TryPeek(out var command) || (command.UpdateSettings is not null && !isSettingsTurn))
         {
             return null;
         }
@@ -100,45 +100,45 @@ internal sealed class CommandQueue(
         return command;
     }
 
-    /// <summary>It is decided what a client is told, which leaves with the next <see cref="Flush"/>.</summary>
-    public void Answer(PendingCommand command, WriteResult result)
+    /// <summary>It is decided what a client is told, which leaves with the next <see cref="FlushCompletions"/>.</summary>
+    public void Complete(PendingCommand command, WriteResult result)
     {
-        command.Result = Mistakes.Has(Mistake.AnswersMixedUp) && _answered is [var first, ..] ? first.Result : result;
+        command.Result = BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _answered is [var first, ..] ? first.Result : result;
         _answered.Add(command);
     }
 
     /// <summary>Lets the answers go, in one batch.</summary>
-    public void Flush()
+    public void FlushCompletions()
     {
         if (_answered.Count > 0)
         {
-            var batch = new AnswerBatch(_answered, count => Interlocked.Add(ref _open, -count));
+            var batch = new CompletionBatch(_answered, count => Interlocked.Add(ref _open, -count));
             _answered = [];
-            output.Answer(batch);
+            output.DispatchCompletions(batch);
         }
     }
 
     /// <returns>False when it takes too long here.</returns>
-    private bool TryDecide(PendingCommand command, long stepsMax, bool isInMemory = false)
+    private bool TryExecute(PendingCommand command, long stepsMax, bool isInMemory = false)
     {
         try
         {
-            if (command.Decide is not null)
+            if (command.Execute is not null)
             {
-                var transaction = command.Transaction = new Transaction(newest) { StepsMax = stepsMax, IsInMemory = isInMemory };
+                var transaction = command.Transaction = new Transaction(newest) { StepBudget = stepsMax, IsCacheOnly = isInMemory };
                 transaction.Begin(clock.NowMs);
-                command.Decide(transaction);
-                transaction.Pack();
-                command.Decisions++;
+                command.Execute(transaction);
+                transaction.PackWrites();
+                command.ExecutionCount++;
 
                 // If it decides anew, all wait for it. What has changed is in memory, and hardly ever does it ask for another key then.
-                (transaction.StepsMax, transaction.IsInMemory) = (StepsAgainMax, false);
+                (transaction.StepBudget, transaction.IsCacheOnly) = (StepsAgainMax, false);
             }
 
             Enqueue(command);
             return true;
         }
-        catch (TooLongException) when (!command.IsLong)
+        catch (OffloadRequiredException) when (!command.IsLongRunning)
         {
             return false;
         }
@@ -152,7 +152,7 @@ internal sealed class CommandQueue(
 
     private void Enqueue(PendingCommand command)
     {
-        if (_queue.Count >= limits.OpenEntries || Volatile.Read(ref _waitingBytes) > WaitingBytesMax)
+        if (_queue.Count >= limits.MaxPendingEntries || Volatile.Read(ref _waitingBytes) > WaitingBytesMax)
         {
             Reject(command, "Too many writes wait already.");
             return;
@@ -160,7 +160,7 @@ internal sealed class CommandQueue(
 
         Interlocked.Add(ref _waitingBytes, command.Transaction?.WrittenBytes ?? 0);
         _queue.Enqueue(command);
-        if (_groupCommit.IsAwaited(_queue.Count))
+        if (_groupCommit.ShouldWakeLoop(_queue.Count))
         {
             output.Wake();
         }
@@ -170,23 +170,23 @@ internal sealed class CommandQueue(
     {
         Interlocked.Decrement(ref _open);
         command.Result = new WriteResult.Rejected(reason);
-        command.Answer();
+        command.PublishResult();
     }
 }
 
 /// <summary>Answers that leave together: whoever executes it writes the replies, on its own thread.</summary>
 /// <param name="done">Told how many there were.</param>
-internal sealed class AnswerBatch(List<PendingCommand> answered, Action<int> done) : IThreadPoolWorkItem
+internal sealed class CompletionBatch(List<PendingCommand> answered, Action<int> done) : IThreadPoolWorkItem
 {
     /// <summary>Whether it is one short answer, to a client that is alone.</summary>
-    public bool IsBrief => answered is [{ IsBrief: true }];
+    public bool CanRunInline => answered is [{ HasShortReply: true }];
 
     public void Execute()
     {
         // The newest first: a connection that waits for its oldest write then finds the others answered too, and sends all in one packet.
         for (var i = answered.Count - 1; i >= 0; i--)
         {
-            answered[i].Answer();
+            answered[i].PublishResult();
         }
 
         done(answered.Count);

@@ -19,7 +19,7 @@ internal sealed class FollowerSpans(TimeProvider time)
     }
 
     /// <summary>Entries have come; those from <paramref name="first"/> on are new.</summary>
-    public void Arrived(IReadOnlyCollection<TracedEntry> traced, AppendEntries? entries, long first)
+    public void OnEntriesReceived(IReadOnlyCollection<TracedEntry> traced, AppendEntries? entries, long first)
     {
         foreach (var entry in traced.Where(entry => entry.Index >= first))
         {
@@ -28,7 +28,7 @@ internal sealed class FollowerSpans(TimeProvider time)
                 ActivityTraceId.CreateFromBytes(context.AsSpan(0, 16)), ActivitySpanId.CreateFromBytes(context.AsSpan(16)),
                 ActivityTraceFlags.Recorded, isRemote: true);
             _atSync.Add(() => NodeTracing.Record("append", parent, time.GetUtcNow(), time.GetElapsedTime(arrivedAt), index));
-            if (entries?.LagMs?[(int)(index - entries.First)] is > 0 and var lagMs)
+            if (entries?.LagMs?[(int)(index - entries.FirstIndex)] is > 0 and var lagMs)
             {
                 _atEndOfLag[index] = () =>
                     NodeTracing.Record("simulated lag", parent, time.GetUtcNow(), TimeSpan.FromMilliseconds(lagMs), index);
@@ -37,14 +37,14 @@ internal sealed class FollowerSpans(TimeProvider time)
     }
 
     /// <summary>What has come in this step is on disk.</summary>
-    public void Persisted()
+    public void OnPersisted()
     {
         _atSync.ForEach(static record => record());
         _atSync.Clear();
     }
 
     /// <summary>Readers see the entry now.</summary>
-    public void Visible(long index)
+    public void OnVisible(long index)
     {
         if (_atEndOfLag.Count > 0 && _atEndOfLag.Remove(index, out var record))
         {

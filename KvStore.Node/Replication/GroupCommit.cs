@@ -30,21 +30,21 @@ internal sealed class GroupCommit
 
     /// <summary>Whether the loop must wake for a write that has just come; any thread.</summary>
     /// <param name="waiting">How many wait now.</param>
-    public bool IsAwaited(int waiting) => waiting >= Volatile.Read(ref _wakeAt);
+    public bool ShouldWakeLoop(int waiting) => waiting >= Volatile.Read(ref _wakeAt);
 
     /// <summary>How long the writes that wait now are left waiting at most; zero when the loop takes them.</summary>
     /// <param name="waiting">How many there are.</param>
     /// <param name="open">Writes that have arrived and are not answered, these among them.</param>
     /// <param name="now">The time, from any fixed instant.</param>
-    public TimeSpan Delay(int waiting, int open, TimeSpan now)
+    public TimeSpan GetDelay(int waiting, int open, TimeSpan now)
     {
         if (waiting == 0)
         {
             return TimeSpan.Zero;
         }
 
-        var (writes, limit) = _isWaiting ? _goal : Next(open, now);
-        var left = _askedAt!.Value + (Mistakes.Has(Mistake.BatchWaitsForAll) ? TimeSpan.FromDays(1) : limit) - now;
+        var (writes, limit) = _isWaiting ? _goal : PlanBatch(open, now);
+        var left = _askedAt!.Value + (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients) ? TimeSpan.FromDays(1) : limit) - now;
         _isWaiting = waiting < writes && left > TimeSpan.Zero;
         Volatile.Write(ref _wakeAt, _isWaiting ? writes : 0);
         if (_isWaiting)
@@ -52,7 +52,7 @@ internal sealed class GroupCommit
             return left;
         }
 
-        Taken(waiting, now);
+        RecordBatch(waiting, now);
         return TimeSpan.Zero;
     }
 
@@ -60,7 +60,7 @@ internal sealed class GroupCommit
     /// <param name="open">Writes that have arrived and are not answered, those that would be taken now among them.</param>
     /// <param name="now">The time, from any fixed instant.</param>
     /// <returns>How many to wait for, and how long at most.</returns>
-    public (int Writes, TimeSpan Limit) Next(int open, TimeSpan now)
+    public (int Writes, TimeSpan Limit) PlanBatch(int open, TimeSpan now)
     {
         _writers = Math.Max(open, (_writers * Kept) + (open * (1 - Kept)));
         _elapsed = (_elapsed * Kept) + (now - (_askedAt ?? now)).TotalSeconds;
@@ -86,7 +86,7 @@ internal sealed class GroupCommit
     }
 
     /// <summary>So many writes are taken, whether or not they have waited.</summary>
-    public void Taken(int writes, TimeSpan now)
+    public void RecordBatch(int writes, TimeSpan now)
     {
         _taken = (_taken * Kept) + writes;
         _waited = (_waited * Kept) + (now - _askedAt!.Value).TotalSeconds;

@@ -10,15 +10,15 @@ internal interface IReplicaOutput
     void Flush();
 
     /// <summary>Why another node that runs is not connected, as a sentence that says what to do; null when nothing says so.</summary>
-    string? RefusalOf(string peer);
+    string? GetRefusal(string peer);
 
     /// <summary>Has answers written where that holds nobody up.</summary>
-    void Answer(AnswerBatch answers);
+    void DispatchCompletions(CompletionBatch answers);
 
     /// <summary>Does on another thread what may wait for the disk; any thread.</summary>
-    /// <param name="isLong">Whether it may take longer than that.</param>
-    Task RunAsync(Action work, bool isLong);
+    /// <param name="isLongRunning">Whether it may take longer than that.</param>
+    Task RunOnWorkerAsync(Action work, bool isLongRunning);
 
-    /// <summary>Has <see cref="Replica.Turn"/> called soon; any thread.</summary>
+    /// <summary>Has <see cref="Replica.RunIteration"/> called soon; any thread.</summary>
     void Wake();
 }

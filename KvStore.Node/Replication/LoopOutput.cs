@@ -26,11 +26,11 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         }
     }
 
-    public string? RefusalOf(string peer) => Peers[peer] is { IsRefusal: true, Connection: null } refused ? refused.Trouble : null;
+    public string? GetRefusal(string peer) => Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
-    public void Answer(AnswerBatch answers)
+    public void DispatchCompletions(CompletionBatch answers)
     {
-        if (answers.IsBrief)
+        if (answers.CanRunInline)
         {
             answers.Execute(); // To a client that is alone, a change of threads would be a tenth of its wait.
         }
@@ -43,9 +43,9 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
     public void Wake() => signal.Wake();
 
     // A few at once, since the pool has everybody's replies to send. What takes long has threads of its own.
-    public async Task RunAsync(Action work, bool isLong)
+    public async Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        var (places, options) = isLong ? (_long, TaskCreationOptions.LongRunning) : (_diskReads, TaskCreationOptions.None);
+        var (places, options) = isLongRunning ? (_long, TaskCreationOptions.LongRunning) : (_diskReads, TaskCreationOptions.None);
         await places.WaitAsync();
         try
         {
@@ -58,7 +58,7 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
     }
 
     /// <summary>Lets a thread of the pool read the disk where it is, as one of those few. Others get no place; nobody waits.</summary>
-    public DiskPlace TryTakeDiskPlace() => new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
+    public DiskReadPermit TryAcquireDiskReadPermit() => new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
 
     /// <summary>Waits for what still runs elsewhere, which may be reading the disk, and begins nothing more.</summary>
     public void Dispose()
@@ -75,9 +75,9 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
 
 /// <summary>A place among those who may wait for the disk, until it is disposed.</summary>
 /// <param name="places">Where it was taken; null for none.</param>
-internal readonly struct DiskPlace(SemaphoreSlim? places) : IDisposable
+internal readonly struct DiskReadPermit(SemaphoreSlim? places) : IDisposable
 {
-    public bool IsHeld => places is not null;
+    public bool IsAcquired => places is not null;
 
     public void Dispose() => places?.Release();
 }

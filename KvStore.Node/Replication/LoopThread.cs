@@ -45,7 +45,7 @@ internal sealed partial class LoopThread : IDisposable
         : null;
 
     /// <summary>The disk failed: ends the process at once.</summary>
-    public void EndProcess(StorageException e) => EndProcess(
+    public void FailFast(StorageException e) => FailFast(
         $"its disk failed. {e.Message} Start it again when that is mended: it has everything that it has said to have.");
 
     public void Dispose()
@@ -70,20 +70,20 @@ internal sealed partial class LoopThread : IDisposable
                 _turnSeconds = -1; // The first one has begun before.
                 foreach (var peer in _peers)
                 {
-                    peer.Connection?.LookAtTheTime(isLate);
+                    peer.Connection?.CheckKeepAlive(isLate);
                 }
 
-                pause = _replica.Turn();
+                pause = _replica.RunIteration();
                 _turnSeconds = BetweenTurns;
             }
         }
         catch (StorageException e)
         {
-            EndProcess(e);
+            FailFast(e);
         }
         catch (Exception e)
         {
-            EndProcess($"the replica failed: {e}");
+            FailFast($"the replica failed: {e}");
         }
     }
 
@@ -91,13 +91,13 @@ internal sealed partial class LoopThread : IDisposable
     {
         if (Interlocked.Increment(ref _turnSeconds) == SecondsMax)
         {
-            EndProcess($"its disk has not answered for {SecondsMax} s.");
+            FailFast($"its disk has not answered for {SecondsMax} s.");
         }
     }
 
     // As a crash would, which the others and the next start know how to handle: what is on disk is known only after a start, and an orderly
     // end would wait for that disk. A process that waits for its disk is gone only when that answers; its clients need not wait so long.
-    private void EndProcess(string reason)
+    private void FailFast(string reason)
     {
         const string Files = "/proc/self/fd";
         Console.Error.WriteLine($"{_nodeId} ends itself, since {reason}");

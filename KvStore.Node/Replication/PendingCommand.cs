@@ -15,13 +15,13 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     private readonly TaskCompletionSource<WriteResult> _answer = new();
 
     /// <summary>Decides what changes: one entry of the log. Called again if what it read has changed. Null for settings.</summary>
-    public Action<Transaction>? Decide { get; init; }
+    public Action<Transaction>? Execute { get; init; }
 
     /// <summary>Makes new settings out of the newest ones in the log; null for a write.</summary>
-    public Func<Settings, Settings>? Configure { get; init; }
+    public Func<ClusterSettings, ClusterSettings>? UpdateSettings { get; init; }
 
     /// <summary>What the client's session has seen: the command comes after it, or not at all.</summary>
-    public LogPosition After { get; init; }
+    public LogPosition SessionPosition { get; init; }
 
     /// <summary>What the client names the write by; null for nothing.</summary>
     public string? IdempotencyKey { get; init; }
@@ -33,36 +33,36 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     public object? Writer { get; init; }
 
     /// <summary>Whether only a committed write is a success.</summary>
-    public bool MustCommit { get; init; }
+    public bool RequiresCommit { get; init; }
 
     /// <summary>The request's span, if it is sampled.</summary>
     public ActivityContext Trace { get; init; }
 
     /// <summary>Whether whoever waits for it sends a short answer, and leaves the thread where it came before anything else.</summary>
-    public bool IsBrief { get; set; }
+    public bool HasShortReply { get; set; }
 
     /// <summary>
-    /// If it has <see cref="FoundNothing"/>, it waits until one of these keys gets a value. Null when it does not wait, or no longer.
+    /// If it has <see cref="HasEmptyResult"/>, it waits until one of these keys gets a value. Null when it does not wait, or no longer.
     /// </summary>
-    public IReadOnlyList<ByteString>? WaitsFor { get; set; }
+    public IReadOnlyList<ByteString>? BlockingKeys { get; set; }
 
     /// <summary>What they must hold; null when any change counts, also that one is gone.</summary>
-    public ValueKind? WaitsForKind { get; init; }
+    public DataType? BlockingType { get; init; }
 
     /// <summary>What it has decided last: that there is nothing for it yet.</summary>
-    public bool FoundNothing { get; set; }
+    public bool HasEmptyResult { get; set; }
 
     /// <summary>Its place among those who wait for keys; 0 when it does not.</summary>
-    public long Ticket { get; set; }
+    public long BlockSequence { get; set; }
 
     /// <summary>What it has read and changes; null before it has decided, and when that is logged.</summary>
     public Transaction? Transaction { get; set; }
 
     /// <summary>Whether to decide takes so long that the loop must not do it.</summary>
-    public bool IsLong { get; set; }
+    public bool IsLongRunning { get; set; }
 
     /// <summary>How often it has decided.</summary>
-    public int Decisions { get; set; }
+    public int ExecutionCount { get; set; }
 
     public byte[] Key => key;
 
@@ -74,8 +74,8 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     public WriteResult? Result { get; set; }
 
     /// <summary>Ends with <see cref="Result"/>.</summary>
-    public Task<WriteResult> Done => _answer.Task;
+    public Task<WriteResult> Completion => _answer.Task;
 
     /// <summary>Tells whoever waits, on this thread.</summary>
-    public void Answer() => _answer.SetResult(Result!);
+    public void PublishResult() => _answer.SetResult(Result!);
 }

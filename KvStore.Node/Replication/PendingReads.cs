@@ -8,7 +8,7 @@ internal enum ReadOutcome
     /// <summary>What the session has seen was lost in a failover: another term stands there.</summary>
     SessionLost,
 
-    Late,
+    TimedOut,
 
     NotLeader,
 }
@@ -23,8 +23,8 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
     public TimeSpan NextDeadline => _reads.Count > 0 ? _reads.Min(read => read.Deadline) : TimeSpan.MaxValue;
 
     /// <summary>A session waits until everything that it has seen is visible here.</summary>
-    public void Add(LogPosition after, TimeSpan now, Action<ReadOutcome> complete) => Add(
-        () => raft.Has(after) switch
+    public void AddSessionRead(LogPosition after, TimeSpan now, Action<ReadOutcome> complete) => Add(
+        () => raft.ContainsEntry(after) switch
         {
             true when after.Index <= raft.VisibleIndex => ReadOutcome.Ready,
             false => ReadOutcome.SessionLost,
@@ -36,7 +36,7 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
     /// Something was read at the end of this leader's log, and waits until it is committed and S followers have said that nobody
     /// else leads.
     /// </summary>
-    public void AddLatest(long index, TimeSpan now, Action<ReadOutcome> complete)
+    public void AddLinearizableRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
         var (term, round) = (raft.Term, _round ??= raft.ReadIndex());
         Add(
@@ -50,9 +50,9 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
     /// <remarks>
     /// Whoever has seen a later term knows that another node leads. What this leader's log lacks of earlier ones is lost.
     /// </remarks>
-    public ReadOutcome? Refuse(LogPosition after) =>
+    public ReadOutcome? CheckLeaderAccess(LogPosition after) =>
         raft.Role != Role.Leader || after.Term > raft.Term ? ReadOutcome.NotLeader
-        : raft.Has(after) != true ? ReadOutcome.SessionLost
+        : raft.ContainsEntry(after) != true ? ReadOutcome.SessionLost
         : null;
 
     /// <summary>Waits for what a step may bring.</summary>
@@ -61,15 +61,15 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
         _reads.Add(new Pending(look, deadline, complete));
 
     /// <summary>Nobody waits any longer: the node stops.</summary>
-    public void End() => _hasEnded = true;
+    public void Stop() => _hasEnded = true;
 
     /// <summary>Answers what a step has decided, and what waits no longer.</summary>
-    public void Look(TimeSpan now)
+    public void CompleteReady(TimeSpan now)
     {
         _round = null;
         _reads.RemoveAll(read =>
         {
-            var outcome = read.Look() ?? (_hasEnded || now >= read.Deadline ? ReadOutcome.Late : null);
+            var outcome = read.Look() ?? (_hasEnded || now >= read.Deadline ? ReadOutcome.TimedOut : null);
             if (outcome is { } known)
             {
                 read.Complete(known);

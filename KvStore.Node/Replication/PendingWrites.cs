@@ -1,12 +1,12 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>A command that has its place in the log, where nobody changes it any more, and whose client waits for followers.</summary>
-/// <param name="IsRepetition">Whether it was in the log already, under its idempotency key.</param>
+/// <param name="IsDuplicate">Whether it was in the log already, under its idempotency key.</param>
 /// <param name="Deadline">When its client is told that it is unknown what becomes of it.</param>
-internal sealed record LoggedWrite(PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsRepetition, TimeSpan Deadline)
+internal sealed record LoggedWrite(PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsDuplicate, TimeSpan Deadline)
 {
     /// <summary>Who waited for the same place before; null for nobody.</summary>
-    public LoggedWrite? Earlier { get; init; }
+    public LoggedWrite? Previous { get; init; }
 }
 
 /// <summary>
@@ -31,24 +31,24 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         if (_byIndex.TryGetValue(index, out var earlier))
         {
             // They are answered together, so none may have to wait for more followers than the newest (QUORUM).
-            write = write with { Earlier = earlier, WriteQuorum = Math.Max(write.WriteQuorum, earlier.WriteQuorum) };
+            write = write with { Previous = earlier, WriteQuorum = Math.Max(write.WriteQuorum, earlier.WriteQuorum) };
         }
 
         _byIndex[index] = write;
         _byDeadline.Enqueue(write);
-        statistics.Logged(write);
-        if (Mistakes.Has(Mistake.AnsweredBeforeSync))
+        statistics.OnLogged(write);
+        if (BugInjection.IsActive(InjectedBug.RespondsBeforeFsync))
         {
             Answer(write, unknownBecause: null);
         }
-        else if (write.IsRepetition)
+        else if (write.IsDuplicate)
         {
-            Look(index, index);
+            CompleteAcknowledged(index, index);
         }
     }
 
     /// <summary>A follower has acknowledged entries.</summary>
-    public void Look(long from, long to)
+    public void CompleteAcknowledged(long from, long to)
     {
         for (var index = from; index <= to && _byIndex.Count > 0; index++)
         {
@@ -60,20 +60,20 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     }
 
     /// <summary>Answers what a step has decided, and what waits no longer.</summary>
-    public void Look(TimeSpan now)
+    public void CompleteReady(TimeSpan now)
     {
         var (decidedIndex, canCommit) = (Math.Min(raft.CommitIndex, raft.PersistedIndex), raft.CanCommit);
-        Look(_decidedIndex + 1, decidedIndex);
+        CompleteAcknowledged(_decidedIndex + 1, decidedIndex);
         if (_byIndex.Count > 0 && (canCommit != _couldCommit || raft.Role != Role.Leader))
         {
             Answer(IsDone, unknownBecause: null);
         }
 
-        if (_byIndex.Count > 0 && raft.IsAlone)
+        if (_byIndex.Count > 0 && raft.IsIsolated)
         {
             // It does not let its clients wait to be told so.
-            var answering = raft.Peers.Count(raft.Hears);
-            Answer(write => write.Command.MustCommit || write.WriteQuorum > answering, TooFewAnswer(raft));
+            var answering = raft.Peers.Count(raft.IsActive);
+            Answer(write => write.Command.RequiresCommit || write.WriteQuorum > answering, DescribeLostQuorum(raft));
         }
 
         (_decidedIndex, _couldCommit) = (decidedIndex, canCommit);
@@ -88,12 +88,12 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         Answer(write => write.Position.Index > lastIndex, "Another node leads now, and lacks it.");
 
     /// <summary>Answers all with *unknown*, at once.</summary>
-    public void End(string reason) => Answer(static _ => true, reason);
+    public void CompleteAllAsUnknown(string reason) => Answer(static _ => true, reason);
 
     /// <summary>What a leader says that cannot know whether it still leads.</summary>
-    public static string TooFewAnswer(RaftNode raft)
+    public static string DescribeLostQuorum(RaftNode raft)
     {
-        var silent = raft.Peers.Where(peer => !raft.Hears(peer)).Select(peer => peer.Id).ToList();
+        var silent = raft.Peers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
         return $"Only {raft.Peers.Count - silent.Count} of {raft.Peers.Count} followers answer this leader, "
             + $"so another node may lead by now: try {string.Join(", ", silent)}.";
     }
@@ -104,27 +104,27 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     private bool IsDone(LoggedWrite write)
     {
         var (term, index) = write.Position;
-        var isCommitted = (index <= raft.CommitIndex || Mistakes.Has(Mistake.AnsweredBeforeCommit)) && raft.Terms.TermAt(index) == term;
+        var isCommitted = (index <= raft.CommitIndex || BugInjection.IsActive(InjectedBug.RespondsBeforeCommit)) && raft.Terms.TermAt(index) == term;
         return index <= raft.PersistedIndex
-            && (isCommitted || (raft.Role == Role.Leader && !raft.CanCommit && !write.Command.MustCommit))
-            && raft.AcknowledgedBy(index) >= write.WriteQuorum;
+            && (isCommitted || (raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit))
+            && raft.CountAcknowledgements(index) >= write.WriteQuorum;
     }
 
     // HONEST: whatever has an index is a success or unknown, never rejected. All are answered who wait for it.
     private void Answer(LoggedWrite newest, string? unknownBecause)
     {
         var (term, index) = newest.Position;
-        var count = raft.AcknowledgedBy(index);
+        var count = raft.CountAcknowledgements(index);
         if (ReferenceEquals(_byIndex.GetValueOrDefault(index), newest))
         {
             _byIndex.Remove(index); // Else somebody waits who came later.
         }
 
-        for (var write = newest; write is { Command.Result: null }; write = write.Earlier)
+        for (var write = newest; write is { Command.Result: null }; write = write.Previous)
         {
-            var lag = statistics.Answered(write, unknownBecause);
-            commands.Answer(write.Command, unknownBecause is null
-                ? new WriteResult.Success(index, term, count, write.WriteQuorum, index <= raft.CommitIndex, write.IsRepetition, lag)
+            var lag = statistics.OnCompleted(write, unknownBecause);
+            commands.Complete(write.Command, unknownBecause is null
+                ? new WriteResult.Success(index, term, count, write.WriteQuorum, index <= raft.CommitIndex, write.IsDuplicate, lag)
                 : new WriteResult.Unknown(index, term, count, write.WriteQuorum, unknownBecause));
         }
     }

@@ -27,13 +27,13 @@ internal sealed class Proposer(
     private bool _isStopping;
 
     /// <summary>Whether there is something to take.</summary>
-    public bool HaveSome => commands.Waiting > 0 || HaveAwaited;
+    public bool HasPending => commands.QueuedCount > 0 || HaveAwaited;
 
     // Who waits for a key is not refused for what others write.
-    private bool HaveAwaited => commands.Waits.HaveChanged && !IsFull;
+    private bool HaveAwaited => commands.Blocked.HasReadyKeys && !IsFull;
 
     // Rule 12.
-    private bool IsFull => raft.LastIndex - raft.CommitIndex >= options.Limits.OpenEntries || raft.UncommittedBytes >= options.Limits.OpenBytes;
+    private bool IsFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
     /// <summary>Takes no more: whoever comes is refused.</summary>
     public void Stop() => _isStopping = true;
@@ -41,9 +41,9 @@ internal sealed class Proposer(
     /// <summary>Has the leader delete what has ended, which nobody shows any more. It reads the disk; any one thread.</summary>
     /// <param name="isLeader">Whether this node leads, as its status says: what <c>raft</c> knows is the loop's alone.</param>
     /// <returns>Whether there is more.</returns>
-    public bool EndValues(bool isLeader)
+    public bool SweepExpiredKeys(bool isLeader)
     {
-        if (_ending is { Done.IsCompleted: false })
+        if (_ending is { Completion.IsCompleted: false })
         {
             return true; // One after another, so that other writes come between.
         }
@@ -54,32 +54,32 @@ internal sealed class Proposer(
         {
             _ending = new PendingCommand(keys[0], arrivedAt: 0)
             {
-                Decide = transaction => _isMoreEnded = Endings.Delete(transaction, keys),
+                Execute = transaction => _isMoreEnded = ActiveExpiration.DeleteExpired(transaction, keys),
             };
-            _ = commands.AddAsync(_ending);
+            _ = commands.SubmitAsync(_ending);
         }
 
         return keys.Count == ExpiredMax || (keys.Count > 0 && _isMoreEnded);
     }
 
     /// <summary>Puts those into the log whose turn it is, in batches.</summary>
-    public void Take()
+    public void ProposePending()
     {
-        if (commands.Waits.Count > 0 && (raft.Role != Role.Leader || raft.IsAlone || _isStopping))
+        if (commands.Blocked.Count > 0 && (raft.Role != Role.Leader || raft.IsIsolated || _isStopping))
         {
-            commands.EndWaits();
+            commands.UnblockAll();
         }
 
         var endsAt = clock.Elapsed + TakingMax;
-        while (HaveSome && clock.Elapsed < endsAt)
+        while (HasPending && clock.Elapsed < endsAt)
         {
-            var (batch, first, bytes, isFull) = (new Batch(), raft.LastIndex + 1, 0, IsFull);
-            while (bytes < options.Limits.MessageBytes && clock.Elapsed < endsAt && Next(isFirst: batch.Entries.Count == 0) is { } command)
+            var (batch, first, bytes, isFull) = (new EntryBatch(), raft.LastIndex + 1, 0, IsFull);
+            while (bytes < options.Limits.MaxMessageBytes && clock.Elapsed < endsAt && Next(isFirst: batch.Entries.Count == 0) is { } command)
             {
-                switch (Decide(command, isFull))
+                switch (Validate(command, isFull))
                 {
-                    case Decision.Log when command.Configure is { } configure:
-                        first = raft.Propose(configure(raft.NewestSettings!));
+                    case Decision.Log when command.UpdateSettings is { } configure:
+                        first = raft.Propose(configure(raft.LatestSettings!));
                         store.AppendConfig(first, raft.Term, clock.NowMs);
                         Await(command, new LogPosition(raft.Term, first), writeQuorum: 0);
                         first++;
@@ -87,7 +87,7 @@ internal sealed class Proposer(
                     case Decision.Log:
                         var entry = MakeEntry(command, first + batch.Entries.Count);
                         batch.Entries.Add(entry);
-                        bytes += entry.Parts.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
+                        bytes += entry.Mutations.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
                         break;
                     case Decision.Repeat { Index: var index }:
                         // Of what is cut from the log nobody knows the quorum any more: it waits as a new write would.
@@ -95,10 +95,10 @@ internal sealed class Proposer(
                         Await(command, new LogPosition(raft.Terms.TermAt(index), index), quorum, isRepetition: true);
                         break;
                     case Decision.Wait:
-                        commands.Waits.Add(command); // Nothing has come between the look and this.
+                        commands.Blocked.Add(command); // Nothing has come between the look and this.
                         break;
-                    case Decision.DecideElsewhere when !Mistakes.Has(Mistake.LongCommandForgotten):
-                        _ = commands.DecideElsewhereAsync(command);
+                    case Decision.DecideElsewhere when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
+                        _ = commands.ExecuteOnWorkerAsync(command);
                         break;
                     case Decision.Answer answer:
                         Answer(command, answer);
@@ -117,21 +117,21 @@ internal sealed class Proposer(
 
     // Who waits for a key that has a value now is served before anybody who comes later.
     private PendingCommand? Next(bool isFirst) =>
-        (HaveAwaited ? commands.Waits.Next() : null) ?? commands.Take(isSettingsTurn: isFirst);
+        (HaveAwaited ? commands.Blocked.DequeueReady() : null) ?? commands.Dequeue(isSettingsTurn: isFirst);
 
-    private Decision Decide(PendingCommand command, bool isFull)
+    private Decision Validate(PendingCommand command, bool isFull)
     {
         if (_isStopping)
         {
             return Refuse("The node is stopping.");
         }
 
-        switch (reads.Refuse(command.After))
+        switch (reads.CheckLeaderAccess(command.SessionPosition))
         {
             case ReadOutcome.SessionLost:
                 return new Decision.Answer(new WriteResult.SessionLost(), raft.LastIndex); // When what stands here is committed.
             case not null:
-                return new Decision.Answer(new WriteResult.NotLeader(raft.Role == Role.Leader ? null : raft.LeaderHeard));
+                return new Decision.Answer(new WriteResult.NotLeader(raft.Role == Role.Leader ? null : raft.ActiveLeaderId));
         }
 
         // Before the limit: a write that is in the log already must not be told that it was rejected.
@@ -139,12 +139,12 @@ internal sealed class Proposer(
         {
             return row.Fingerprint == command.Fingerprint
                 ? new Decision.Repeat(row.Index)
-                : new Decision.Answer(new WriteResult.OtherWrite(), row.Index);
+                : new Decision.Answer(new WriteResult.IdempotencyConflict(), row.Index);
         }
 
-        if (command.MustCommit && raft.IsAlone)
+        if (command.RequiresCommit && raft.IsIsolated)
         {
-            return Refuse(PendingWrites.TooFewAnswer(raft));
+            return Refuse(PendingWrites.DescribeLostQuorum(raft));
         }
 
         if (isFull)
@@ -158,38 +158,38 @@ internal sealed class Proposer(
             return Decision.Logged; // Settings.
         }
 
-        if (!transaction.IsCurrent(clock.NowMs, command.IsLong ? LongLateMs : LateMs) && !Mistakes.Has(Mistake.StaleDecision))
+        if (!transaction.Validate(clock.NowMs, command.IsLongRunning ? LongLateMs : LateMs) && !BugInjection.IsActive(InjectedBug.SkipsValidation))
         {
-            if (command.IsLong)
+            if (command.IsLongRunning)
             {
-                return command.Decisions < DecisionsMax
+                return command.ExecutionCount < DecisionsMax
                     ? Decision.Elsewhere
                     : Refuse("What the command reads changes faster than it can decide.");
             }
 
-            if (DecideAnew(command, transaction) is { } fault)
+            if (Reexecute(command, transaction) is { } fault)
             {
                 return Refuse(fault);
             }
         }
 
-        return transaction.Changes.Count > 0 ? Decision.Logged
-            : command is { FoundNothing: true, WaitsFor: not null } ? Decision.Waits
-            : new Decision.Answer(new WriteResult.Unchanged(transaction.ReadAt), transaction.ReadAt.Index);
+        return transaction.Writes.Count > 0 ? Decision.Logged
+            : command is { HasEmptyResult: true, BlockingKeys: not null } ? Decision.Waits
+            : new Decision.Answer(new WriteResult.Unchanged(transaction.ReadPosition), transaction.ReadPosition.Index);
 
         static Decision Refuse(string reason) => new Decision.Answer(new WriteResult.Rejected(reason));
     }
 
-    private string? DecideAnew(PendingCommand command, Transaction transaction)
+    private string? Reexecute(PendingCommand command, Transaction transaction)
     {
-        transaction.Repeat(clock.NowMs);
+        transaction.BeginReexecution(clock.NowMs);
         try
         {
-            command.Decide!(transaction);
-            transaction.Pack();
+            command.Execute!(transaction);
+            transaction.PackWrites();
             return null;
         }
-        catch (TooLongException)
+        catch (OffloadRequiredException)
         {
             return "What the command reads has changed, and it takes long now.";
         }
@@ -205,36 +205,36 @@ internal sealed class Proposer(
     {
         if (answer.ReadIndex is not { } index)
         {
-            commands.Answer(command, answer.Result);
+            commands.Complete(command, answer.Result);
             return;
         }
 
-        reads.AddLatest(index, clock.Elapsed, outcome => commands.Answer(command, outcome switch
+        reads.AddLinearizableRead(index, clock.Elapsed, outcome => commands.Complete(command, outcome switch
         {
             ReadOutcome.Ready => answer.Result,
-            ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.LeaderHeard),
+            ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
             _ => new WriteResult.Rejected("Too few followers have said that this node still leads."),
         }));
     }
 
     private Entry MakeEntry(PendingCommand command, long index)
     {
-        var (changes, dropped) = (command.Transaction!.Changes, command.Transaction.Dropped);
-        var entry = command.Transaction.Packed is { } rows ? new Entry { Rows = rows }
+        var (changes, dropped) = (command.Transaction!.Writes, command.Transaction.DroppedCollectionIds);
+        var entry = command.Transaction.PackedWrites is { } rows ? new Entry { PackedRows = rows }
             : changes.Count == 1 ? changes.First()
-            : new Entry { Parts = { changes } };
+            : new Entry { Mutations = { changes } };
         (entry.Index, entry.Term) = (index, raft.Term);
-        foreach (var part in entry.Parts)
+        foreach (var part in entry.Mutations)
         {
             (part.Index, part.Term) = (index, raft.Term);
         }
 
-        entry.Dropped.AddRange(dropped);
+        entry.DroppedCollectionIds.AddRange(dropped);
         entry.WriteQuorum = raft.Settings!.WriteQuorum;
         entry.TimeMs = Math.Max(clock.NowMs, command.Transaction.NowMs); // A clock that is put right may have gone back since it decided.
         (entry.IdempotencyKey, entry.Fingerprint, entry.Writer) = (command.IdempotencyKey ?? "", command.Fingerprint, command.Writer);
         store.Add(entry);
-        commands.Waits.Note(changes);
+        commands.Blocked.SignalKeys(changes);
         command.Transaction = null; // What it has read need not live as long as its client waits.
         Await(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
         return entry;

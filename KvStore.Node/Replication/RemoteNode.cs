@@ -17,7 +17,7 @@ internal interface IPeerConnection
 
     /// <summary>Says that this node lives, and gives up a connection on which nothing has come for long.</summary>
     /// <param name="isLate">The loop itself was held up, so that what has come may not have been read.</param>
-    void LookAtTheTime(bool isLate);
+    void CheckKeepAlive(bool isLate);
 
     /// <summary>Ends it; any thread.</summary>
     void Abort();
@@ -43,21 +43,21 @@ internal sealed class RemoteNode(NodeAddress node)
     public int Format { get; private set; }
 
     /// <summary>Why there is no connection, in words; null when there is one, or when nothing is known of that.</summary>
-    public string? Trouble { get; set; }
+    public string? ConnectionError { get; set; }
 
     /// <summary>Whether that is a fault in somebody's settings, which does not pass when the other node is started.</summary>
-    public bool IsRefusal { get; set; }
+    public bool IsRefused { get; set; }
 
     /// <summary>Whether it was connected since this node's start.</summary>
     public bool WasConnected { get; set; }
 
     /// <summary>The process that is connected: another one may have the same name.</summary>
-    public string? Process { get; set; }
+    public string? ProcessId { get; set; }
 
     /// <summary>The connection that counts; the loop's alone.</summary>
     public IPeerConnection? Connection { get; set; }
 
-    public void Introduced(string? publicUrl, string? redisUrl, int format)
+    public void ApplyHandshake(string? publicUrl, string? redisUrl, int format)
     {
         Format = format;
         _publicUrl = publicUrl ?? _publicUrl;

@@ -32,11 +32,11 @@ internal sealed partial class Replica
             return _appliedAt + pause - now;
         }
 
-        (_appliedAt, _applyFrom) = (now, _random.Next(_options.ApplyEntries / 4, _options.ApplyEntries));
-        var write = _store.BeginApply(target, _options.ApplyEntries, out _isApplying);
+        (_appliedAt, _applyFrom) = (now, _random.Next(_options.MaxApplyEntries / 4, _options.MaxApplyEntries));
+        var write = _store.BeginApply(target, _options.MaxApplyEntries, out _isApplying);
         if (_isApplying)
         {
-            RunElsewhere(write, EndApply);
+            RunOnWorker(write, EndApply);
             return TimeSpan.MaxValue;
         }
 
@@ -48,7 +48,7 @@ internal sealed partial class Replica
     private void EndApply()
     {
         _store.EndApply();
-        _raft.Applied(_store.AppliedIndex);
+        _raft.AppliedTo(_store.AppliedIndex);
         _isApplying = false;
     }
 }

@@ -37,10 +37,10 @@ internal sealed partial class Replica
         _raft = new RaftNode(options, store.StoreId, store.Saved, store.Bounds, random);
         (_clock, _spans) = (new ClusterTime(time), new FollowerSpans(time));
         Statistics = new WriteStatistics([.. options.Nodes.Where(node => node != options.NodeId)], time);
-        Commands = new CommandQueue(options.Limits, store.Newest, _clock, time, output, log);
+        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output, log);
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
-        Proposals = new Proposer(options, _store, _raft, Commands, _writes, _reads, _clock, log);
+        Proposer = new Proposer(options, _store, _raft, Commands, _writes, _reads, _clock, log);
         Tick();
         _status = MakeStatus();
     }
@@ -52,7 +52,7 @@ internal sealed partial class Replica
     public CommandQueue Commands { get; }
 
     /// <summary>Puts that into the log.</summary>
-    public Proposer Proposals { get; }
+    public Proposer Proposer { get; }
 
     /// <summary>What became of the writes; the loop's alone.</summary>
     public WriteStatistics Statistics { get; }
@@ -62,24 +62,24 @@ internal sealed partial class Replica
 
     private TimeSpan Now => _clock.Elapsed;
 
-    /// <summary>Has the next <see cref="Turn"/> begin with something; any thread. If that fails, the node does.</summary>
+    /// <summary>Has the next <see cref="RunIteration"/> begin with something; any thread. If that fails, the node does.</summary>
     public void Post(Action<Replica> action)
     {
         _posted.Enqueue(action);
         _output.Wake();
     }
 
-    /// <summary>Takes a message, which is worked off in the next <see cref="Turn"/>.</summary>
+    /// <summary>Takes a message, which is worked off in the next <see cref="RunIteration"/>.</summary>
     public void Receive(string from, Message message) => _heard.Add(() => _raft.Step(from, message));
 
-    /// <inheritdoc cref="RaftNode.Connected"/>
-    public void Connected(string peer, bool isConnected, int? format = null) =>
-        _heard.Add(() => _raft.Connected(peer, isConnected, format));
+    /// <inheritdoc cref="RaftNode.SetConnected"/>
+    public void SetConnected(string peer, bool isConnected, int? format = null) =>
+        _heard.Add(() => _raft.SetConnected(peer, isConnected, format));
 
     /// <summary>Works off what has come in, with one fsync at most, and hands out messages and answers.</summary>
     /// <returns>After how long it must be called again, unless <see cref="IReplicaOutput.Wake"/> asks for it earlier.</returns>
     /// <exception cref="StorageException">The disk failed: the process must end.</exception>
-    public TimeSpan Turn()
+    public TimeSpan RunIteration()
     {
         for (var endsAt = Now + PostedMax; Now < endsAt && _posted.TryDequeue(out var action);)
         {
@@ -87,33 +87,33 @@ internal sealed partial class Replica
         }
 
         Tick();
-        var delay = Commands.Delay();
-        var takesCommands = delay == TimeSpan.Zero && (!_raft.IsTransferring || Commands.Waiting >= _options.Limits.OpenEntries);
+        var delay = Commands.GetBatchDelay();
+        var takesCommands = delay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
         if (takesCommands)
         {
-            Proposals.Take();
+            Proposer.ProposePending();
         }
 
         _heard.ForEach(static tell => tell());
         _heard.Clear();
-        CarryOut(_raft.Ready());
-        _writes.Look(Now);
-        _reads.Look(Now);
+        ProcessReady(_raft.Ready());
+        _writes.CompleteReady(Now);
+        _reads.CompleteReady(Now);
         Flush();
         var wait = Shorter(Apply(), PublishStatus());
         wait = Shorter(wait, Shorter(_raft.NextTimer, Shorter(_writes.NextDeadline, _reads.NextDeadline)) - Now);
         wait = delay > TimeSpan.Zero ? Shorter(wait, delay) : wait;
-        return wait < TimeSpan.Zero || !_posted.IsEmpty || (takesCommands && Proposals.HaveSome) ? TimeSpan.Zero : wait;
+        return wait < TimeSpan.Zero || !_posted.IsEmpty || (takesCommands && Proposer.HasPending) ? TimeSpan.Zero : wait;
     }
 
     /// <summary>Waits until a session may read here: what it reads in <paramref name="complete"/> holds what it has seen.</summary>
-    public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) => _reads.Add(after, Now, complete);
+    public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) => _reads.AddSessionRead(after, Now, complete);
 
     /// <summary>Waits until what was read at the end of the log is certain: it is committed, and this node still leads (Rule 14).</summary>
     /// <param name="read">Up to here the log was read, in this step of the loop.</param>
     public void ConfirmLatest(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
     {
-        var refusal = _reads.Refuse(after);
+        var refusal = _reads.CheckLeaderAccess(after);
         if (refusal == ReadOutcome.NotLeader)
         {
             complete(ReadOutcome.NotLeader);
@@ -121,22 +121,22 @@ internal sealed partial class Replica
         }
 
         // What a session has seen is lost when what stands in its place is committed.
-        _reads.AddLatest(
+        _reads.AddLinearizableRead(
             refusal is null ? read.Index : _raft.LastIndex, Now,
             outcome => complete(outcome == ReadOutcome.Ready ? refusal ?? outcome : outcome));
     }
 
     /// <summary>Waits until something is so, or for so long. Called on the loop.</summary>
-    /// <param name="isSo">Asked after each step.</param>
-    public void Await(Func<RaftNode, bool> isSo, TimeSpan patience, Action complete) =>
-        _reads.Add(() => isSo(_raft) ? ReadOutcome.Ready : null, Now + patience, _ => complete());
+    /// <param name="condition">Asked after each step.</param>
+    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
+        _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
 
     /// <summary>
     /// The next changes from an index on, in the order of the log, as far as they are committed and everything up to there is visible here.
     /// Called on the loop.
     /// </summary>
     /// <returns>What reads them, on any other thread. It returns null when the log does not reach back so far.</returns>
-    public Func<IReadOnlyList<Entry>?> FindChanges(long from)
+    public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
         var last = _raft.ApplicableIndex;
         if (from < _raft.FirstIndex || from > last)
@@ -144,7 +144,7 @@ internal sealed partial class Replica
             return () => from > last ? [] : null;
         }
 
-        var read = _store.FindEntries(from);
+        var read = _store.PrepareEntryRead(from);
         return () => read() is { } entries ? [.. entries.TakeWhile(entry => entry.Index <= last)] : null;
     }
 
@@ -164,22 +164,22 @@ internal sealed partial class Replica
     /// <summary>The process ends: whoever waits is answered, and no more writes are taken.</summary>
     public void Stop()
     {
-        Proposals.Stop();
-        _writes.End("The node is stopping.");
-        _reads.End();
+        Proposer.Stop();
+        _writes.CompleteAllAsUnknown("The node is stopping.");
+        _reads.Stop();
     }
 
-    /// <summary>After the last <see cref="Turn"/>: ends the snapshots that are on their way, which would keep the store open.</summary>
+    /// <summary>After the last <see cref="RunIteration"/>: ends the snapshots that are on their way, which would keep the store open.</summary>
     public void CloseSnapshots() => Array.ForEach([.. _snapshots.Keys], CloseSnapshot);
 
     private void Flush()
     {
         _output.Flush();
-        Commands.Flush();
+        Commands.FlushCompletions();
     }
 
     // If the work fails, the disk has: the node ends.
-    private void RunElsewhere(Action work, Action then) => _ = _output.RunAsync(
+    private void RunOnWorker(Action work, Action then) => _ = _output.RunOnWorkerAsync(
         () =>
         {
             try
@@ -192,7 +192,7 @@ internal sealed partial class Replica
                 Post(_ => ExceptionDispatchInfo.Throw(e));
             }
         },
-        isLong: false);
+        isLongRunning: false);
 
     private static TimeSpan Shorter(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
@@ -214,14 +214,14 @@ internal sealed partial class Replica
     }
 
     // The log is changed, messages leave while it is written, and what says that it is on disk leaves after the fsync (DURABLE).
-    private void CarryOut(Ready ready)
+    private void ProcessReady(Ready ready)
     {
         _clock.Offset = _raft.ClockOffset;
         foreach (var (what, text) in ready.Events)
         {
             if (what is RaftEvent.Leading or RaftEvent.Following)
             {
-                (_leaderSince, LedSince) = (_time.GetUtcNow(), _time.GetTimestamp());
+                (_leaderSince, LeaderKnownAt) = (_time.GetUtcNow(), _time.GetTimestamp());
             }
 
             var isWarning = what is RaftEvent.StoppedLeading or RaftEvent.Truncated or RaftEvent.TransferFailed
@@ -232,7 +232,7 @@ internal sealed partial class Replica
         }
 
         PublishStatus(); // Before other nodes hear of a new leader: their clients come at once.
-        foreach (var change in ready.Log)
+        foreach (var change in ready.LogChanges)
         {
             Change(change);
         }
@@ -243,14 +243,14 @@ internal sealed partial class Replica
         }
 
         var now = _time.GetTimestamp();
-        foreach (var progress in ready.Progress)
+        foreach (var progress in ready.ProgressUpdates)
         {
-            Statistics.Progressed(progress, now);
+            Statistics.OnProgress(progress, now);
         }
 
-        foreach (var (_, from, to, _) in ready.Progress.Where(static progress => progress.IsVisible))
+        foreach (var (_, from, to, _) in ready.ProgressUpdates.Where(static progress => progress.IsVisible))
         {
-            _writes.Look(from, to); // Now that the story of each write says who has acknowledged it.
+            _writes.CompleteAcknowledged(from, to); // Now that the story of each write says who has acknowledged it.
         }
 
         foreach (var (to, message) in ready.Messages)
@@ -259,24 +259,24 @@ internal sealed partial class Replica
         }
 
         Flush();
-        if (ready.StoreId is { } storeId)
+        if (ready.NewStoreId is { } storeId)
         {
-            _store.Rename(storeId);
+            _store.SetStoreId(storeId);
         }
 
         var committedAt = Now;
-        var isSynced = _store.Commit(ready.State, isSynced: !(Mistakes.Has(Mistake.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader));
+        var isSynced = _store.Commit(ready.HardState, sync: !(BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader));
         var syncTime = Now - committedAt;
-        _spans.Persisted();
+        _spans.OnPersisted();
         var persistedAt = _time.GetTimestamp();
-        foreach (var index in ready.Visible)
+        foreach (var index in ready.NewlyVisible)
         {
-            _store.Show(index);
-            Statistics.At(index)?.Persisted(persistedAt);
-            _spans.Visible(index);
+            _store.MakeVisible(index);
+            Statistics.FindByIndex(index)?.OnPersisted(persistedAt);
+            _spans.OnVisible(index);
         }
 
-        foreach (var (to, message) in ready.Responses)
+        foreach (var (to, message) in ready.MessagesAfterSync)
         {
             Send(to, message);
         }
@@ -297,22 +297,22 @@ internal sealed partial class Replica
                 _writes.Truncate(cut.LastIndex);
                 _spans.Truncate(cut.LastIndex);
                 break;
-            case LogChange.Configure own:
+            case LogChange.AppendConfig own:
                 _store.AppendConfig(own.Index, own.Term, _clock.NowMs);
                 break;
-            case LogChange.Append { Message: var message, From: var first }:
+            case LogChange.Append { Message: var message, FirstIndex: var first }:
                 // Decoded once, and stored as it came.
-                var sent = (SentEntries)message.Payload!;
-                foreach (var entry in Batch.Parser.ParseFrom(sent.Batch).Entries.Skip((int)(first - message.First)))
+                var sent = (EntriesPayload)message.Payload!;
+                foreach (var entry in EntryBatch.Parser.ParseFrom(sent.Batch).Entries.Skip((int)(first - message.FirstIndex)))
                 {
                     _store.Add(entry);
                 }
 
-                _store.AppendRow(new LogSlice(message.First, message.Count, sent.Batch).Between(first, message.Last));
-                _spans.Arrived(sent.Traced, message as AppendEntries, first);
+                _store.AppendRow(new LogSlice(message.FirstIndex, message.Count, sent.Batch).Slice(first, message.LastIndex));
+                _spans.OnEntriesReceived(sent.Traced, message as AppendEntries, first);
                 break;
-            case LogChange.Install install:
-                _store.TakeSnapshot((SnapshotPart)install.Part.Payload!);
+            case LogChange.InstallChunk install:
+                _store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
                 break;
         }
     }
@@ -322,17 +322,17 @@ internal sealed partial class Replica
     {
         if (message is EntriesMessage { Count: > 0 } entries)
         {
-            var batch = _store.ReadLog(entries.First, entries.Last);
-            var traced = message is AppendEntries append ? Statistics.Sent(to, append) : [];
-            entries.Payload = new SentEntries { Batch = batch, Traced = { traced } };
-            entries.Bytes = batch.Length;
+            var batch = _store.ReadLog(entries.FirstIndex, entries.LastIndex);
+            var traced = message is AppendEntries append ? Statistics.OnSent(to, append) : [];
+            entries.Payload = new EntriesPayload { Batch = batch, Traced = { traced } };
+            entries.PayloadBytes = batch.Length;
         }
         else if (message is InstallSnapshot part)
         {
-            if (part.Number == 0)
+            if (part.ChunkNumber == 0)
             {
                 CloseSnapshot(to);
-                _snapshots[to] = new(_store.OpenSnapshot(_options.Limits.MessageBytes), RunElsewhere, read => _output.Send(to, read));
+                _snapshots[to] = new(_store.OpenSnapshot(_options.Limits.MaxMessageBytes), RunOnWorker, read => _output.Send(to, read));
             }
 
             _snapshots[to].Send(part);

@@ -47,7 +47,7 @@ internal sealed class SnapshotSender(SnapshotReader reader, Action<Action, Actio
         {
             lock (_reading)
             {
-                part.Payload = _isOver ? null : reader.Read();
+                part.Payload = _isOver ? null : reader.ReadChunk();
             }
         },
         SendOldest);
@@ -60,7 +60,7 @@ internal sealed class SnapshotSender(SnapshotReader reader, Action<Action, Actio
         }
 
         var part = _parts.Dequeue();
-        part.IsLast = ((SnapshotPart)part.Payload!).IsLast;
+        part.IsLast = ((SnapshotChunk)part.Payload!).IsLast;
         send(part);
         if (part.IsLast)
         {

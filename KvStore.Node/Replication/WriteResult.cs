@@ -16,10 +16,10 @@ internal abstract record WriteResult
     internal abstract record Logged(long Version, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
 
     /// <summary>W followers have acknowledged it. When committed, it survives every failover.</summary>
-    /// <param name="IsRepetition">Whether it was in the log already, under its idempotency key.</param>
+    /// <param name="IsDuplicate">Whether it was in the log already, under its idempotency key.</param>
     /// <param name="Lag">The simulated lag that it had to wait for.</param>
     internal sealed record Success(
-        long Version, long Term, int ReplicatedTo, int WriteQuorum, bool IsCommitted, bool IsRepetition, TimeSpan Lag)
+        long Version, long Term, int ReplicatedTo, int WriteQuorum, bool IsCommitted, bool IsDuplicate, TimeSpan Lag)
         : Logged(Version, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>It may stay or vanish.</summary>
@@ -37,7 +37,7 @@ internal abstract record WriteResult
     internal sealed record Unchanged(LogPosition At) : WriteResult;
 
     /// <summary>The idempotency key names another write; nothing was logged.</summary>
-    internal sealed record OtherWrite : WriteResult;
+    internal sealed record IdempotencyConflict : WriteResult;
 
     /// <summary>What the client's session has seen is not in the log: it was lost in a failover. Nothing was logged.</summary>
     internal sealed record SessionLost : WriteResult;

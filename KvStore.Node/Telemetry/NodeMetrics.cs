@@ -18,7 +18,7 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     /// <summary>Begins to measure.</summary>
     /// <param name="term">The node's term, and whether it leads.</param>
     /// <param name="lags">By follower, while this node leads: how many entries it does not show yet, and the age of the oldest.</param>
-    public void Observe(Func<(long Term, bool IsLeader)> term, Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> lags)
+    public void CreateInstruments(Func<(long Term, bool IsLeader)> term, Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> lags)
     {
         _duration = _meter.CreateHistogram(
             "kvstore.write.duration", "s", "From a write's arrival to its answer, by kvstore.outcome.", advice: Seconds);
@@ -37,7 +37,7 @@ internal sealed class NodeMetrics(IMeterFactory factory)
 
     /// <summary>A write has its answer. Called in its request, whose trace becomes the figures' example.</summary>
     /// <param name="lag">Of a successful one: the simulated lag that it had to wait for.</param>
-    public void Answered(string outcome, TimeSpan duration, TimeSpan lag)
+    public void RecordWrite(string outcome, TimeSpan duration, TimeSpan lag)
     {
         _duration?.Record(duration.TotalSeconds, new KeyValuePair<string, object?>("kvstore.outcome", outcome));
         if (outcome == "success")

@@ -7,7 +7,7 @@ namespace KvStore.Node.Transport;
 /// <summary>A connection as a stream, for what takes nothing else, and reads and writes asynchronously. It ends with the stream.</summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
-    private const int UnreadBytesMax = 64 << 10;
+    private const int MaxUnsentBytes = 64 << 10;
 
     private readonly Stream _input = connection.Transport.Input.AsStream();
     private readonly Stream _output = connection.Transport.Output.AsStream();
@@ -39,7 +39,7 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
             await using var cancel = cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
             await Task.Factory.StartNew(
                 () => socket.Connect(endpoint), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-            return new ConnectionStream(new SocketConnection(socket, poller, UnreadBytesMax));
+            return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
         }
         catch
         {

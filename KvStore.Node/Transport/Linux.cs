@@ -6,7 +6,7 @@ namespace KvStore.Node.Transport;
 internal static unsafe partial class Linux
 {
     /// <summary>Nothing to read, or no room to write: an event will tell.</summary>
-    public const int Again = 11;
+    public const int WouldBlock = 11;
 
     /// <summary>A signal came between.</summary>
     public const int Interrupted = 4;
@@ -23,40 +23,40 @@ internal static unsafe partial class Linux
     /// <summary>Each change is told once, so that a socket is registered once for its life.</summary>
     public const uint EdgeTriggered = 1u << 31;
 
-    public const int Add = 1;
-    public const int Delete = 2;
+    public const int EpollAdd = 1;
+    public const int EpollDelete = 2;
 
     private const int CloseOnExec = 0x80000;
-    private const int DoNotWait = 0x40;
+    private const int DontWait = 0x40;
     private const int NoSignal = 0x4000;
 
     /// <summary>How long an event is, and where its data begin: the structure is packed on x86-64 alone.</summary>
-    public static readonly (int Bytes, int DataAt) Event = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? (12, 4) : (16, 8);
+    public static readonly (int Bytes, int DataAt) EpollEventLayout = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? (12, 4) : (16, 8);
 
     public static int CreateEpoll() => epoll_create1(CloseOnExec);
 
     /// <summary>Makes a file whose only use is to wake who waits for it.</summary>
-    public static int CreateWaker() => eventfd(0, CloseOnExec | 0x800);
+    public static int CreateEventFd() => eventfd(0, CloseOnExec | 0x800);
 
     /// <param name="data">Comes with each event of the file.</param>
-    public static int Control(int epoll, int operation, int file, uint events = 0, long data = 0)
+    public static int EpollControl(int epoll, int operation, int fd, uint events = 0, long data = 0)
     {
-        var change = stackalloc byte[Event.Bytes];
-        (*(uint*)change, *(long*)(change + Event.DataAt)) = (events, data);
-        return epoll_ctl(epoll, operation, file, change);
+        var epollEvent = stackalloc byte[EpollEventLayout.Bytes];
+        (*(uint*)epollEvent, *(long*)(epollEvent + EpollEventLayout.DataAt)) = (events, data);
+        return epoll_ctl(epoll, operation, fd, epollEvent);
     }
 
-    public static int Wait(int epoll, byte* events, int max, int milliseconds) => epoll_wait(epoll, events, max, milliseconds);
+    public static int EpollWait(int epoll, byte* events, int max, int milliseconds) => epoll_wait(epoll, events, max, milliseconds);
 
-    public static void Wake(int waker)
+    public static void SignalEventFd(int eventFd)
     {
         var one = 1L;
-        _ = write(waker, &one, sizeof(long));
+        _ = write(eventFd, &one, sizeof(long));
     }
 
-    public static int Receive(int socket, Span<byte> bytes) => (int)recv(socket, bytes, bytes.Length, DoNotWait);
+    public static int Receive(int socket, Span<byte> bytes) => (int)recv(socket, bytes, bytes.Length, DontWait);
 
-    public static int Send(int socket, ReadOnlySpan<byte> bytes) => (int)send(socket, bytes, bytes.Length, DoNotWait | NoSignal);
+    public static int Send(int socket, ReadOnlySpan<byte> bytes) => (int)send(socket, bytes, bytes.Length, DontWait | NoSignal);
 
     [LibraryImport("libc", EntryPoint = "close")]
     public static partial int Close(int file);

@@ -7,7 +7,7 @@ namespace KvStore.Node.Transport;
 /// <summary>A connection whose socket is read and written by the thread that has something to do with it.</summary>
 internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, IThreadPoolWorkItem
 {
-    private static long _made;
+    private static long _lastId;
 
     private readonly Socket _socket;
     private readonly SocketReader _input;
@@ -18,14 +18,14 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
 
     /// <summary>Takes a connected socket, on which the runtime has waited for nothing: it would go on looking at it.</summary>
     /// <param name="poller">Waits for it, and runs what has waited for it.</param>
-    /// <param name="unreadBytesMax">What may wait to be sent before a flush waits for the other side to read.</param>
-    public SocketConnection(Socket socket, Poller poller, int unreadBytesMax)
+    /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
+    public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes)
     {
-        (_socket, _poller, File) = (socket, poller, (int)socket.Handle);
+        (_socket, _poller, FileDescriptor) = (socket, poller, (int)socket.Handle);
         socket.NoDelay = true;
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true); // Who is silent for days may be gone.
         (LocalEndPoint, RemoteEndPoint, ConnectionClosed) = (socket.LocalEndPoint, socket.RemoteEndPoint, _closed.Token);
-        (_input, _output) = (new SocketReader(this), new SocketWriter(this, unreadBytesMax));
+        (_input, _output) = (new SocketReader(this), new SocketWriter(this, maxUnsentBytes));
         (Transport, Application) = (this, this);
         Features.Set(this);
         poller.Add(this);
@@ -36,16 +36,16 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     public PipeWriter Output => _output;
 
     /// <summary>The socket, as the system knows it.</summary>
-    public int File { get; }
+    public int FileDescriptor { get; }
 
-    /// <summary>Names it for ever. Another may get the same <see cref="File"/> while an event of this one is on its way.</summary>
-    public long Number { get; } = Interlocked.Increment(ref _made);
+    /// <summary>Names it for ever. Another may get the same <see cref="FileDescriptor"/> while an event of this one is on its way.</summary>
+    public long Id { get; } = Interlocked.Increment(ref _lastId);
 
     /// <summary>
     /// Whether this thread may go on with what has come: it is the connection's own, or one that waits for no other sockets. Else it has
     /// only sent something, and its own sockets wait.
     /// </summary>
-    public bool IsAtHome => Poller.OfThisThread is not { } here || here == _poller;
+    public bool CanContinueInline => Poller.Current is not { } here || here == _poller;
 
     /// <summary>Has another thread wait for it from now on.</summary>
     public void MoveTo(Poller poller)
@@ -56,16 +56,16 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     }
 
     /// <summary>Has the connection's thread look whether there is something to read.</summary>
-    public void Wake() => _poller.Post(this);
+    public void ScheduleRead() => _poller.Post(this);
 
-    void IThreadPoolWorkItem.Execute() => _input.Look();
+    void IThreadPoolWorkItem.Execute() => _input.TryCompleteRead();
 
     /// <summary>Something has changed: on the connection's own thread.</summary>
-    public void Ready(uint events)
+    public void OnEvents(uint events)
     {
         if ((events & Linux.Writable) != 0)
         {
-            _output.SendWaiting();
+            _output.OnWritable();
         }
 
         if ((events & Linux.HungUp) != 0 && !_closed.IsCancellationRequested)
@@ -73,7 +73,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
             ThreadPool.UnsafeQueueUserWorkItem(static closed => closed.Cancel(), _closed, preferLocal: false);
         }
 
-        _input.Ready((events & Linux.HungUp) != 0);
+        _input.OnReadable((events & Linux.HungUp) != 0);
     }
 
     /// <summary>Ends it at once. Whoever waits for it hears of that on its own thread.</summary>
@@ -83,7 +83,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         {
             if (_isClosed == 0)
             {
-                _output.Abandon();
+                _output.Abort();
                 Shutdown();
             }
         }
@@ -94,7 +94,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     {
         _input.Complete();
         _output.Complete();
-        await _output.Sent;
+        await _output.Drained;
         lock (_closed)
         {
             if (Interlocked.Exchange(ref _isClosed, 1) == 1)
@@ -105,7 +105,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
             _poller.Remove(this);
             Shutdown();
             _input.Close();
-            _output.Abandon();
+            _output.Abort();
             _socket.Dispose(); // From here on the system may give the file's number to another.
         }
 

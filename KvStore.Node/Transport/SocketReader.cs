@@ -14,53 +14,53 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     private const int BufferBytes = 16 << 10;
 
     private readonly Lock _gate = new();
-    private ManualResetValueTaskSourceCore<ReadResult> _waiting;
+    private ManualResetValueTaskSourceCore<ReadResult> _pendingRead;
     private byte[]? _buffer;
     private int _start; // Of what is not consumed.
     private int _end;
-    private ReadOnlySequence<byte> _shown; // What the reader has seen last.
+    private ReadOnlySequence<byte> _lastResultBuffer; // What the reader has seen last.
     private Exception? _error;
-    private bool _isWaiting;
-    private bool _hasNew; // Something that the reader has not examined.
+    private bool _isReadPending;
+    private bool _hasUnexaminedData; // Something that the reader has not examined.
     private bool _isReadable; // There may be more in the socket.
     private bool _isCanceled;
     private bool _isHungUp;
-    private bool _hasEnded;
+    private bool _isCompleted;
     private bool _isClosed;
 
     /// <summary>An event has come for the socket.</summary>
-    public void Ready(bool isHungUp)
+    public void OnReadable(bool isHungUp)
     {
         lock (_gate)
         {
             (_isReadable, _isHungUp) = (true, _isHungUp || isHungUp);
         }
 
-        Look();
+        TryCompleteRead();
     }
 
     /// <summary>Reads if somebody waits for it, who then goes on in this thread.</summary>
-    public void Look()
+    public void TryCompleteRead()
     {
         ReadResult result;
         lock (_gate)
         {
-            if (!_isWaiting || !(TryReceive() || _hasNew || _isCanceled || _hasEnded))
+            if (!_isReadPending || !(TryReceive() || _hasUnexaminedData || _isCanceled || _isCompleted))
             {
                 return;
             }
 
-            _isWaiting = false;
-            result = Take();
+            _isReadPending = false;
+            result = CreateResult();
         }
 
         if (_error is null)
         {
-            _waiting.SetResult(result);
+            _pendingRead.SetResult(result);
         }
         else
         {
-            _waiting.SetException(_error);
+            _pendingRead.SetException(_error);
         }
     }
 
@@ -69,28 +69,28 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         cancellationToken.ThrowIfCancellationRequested();
         lock (_gate)
         {
-            if (socket.IsAtHome && (_isCanceled || _hasNew || _hasEnded))
+            if (socket.CanContinueInline && (_isCanceled || _hasUnexaminedData || _isCompleted))
             {
-                return _error is null ? new(Take()) : ValueTask.FromException<ReadResult>(_error);
+                return _error is null ? new(CreateResult()) : ValueTask.FromException<ReadResult>(_error);
             }
 
-            _waiting.Reset();
-            _isWaiting = true;
-            if (_isCanceled || _hasNew || _hasEnded || _isReadable)
+            _pendingRead.Reset();
+            _isReadPending = true;
+            if (_isCanceled || _hasUnexaminedData || _isCompleted || _isReadable)
             {
-                socket.Wake(); // After this thread's other sockets, or on another thread.
+                socket.ScheduleRead(); // After this thread's other sockets, or on another thread.
             }
         }
 
-        return cancellationToken.CanBeCanceled ? ReadAsync(new(this, _waiting.Version), cancellationToken) : new(this, _waiting.Version);
+        return cancellationToken.CanBeCanceled ? ReadAsync(new(this, _pendingRead.Version), cancellationToken) : new(this, _pendingRead.Version);
     }
 
     public override bool TryRead(out ReadResult result)
     {
         lock (_gate)
         {
-            var isThere = _hasNew || _isCanceled || _hasEnded;
-            result = isThere && _error is null ? Take() : default;
+            var isThere = _hasUnexaminedData || _isCanceled || _isCompleted;
+            result = isThere && _error is null ? CreateResult() : default;
             return isThere && _error is null;
         }
     }
@@ -99,13 +99,13 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
 
     public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
     {
-        var first = _shown.GetOffset(_shown.Start);
-        _start += (int)(_shown.GetOffset(consumed) - first);
-        _hasNew = _shown.GetOffset(examined) - first < _shown.Length;
-        _shown = default;
+        var first = _lastResultBuffer.GetOffset(_lastResultBuffer.Start);
+        _start += (int)(_lastResultBuffer.GetOffset(consumed) - first);
+        _hasUnexaminedData = _lastResultBuffer.GetOffset(examined) - first < _lastResultBuffer.Length;
+        _lastResultBuffer = default;
         if (_start == _end)
         {
-            Release();
+            ReturnBuffer();
         }
     }
 
@@ -114,19 +114,19 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         lock (_gate)
         {
             _isCanceled = true;
-            if (!_isWaiting)
+            if (!_isReadPending)
             {
                 return;
             }
         }
 
-        if (Poller.OfThisThread is null)
+        if (Poller.Current is null)
         {
-            socket.Wake();
+            socket.ScheduleRead();
         }
         else
         {
-            Look(); // Whoever answers in a thread that waits for sockets goes on there, for one short reply.
+            TryCompleteRead(); // Whoever answers in a thread that waits for sockets goes on there, for one short reply.
         }
     }
 
@@ -134,7 +134,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     {
         lock (_gate)
         {
-            _hasEnded = true;
+            _isCompleted = true;
         }
     }
 
@@ -143,22 +143,22 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     {
         lock (_gate)
         {
-            (_isClosed, _hasEnded) = (true, true);
-            Release();
-            if (_isWaiting)
+            (_isClosed, _isCompleted) = (true, true);
+            ReturnBuffer();
+            if (_isReadPending)
             {
-                socket.Wake();
+                socket.ScheduleRead();
             }
         }
     }
 
-    ReadResult IValueTaskSource<ReadResult>.GetResult(short token) => _waiting.GetResult(token);
+    ReadResult IValueTaskSource<ReadResult>.GetResult(short token) => _pendingRead.GetResult(token);
 
-    ValueTaskSourceStatus IValueTaskSource<ReadResult>.GetStatus(short token) => _waiting.GetStatus(token);
+    ValueTaskSourceStatus IValueTaskSource<ReadResult>.GetStatus(short token) => _pendingRead.GetStatus(token);
 
     void IValueTaskSource<ReadResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _waiting.OnCompleted(continuation, state, token, flags);
+        _pendingRead.OnCompleted(continuation, state, token, flags);
 
     private async ValueTask<ReadResult> ReadAsync(ValueTask<ReadResult> read, CancellationToken cancellationToken)
     {
@@ -168,10 +168,10 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         return result;
     }
 
-    private ReadResult Take()
+    private ReadResult CreateResult()
     {
-        _shown = _buffer is null ? ReadOnlySequence<byte>.Empty : new(_buffer, _start, _end - _start);
-        var result = new ReadResult(_shown, _isCanceled, _hasEnded);
+        _lastResultBuffer = _buffer is null ? ReadOnlySequence<byte>.Empty : new(_buffer, _start, _end - _start);
+        var result = new ReadResult(_lastResultBuffer, _isCanceled, _isCompleted);
         _isCanceled = false;
         return result;
     }
@@ -179,16 +179,16 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     // Whether something came, or the end of it.
     private bool TryReceive()
     {
-        if (!_isReadable || _hasEnded || _isClosed)
+        if (!_isReadable || _isCompleted || _isClosed)
         {
             return false;
         }
 
-        MakeRoom();
-        var count = Linux.Receive(socket.File, _buffer.AsSpan(_end));
+        EnsureBufferSpace();
+        var count = Linux.Receive(socket.FileDescriptor, _buffer.AsSpan(_end));
         if (count > 0)
         {
-            (_end, _hasNew) = (_end + count, true);
+            (_end, _hasUnexaminedData) = (_end + count, true);
             _isReadable = _isHungUp || _end == _buffer!.Length; // If it had more room, the socket was empty: the next will be told.
             return true;
         }
@@ -197,20 +197,20 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         _isReadable = error == Linux.Interrupted;
         if (_start == _end)
         {
-            Release();
+            ReturnBuffer();
         }
 
-        if (error is Linux.Again or Linux.Interrupted)
+        if (error is Linux.WouldBlock or Linux.Interrupted)
         {
             return false;
         }
 
-        _hasEnded = true;
+        _isCompleted = true;
         _error = error == 0 ? null : new ConnectionResetException($"The connection has broken: {Marshal.GetPInvokeErrorMessage(error)}.");
         return true;
     }
 
-    private void MakeRoom()
+    private void EnsureBufferSpace()
     {
         var unread = _end - _start;
         if (_buffer is null)
@@ -221,12 +221,12 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         {
             var larger = ArrayPool<byte>.Shared.Rent(Math.Max(BufferBytes, 2 * unread));
             _buffer.AsSpan(_start, unread).CopyTo(larger);
-            Release();
+            ReturnBuffer();
             (_buffer, _end) = (larger, unread);
         }
     }
 
-    private void Release()
+    private void ReturnBuffer()
     {
         if (_buffer is { } buffer)
         {

@@ -6,17 +6,17 @@ namespace KvStore.Node.Transport;
 /// </summary>
 internal sealed class SocketThreads : IDisposable
 {
-    private const int Max = 8;
-    private const int TurnBytesMax = 64 << 10; // Decoded in a fraction of a millisecond.
+    private const int MaxThreads = 8;
+    private const int MaxInlineBytes = 64 << 10; // Decoded in a fraction of a millisecond.
 
     private readonly Poller[] _pollers;
-    private volatile bool _isEnding;
+    private volatile bool _isStopping;
     private int _next;
 
-    /// <param name="isUsed">Whether there are any; without them the runtime's sockets call the thread pool.</param>
-    public SocketThreads(bool isUsed)
+    /// <param name="isEnabled">Whether there are any; without them the runtime's sockets call the thread pool.</param>
+    public SocketThreads(bool isEnabled)
     {
-        _pollers = [.. Enumerable.Range(0, isUsed ? Math.Clamp(Environment.ProcessorCount / 2, 1, Max) : 0).Select(_ => new Poller())];
+        _pollers = [.. Enumerable.Range(0, isEnabled ? Math.Clamp(Environment.ProcessorCount / 2, 1, MaxThreads) : 0).Select(_ => new Poller())];
         foreach (var poller in _pollers)
         {
             new Thread(() => Run(poller)) { Name = "sockets", IsBackground = true }.UnsafeStart();
@@ -24,10 +24,10 @@ internal sealed class SocketThreads : IDisposable
     }
 
     /// <summary>Whether it takes so long to read so many bytes that it must not be done on one of them.</summary>
-    public static bool IsLong(long bytes) => bytes > TurnBytesMax;
+    public static bool ExceedsInlineLimit(long bytes) => bytes > MaxInlineBytes;
 
     /// <summary>The one that waits for the next connection.</summary>
-    public Poller Next() => _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
+    public Poller NextPoller() => _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
 
     /// <summary>Has one of them do something, such as to answer the clients of one batch.</summary>
     public void Post(IThreadPoolWorkItem work)
@@ -38,20 +38,20 @@ internal sealed class SocketThreads : IDisposable
         }
         else
         {
-            Next().Post(work);
+            NextPoller().Post(work);
         }
     }
 
     /// <summary>Ends them, without waiting for that: it may be one of them that calls.</summary>
     public void Dispose()
     {
-        _isEnding = true;
+        _isStopping = true;
         Array.ForEach(_pollers, static poller => poller.Wake());
     }
 
     private void Run(Poller poller)
     {
-        while (!_isEnding)
+        while (!_isStopping)
         {
             poller.Wait(Timeout.InfiniteTimeSpan);
         }

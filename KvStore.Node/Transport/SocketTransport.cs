@@ -10,9 +10,9 @@ namespace KvStore.Node.Transport;
 /// change of threads. (Linux alone.)
 /// </summary>
 /// <param name="threads">Wait for the sockets.</param>
-/// <param name="unreadBytesMax">What may wait to be sent on a connection before a flush waits for the other side to read.</param>
+/// <param name="maxUnsentBytes">What may wait to be sent on a connection before a flush waits for the other side to read.</param>
 /// <param name="pools">Makes the memory that Kestrel writes its answers to.</param>
-internal sealed class SocketTransport(SocketThreads threads, int unreadBytesMax, IMemoryPoolFactory<byte> pools)
+internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
 {
     public MemoryPool<byte> MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
@@ -36,7 +36,7 @@ internal sealed class SocketTransport(SocketThreads threads, int unreadBytesMax,
         {
             socket.Bind(endpoint);
             socket.Listen(512);
-            return new(new Listener(socket, Serve));
+            return new(new Listener(socket, CreateConnection));
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
         {
@@ -45,16 +45,16 @@ internal sealed class SocketTransport(SocketThreads threads, int unreadBytesMax,
         }
     }
 
-    private SocketConnection Serve(Socket client)
+    private SocketConnection CreateConnection(Socket client)
     {
-        var connection = new SocketConnection(client, threads.Next(), unreadBytesMax);
+        var connection = new SocketConnection(client, threads.NextPoller(), maxUnsentBytes);
         connection.Features.Set<IMemoryPoolFeature>(this);
         return connection;
     }
 
     private sealed class Listener(Socket socket, Func<Socket, ConnectionContext> serve) : IConnectionListener
     {
-        private static readonly TimeSpan FaultPause = TimeSpan.FromMilliseconds(10);
+        private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
 
         public EndPoint EndPoint { get; } = socket.LocalEndPoint!;
 
@@ -79,7 +79,7 @@ internal sealed class SocketTransport(SocketThreads threads, int unreadBytesMax,
                 catch (SocketException)
                 {
                     client?.Dispose(); // It was gone before it was served; or this process has no files left, until another is gone.
-                    await Task.Delay(FaultPause, cancellationToken);
+                    await Task.Delay(AcceptRetryDelay, cancellationToken);
                 }
             }
         }

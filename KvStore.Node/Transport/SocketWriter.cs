@@ -8,28 +8,28 @@ namespace KvStore.Node.Transport;
 /// Writes to a socket in the thread that flushes. What the system does not take at once waits, and leaves when it has room; a flush waits
 /// only while that is too much.
 /// </summary>
-/// <param name="waitingBytesMax">How much may wait.</param>
-internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax) : PipeWriter, IValueTaskSource<FlushResult>
+/// <param name="maxUnsentBytes">How much may wait.</param>
+internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes) : PipeWriter, IValueTaskSource<FlushResult>
 {
     private const int BufferBytes = 4 << 10;
     private const int LargeBufferBytes = 64 << 10;
 
     private readonly Lock _gate = new();
-    private readonly Queue<ArraySegment<byte>> _waiting = new(); // Written before what is in the buffer.
-    private readonly TaskCompletionSource _sent = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private ManualResetValueTaskSourceCore<FlushResult> _flush;
+    private readonly Queue<ArraySegment<byte>> _unsent = new(); // Written before what is in the buffer.
+    private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private ManualResetValueTaskSourceCore<FlushResult> _pendingFlush;
     private byte[]? _buffer; // Of who writes; all else is under the lock.
     private int _written;
     private long _unflushed;
-    private long _waitingBytes;
-    private int _sentOfFirst;
-    private bool _isFlushing;
+    private long _unsentBytes;
+    private int _firstSegmentOffset;
+    private bool _isFlushPending;
     private bool _isCanceled;
     private bool _isComplete;
     private bool _isBroken;
 
     /// <summary>Ends when everything is sent that was written before the end, or the connection has broken.</summary>
-    public Task Sent => _sent.Task;
+    public Task Drained => _drained.Task;
 
     public override bool CanGetUnflushedBytes => true;
 
@@ -42,7 +42,7 @@ internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax)
             var bytes = Math.Max(sizeHint, _buffer is null ? BufferBytes : LargeBufferBytes);
             lock (_gate)
             {
-                Enqueue();
+                EnqueueBuffer();
             }
 
             _buffer = ArrayPool<byte>.Shared.Rent(bytes);
@@ -64,46 +64,46 @@ internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax)
         lock (_gate)
         {
             Flush();
-            if (_waitingBytes <= waitingBytesMax || _isCanceled)
+            if (_unsentBytes <= maxUnsentBytes || _isCanceled)
             {
-                return new(Result());
+                return new(CreateResult());
             }
 
-            _flush.Reset();
-            _isFlushing = true;
-            return new(this, _flush.Version);
+            _pendingFlush.Reset();
+            _isFlushPending = true;
+            return new(this, _pendingFlush.Version);
         }
     }
 
     /// <summary>The system has room again: on the connection's own thread.</summary>
-    public void SendWaiting()
+    public void OnWritable()
     {
         FlushResult result;
         lock (_gate)
         {
-            if (_waitingBytes > 0)
+            if (_unsentBytes > 0)
             {
                 Send();
             }
 
-            if (!_isFlushing || _waitingBytes > waitingBytesMax / 2)
+            if (!_isFlushPending || _unsentBytes > maxUnsentBytes / 2)
             {
                 return;
             }
 
-            _isFlushing = false;
-            result = Result();
+            _isFlushPending = false;
+            result = CreateResult();
         }
 
-        _flush.SetResult(result);
+        _pendingFlush.SetResult(result);
     }
 
     /// <summary>Nothing more can be sent. Whoever waits hears of it by the event that follows.</summary>
-    public void Abandon()
+    public void Abort()
     {
         lock (_gate)
         {
-            Break();
+            MarkBroken();
         }
     }
 
@@ -112,15 +112,15 @@ internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax)
         lock (_gate)
         {
             _isCanceled = true;
-            if (!_isFlushing)
+            if (!_isFlushPending)
             {
                 return;
             }
 
-            _isFlushing = false;
+            _isFlushPending = false;
         }
 
-        _flush.SetResult(Result());
+        _pendingFlush.SetResult(CreateResult());
     }
 
     public override void Complete(Exception? exception = null)
@@ -135,15 +135,15 @@ internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax)
         }
     }
 
-    FlushResult IValueTaskSource<FlushResult>.GetResult(short token) => _flush.GetResult(token);
+    FlushResult IValueTaskSource<FlushResult>.GetResult(short token) => _pendingFlush.GetResult(token);
 
-    ValueTaskSourceStatus IValueTaskSource<FlushResult>.GetStatus(short token) => _flush.GetStatus(token);
+    ValueTaskSourceStatus IValueTaskSource<FlushResult>.GetStatus(short token) => _pendingFlush.GetStatus(token);
 
     void IValueTaskSource<FlushResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
-        _flush.OnCompleted(continuation, state, token, flags);
+        _pendingFlush.OnCompleted(continuation, state, token, flags);
 
-    private FlushResult Result()
+    private FlushResult CreateResult()
     {
         var result = new FlushResult(_isCanceled, _isBroken);
         _isCanceled = false;
@@ -153,69 +153,69 @@ internal sealed class SocketWriter(SocketConnection socket, int waitingBytesMax)
     private void Flush()
     {
         _unflushed = 0;
-        Enqueue();
+        EnqueueBuffer();
         Send();
         if (_isBroken)
         {
-            Break(); // What some write all the same: no event would come for it.
+            MarkBroken(); // What some write all the same: no event would come for it.
         }
     }
 
     // From here on what is written is not of who writes.
-    private void Enqueue()
+    private void EnqueueBuffer()
     {
         if (_buffer is { } buffer)
         {
-            (_buffer, _waitingBytes) = (null, _waitingBytes + _written);
-            _waiting.Enqueue(new(buffer, 0, _written));
+            (_buffer, _unsentBytes) = (null, _unsentBytes + _written);
+            _unsent.Enqueue(new(buffer, 0, _written));
             _written = 0;
         }
     }
 
     private void Send()
     {
-        while (!_isBroken && _waiting.TryPeek(out var first))
+        while (!_isBroken && _unsent.TryPeek(out var first))
         {
-            var left = first.AsSpan(_sentOfFirst);
-            var count = left.IsEmpty ? 0 : Linux.Send(socket.File, left);
+            var left = first.AsSpan(_firstSegmentOffset);
+            var count = left.IsEmpty ? 0 : Linux.Send(socket.FileDescriptor, left);
             if (count < 0)
             {
                 var error = Marshal.GetLastPInvokeError();
-                if (error == Linux.Again)
+                if (error == Linux.WouldBlock)
                 {
                     return;
                 }
 
                 if (error != Linux.Interrupted)
                 {
-                    Break();
+                    MarkBroken();
                 }
             }
             else if (count == left.Length)
             {
-                ArrayPool<byte>.Shared.Return(_waiting.Dequeue().Array!);
-                (_sentOfFirst, _waitingBytes) = (0, _waitingBytes - count);
+                ArrayPool<byte>.Shared.Return(_unsent.Dequeue().Array!);
+                (_firstSegmentOffset, _unsentBytes) = (0, _unsentBytes - count);
             }
             else
             {
-                (_sentOfFirst, _waitingBytes) = (_sentOfFirst + count, _waitingBytes - count);
+                (_firstSegmentOffset, _unsentBytes) = (_firstSegmentOffset + count, _unsentBytes - count);
             }
         }
 
         if (_isComplete)
         {
-            _sent.TrySetResult();
+            _drained.TrySetResult();
         }
     }
 
-    private void Break()
+    private void MarkBroken()
     {
-        (_isBroken, _waitingBytes) = (true, 0);
-        while (_waiting.TryDequeue(out var chunk))
+        (_isBroken, _unsentBytes) = (true, 0);
+        while (_unsent.TryDequeue(out var chunk))
         {
             ArrayPool<byte>.Shared.Return(chunk.Array!);
         }
 
-        _sent.TrySetResult();
+        _drained.TrySetResult();
     }
 }

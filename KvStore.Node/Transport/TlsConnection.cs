@@ -8,25 +8,25 @@ namespace KvStore.Node.Transport;
 /// <remarks>It reads ahead, since to give up a read of an <see cref="SslStream"/> costs an exception, and whoever is woken does so.</remarks>
 internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
 {
-    private const int UnreadBytesMax = 64 << 10;
-    private const byte Handshake = 22; // How a record of that type begins (RFC 8446, section 5.1). No request in plain text begins so.
+    private const int MaxUnreadBytes = 64 << 10;
+    private const byte HandshakeRecordType = 22; // How a record of that type begins (RFC 8446, section 5.1). No request in plain text begins so.
 
-    private static readonly TimeSpan HandshakePatience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
 
     private readonly ConnectionContext _connection;
-    private readonly Pipe _received = Make(UnreadBytesMax);
+    private readonly Pipe _received = CreatePipe(MaxUnreadBytes);
     private readonly Pipe _sent;
     private readonly Task _sending;
     private Task _receiving = Task.CompletedTask;
 
     /// <param name="certificate">What the client is shown.</param>
-    /// <param name="refusal">What a client reads that does not begin with TLS.</param>
-    /// <param name="unsentBytesMax">What may wait to be sent before a flush waits for the other side to read.</param>
-    public TlsConnection(ConnectionContext connection, SslStreamCertificateContext certificate, byte[] refusal, int unsentBytesMax)
+    /// <param name="plaintextError">What a client reads that does not begin with TLS.</param>
+    /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
+    public TlsConnection(ConnectionContext connection, SslStreamCertificateContext certificate, byte[] plaintextError, int maxUnsentBytes)
     {
-        (_connection, _sent, Transport, ConnectionClosed) = (connection, Make(unsentBytesMax), this, connection.ConnectionClosed);
+        (_connection, _sent, Transport, ConnectionClosed) = (connection, CreatePipe(maxUnsentBytes), this, connection.ConnectionClosed);
         (LocalEndPoint, RemoteEndPoint) = (connection.LocalEndPoint, connection.RemoteEndPoint);
-        _sending = SendAsync(certificate, refusal);
+        _sending = SendAsync(certificate, plaintextError);
     }
 
     public PipeReader Input => _received.Reader;
@@ -46,32 +46,32 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         await base.DisposeAsync();
     }
 
-    private static Pipe Make(int bytesMax) => new(new PipeOptions(
+    private static Pipe CreatePipe(int maxBytes) => new(new PipeOptions(
         readerScheduler: PipeScheduler.Inline, writerScheduler: PipeScheduler.Inline, useSynchronizationContext: false,
-        pauseWriterThreshold: bytesMax, resumeWriterThreshold: bytesMax / 2));
+        pauseWriterThreshold: maxBytes, resumeWriterThreshold: maxBytes / 2));
 
-    private async Task SendAsync(SslStreamCertificateContext certificate, byte[] refusal)
+    private async Task SendAsync(SslStreamCertificateContext certificate, byte[] plaintextError)
     {
         try
         {
-            using var limited = new CancellationTokenSource(HandshakePatience);
-            var first = await _connection.Transport.Input.ReadAsync(limited.Token);
-            var isTls = !first.Buffer.IsEmpty && first.Buffer.FirstSpan[0] == Handshake;
+            using var timeout = new CancellationTokenSource(HandshakeTimeout);
+            var first = await _connection.Transport.Input.ReadAsync(timeout.Token);
+            var isTls = !first.Buffer.IsEmpty && first.Buffer.FirstSpan[0] == HandshakeRecordType;
             _connection.Transport.Input.AdvanceTo(first.Buffer.Start);
             if (!isTls)
             {
-                await _connection.Transport.Output.WriteAsync(refusal);
+                await _connection.Transport.Output.WriteAsync(plaintextError);
                 await _received.Writer.CompleteAsync();
                 return;
             }
 
-            await using var secure = new SslStream(new ConnectionStream(_connection), leaveInnerStreamOpen: true);
+            await using var tls = new SslStream(new ConnectionStream(_connection), leaveInnerStreamOpen: true);
             await Task.Yield(); // To sign takes long, and this thread has other clients.
-            await secure.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, limited.Token);
+            await tls.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, timeout.Token);
 
-            _receiving = ReceiveAsync(secure);
-            await _sent.Reader.CopyToAsync(secure);
-            await secure.ShutdownAsync();
+            _receiving = ReceiveAsync(tls);
+            await _sent.Reader.CopyToAsync(tls);
+            await tls.ShutdownAsync();
         }
         catch (Exception e)
         {
@@ -83,11 +83,11 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         }
     }
 
-    private async Task ReceiveAsync(SslStream secure)
+    private async Task ReceiveAsync(SslStream tls)
     {
         try
         {
-            await secure.CopyToAsync(_received.Writer);
+            await tls.CopyToAsync(_received.Writer);
             await _received.Writer.CompleteAsync();
         }
         catch (Exception e)

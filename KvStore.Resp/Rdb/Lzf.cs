@@ -6,7 +6,7 @@ internal static class Lzf
     private const int CopiesFrom = 32; // Lower numbers say how many bytes follow as they are, less one.
 
     /// <exception cref="RdbException">It does not come to so many bytes.</exception>
-    public static byte[] Unpack(ReadOnlySpan<byte> packed, int length)
+    public static byte[] Decompress(ReadOnlySpan<byte> packed, int length)
     {
         var (bytes, at) = (new byte[length], 0);
         while (!packed.IsEmpty)

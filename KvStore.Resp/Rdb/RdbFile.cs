@@ -3,23 +3,23 @@ namespace KvStore.Resp.Rdb;
 /// <summary>A key with what it holds.</summary>
 /// <param name="Payload">The value as <c>DUMP</c> gives it; null when that is too long for <c>RESTORE</c>.</param>
 /// <param name="Value">Null when the store has no such values.</param>
-/// <param name="EndsAtMs">In milliseconds since 1970; 0 for never.</param>
-internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long EndsAtMs)
+/// <param name="ExpiresAtMs">In milliseconds since 1970; 0 for never.</param>
+internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
 {
-    private const int PayloadMax = (8 << 20) - (16 << 10); // A request to a node has at most 8 MiB.
+    private const int MaxPayloadBytes = (8 << 20) - (16 << 10); // A request to a node has at most 8 MiB.
 
-    public static RdbKey Of(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long endsAtMs) =>
-        new(name, payload.Length <= PayloadMax ? payload : null, TryRead(() => RdbPayload.Read(payload, long.MaxValue)), endsAtMs);
+    public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs) =>
+        new(name, payload.Length <= MaxPayloadBytes ? payload : null, TryRead(() => RdbPayload.Read(payload, long.MaxValue)), expiresAtMs);
 
     /// <summary>Reads a key whose name and value come next.</summary>
     /// <param name="version">Of the formats.</param>
-    public static RdbKey Read(byte type, RdbInput input, ushort version, long endsAtMs)
+    public static RdbKey Read(byte type, RdbReader input, ushort version, long expiresAtMs)
     {
         var name = input.ReadString();
-        input.Keep();
+        input.BeginCapture();
         var value = TryRead(() => RdbValue.Read(type, input));
-        ReadOnlyMemory<byte>? payload = input.Kept(PayloadMax) is { } kept ? RdbPayload.Wrap(type, kept.Span, version).AsMemory() : null;
-        return new RdbKey(name, payload, value, endsAtMs);
+        ReadOnlyMemory<byte>? payload = input.EndCapture(MaxPayloadBytes) is { } kept ? RdbPayload.Wrap(type, kept.Span, version).AsMemory() : null;
+        return new RdbKey(name, payload, value, expiresAtMs);
     }
 
     private static RdbValue? TryRead(Func<RdbValue> read)
@@ -28,7 +28,7 @@ internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? P
         {
             return read();
         }
-        catch (UnknownTypeException)
+        catch (UnsupportedRdbTypeException)
         {
             return null; // Whoever is sent the payload says so as well.
         }
@@ -37,23 +37,23 @@ internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? P
 
 /// <summary>Reads an RDB file, which is also what a replica is sent first.</summary>
 /// <param name="database">Whose keys are wanted.</param>
-internal sealed class RdbFile(RdbInput input, int database)
+internal sealed class RdbFile(RdbReader input, int database)
 {
     /// <summary>How many keys the database has, more or less, once the first one was read; 0 when the file does not say.</summary>
-    public long Count { get; private set; }
+    public long EstimatedKeyCount { get; private set; }
 
     /// <summary>The other databases that have keys, and how many.</summary>
-    public SortedDictionary<int, long> Others { get; } = [];
+    public SortedDictionary<int, long> OtherDatabases { get; } = [];
 
     /// <summary>The source of each library of functions.</summary>
     public List<ReadOnlyMemory<byte>> Functions { get; } = [];
 
     /// <summary>The keys, which are read as they are asked for.</summary>
     /// <exception cref="RdbException">The file is damaged, or newer than this program.</exception>
-    public IEnumerable<RdbKey> Keys()
+    public IEnumerable<RdbKey> ReadKeys()
     {
-        input.BeginSum();
-        var (version, current, endsAtMs) = (ReadVersion(), 0, 0L);
+        input.BeginChecksum();
+        var (version, current, expiresAtMs) = (ReadVersion(), 0, 0L);
         for (var code = input.ReadByte(); code != 0xFF; code = input.ReadByte())
         {
             switch (code)
@@ -62,13 +62,13 @@ internal sealed class RdbFile(RdbInput input, int database)
                     current = (int)input.ReadLength();
                     break;
                 case 0xFD:
-                    endsAtMs = 1_000 * (long)(uint)input.ReadNumber(sizeof(int));
+                    expiresAtMs = 1_000 * (long)(uint)input.ReadInteger(sizeof(int));
                     break;
                 case 0xFC:
-                    endsAtMs = input.ReadNumber(sizeof(long));
+                    expiresAtMs = input.ReadInteger(sizeof(long));
                     break;
                 case 0xFB:
-                    Count = (long)input.ReadLength() is var count && current == database ? count : Count;
+                    EstimatedKeyCount = (long)input.ReadLength() is var count && current == database ? count : EstimatedKeyCount;
                     input.ReadLength(); // How many of them end.
                     break;
                 case 0xFA: // What is good to know, such as the server's version.
@@ -93,24 +93,24 @@ internal sealed class RdbFile(RdbInput input, int database)
                     input.ReadLength();
                     break;
                 default:
-                    var key = RdbKey.Read(code, input, version, endsAtMs);
-                    endsAtMs = 0;
+                    var key = RdbKey.Read(code, input, version, expiresAtMs);
+                    expiresAtMs = 0;
                     if (current == database)
                     {
                         yield return key;
                     }
                     else
                     {
-                        Others[current] = Others.GetValueOrDefault(current) + 1;
+                        OtherDatabases[current] = OtherDatabases.GetValueOrDefault(current) + 1;
                     }
 
                     break;
             }
         }
 
-        var sum = input.Sum();
+        var sum = input.GetChecksum();
         RdbException.ThrowIf(
-            version > 4 && input.ReadNumber(sizeof(long)) is not 0 and var wanted && (ulong)wanted != sum,
+            version > 4 && input.ReadInteger(sizeof(long)) is not 0 and var wanted && (ulong)wanted != sum,
             "The data is damaged: its checksum is wrong");
     }
 

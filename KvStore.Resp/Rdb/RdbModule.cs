@@ -9,7 +9,7 @@ internal static class RdbModule
 
     /// <summary>Reads it to its end.</summary>
     /// <returns>The name of the module's type.</returns>
-    public static string Skip(RdbInput input)
+    public static string Skip(RdbReader input)
     {
         var id = input.ReadLength();
         for (var part = input.ReadLength(); part != 0; part = input.ReadLength())
@@ -17,8 +17,8 @@ internal static class RdbModule
             _ = part switch
             {
                 1 or 2 => (long)input.ReadLength(),
-                3 => input.ReadNumber(sizeof(float)),
-                4 => input.ReadNumber(sizeof(double)),
+                3 => input.ReadInteger(sizeof(float)),
+                4 => input.ReadInteger(sizeof(double)),
                 5 => input.ReadString().Length,
                 _ => throw new RdbException(),
             };

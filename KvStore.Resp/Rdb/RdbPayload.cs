@@ -22,7 +22,7 @@ internal static class RdbPayload
     public static Crc64ParameterSet Checksum { get; } = Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
 
     /// <summary>Whether it is whole, whatever is in it.</summary>
-    public static bool IsWhole(ReadOnlySpan<byte> payload) =>
+    public static bool HasValidChecksum(ReadOnlySpan<byte> payload) =>
         payload.Length >= TailBytes && Crc64.HashToUInt64(Checksum, payload[..^sizeof(ulong)])
             == BinaryPrimitives.ReadUInt64LittleEndian(payload[^sizeof(ulong)..]);
 
@@ -40,10 +40,10 @@ internal static class RdbPayload
     }
 
     /// <exception cref="RdbException">It holds something else.</exception>
-    public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long bytesMax)
+    public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
     {
-        var (input, sources) = (new RdbInput(payload[..^TailBytes], bytesMax), new List<ReadOnlyMemory<byte>>());
-        while (input.At < payload.Length - TailBytes)
+        var (input, sources) = (new RdbReader(payload[..^TailBytes], maxBytes), new List<ReadOnlyMemory<byte>>());
+        while (input.Position < payload.Length - TailBytes)
         {
             RdbException.ThrowIf(input.ReadByte() != LibraryCode);
             sources.Add(input.ReadString());
@@ -52,10 +52,10 @@ internal static class RdbPayload
         return sources;
     }
 
-    /// <param name="bytesMax">How much the value may come to.</param>
+    /// <param name="maxBytes">How much the value may come to.</param>
     /// <inheritdoc cref="RdbValue.Read"/>
-    public static RdbValue Read(ReadOnlyMemory<byte> payload, long bytesMax) => payload.Length == TailBytes ? throw new RdbException()
-        : RdbValue.Read(payload.Span[0], new RdbInput(payload[1..^TailBytes], bytesMax));
+    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes) => payload.Length == TailBytes ? throw new RdbException()
+        : RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^TailBytes], maxBytes));
 
     /// <summary>Makes one of what stands in an RDB file.</summary>
     public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) => Seal([type, .. value], version);
@@ -79,13 +79,13 @@ internal static class RdbPayload
             return Wrap(15, output.WrittenSpan, StreamVersion);
         }
 
-        if (value.Elements.Exists(field => field.EndsAtMs > 0))
+        if (value.Elements.Exists(field => field.ExpiresAtMs > 0))
         {
             WriteFieldsThatEnd(output, value.Elements);
             return Wrap(24, output.WrittenSpan, FieldEndVersion);
         }
 
-        if (value.Kind != ValueKind.String)
+        if (value.Type != DataType.String)
         {
             WriteLength(output, (ulong)value.Elements.Count);
         }
@@ -93,22 +93,22 @@ internal static class RdbPayload
         foreach (var element in value.Elements)
         {
             WriteString(output, element.Name.Span);
-            if (value.Kind == ValueKind.Hash)
+            if (value.Type == DataType.Hash)
             {
                 WriteString(output, element.Value.Span);
             }
-            else if (value.Kind == ValueKind.SortedSet)
+            else if (value.Type == DataType.SortedSet)
             {
                 WriteScore(output, element.Score);
             }
         }
 
-        return Wrap(value.Kind switch
+        return Wrap(value.Type switch
         {
-            ValueKind.List => 1,
-            ValueKind.Set => 2,
-            ValueKind.SortedSet => 3,
-            ValueKind.Hash => 4,
+            DataType.List => 1,
+            DataType.Set => 2,
+            DataType.SortedSet => 3,
+            DataType.Hash => 4,
             _ => 0,
         }, output.WrittenSpan, Version);
     }
@@ -154,18 +154,18 @@ internal static class RdbPayload
     private static void WriteId(ArrayBufferWriter<byte> output, StreamId id)
     {
         WriteLength(output, id.Ms);
-        WriteLength(output, id.Number);
+        WriteLength(output, id.Sequence);
     }
 
     // The earliest end stands first, and before each field how much later it ends, and 1.
     private static void WriteFieldsThatEnd(ArrayBufferWriter<byte> output, List<RdbElement> fields)
     {
-        var firstMs = fields.Where(field => field.EndsAtMs > 0).Min(field => field.EndsAtMs);
+        var firstMs = fields.Where(field => field.ExpiresAtMs > 0).Min(field => field.ExpiresAtMs);
         WriteNumber(output, firstMs);
         WriteLength(output, (ulong)fields.Count);
         foreach (var field in fields)
         {
-            WriteLength(output, field.EndsAtMs == 0 ? 0 : (ulong)(field.EndsAtMs - firstMs + 1));
+            WriteLength(output, field.ExpiresAtMs == 0 ? 0 : (ulong)(field.ExpiresAtMs - firstMs + 1));
             WriteString(output, field.Name.Span);
             WriteString(output, field.Value.Span);
         }
@@ -176,7 +176,7 @@ internal static class RdbPayload
         WriteLength(output, (ulong)((stream.Entries.Count + EntriesInPack - 1) / EntriesInPack));
         foreach (var entries in stream.Entries.Chunk(EntriesInPack))
         {
-            var (first, pack) = (entries[0].Id, new ListPack());
+            var (first, pack) = (entries[0].Id, new ListPackWriter());
             pack.Add(entries.Length); // None of them is deleted, no field is that of all, and here ends the first element.
             pack.Add(0);
             pack.Add(0);
@@ -185,14 +185,14 @@ internal static class RdbPayload
             {
                 pack.Add(0);
                 pack.Add((long)(id.Ms - first.Ms));
-                pack.Add((long)(id.Number - first.Number));
-                pack.Add(entry.Parts.Count / 2);
-                foreach (var part in entry.Parts)
+                pack.Add((long)(id.Sequence - first.Sequence));
+                pack.Add(entry.FieldsAndValues.Count / 2);
+                foreach (var part in entry.FieldsAndValues)
                 {
                     pack.Add(part.Span);
                 }
 
-                pack.Add(entry.Parts.Count + 4);
+                pack.Add(entry.FieldsAndValues.Count + 4);
             }
 
             WriteString(output, first.ToBytes());
@@ -208,29 +208,29 @@ internal static class RdbPayload
         }
     }
 
-    private static void WriteGroup(ArrayBufferWriter<byte> output, RdbGroup group)
+    private static void WriteGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group)
     {
         WriteString(output, group.Name.Span);
-        WriteId(output, StreamId.Read(group.State.LastId.Span));
+        WriteId(output, StreamId.Read(group.State.LastDeliveredId.Span));
 
         // What a consumer has given back belongs to nobody, which this form cannot say: so the first one has it.
         var owners = group.Consumers.ConvertAll(consumer => UnsafeByteOperations.UnsafeWrap(consumer.Name));
         var first = owners.FirstOrDefault(ByteString.Empty);
-        var owned = group.Given.ToLookup(given => given.Value.Consumer.IsEmpty ? first : given.Value.Consumer, KeyComparer.Instance);
+        var owned = group.PendingEntries.ToLookup(given => given.Value.Consumer.IsEmpty ? first : given.Value.Consumer, KeyComparer.Instance);
         var given = owners.SelectMany(owner => owned[owner]).OrderBy(given => given.Key).ToList();
         WriteLength(output, (ulong)given.Count);
         foreach (var (id, entry) in given)
         {
             output.Write(id.ToBytes());
-            WriteNumber(output, entry.GivenMs);
-            WriteLength(output, (ulong)entry.TimesGiven);
+            WriteNumber(output, entry.DeliveryTimeMs);
+            WriteLength(output, (ulong)entry.DeliveryCount);
         }
 
         WriteLength(output, (ulong)group.Consumers.Count);
         foreach (var (name, state) in group.Consumers)
         {
             WriteString(output, name.Span);
-            WriteNumber(output, state.SeenMs);
+            WriteNumber(output, state.SeenTimeMs);
             var own = owned[UnsafeByteOperations.UnsafeWrap(name)].ToList();
             WriteLength(output, (ulong)own.Count);
             own.ForEach(entry => output.Write(entry.Key.ToBytes()));

@@ -4,20 +4,20 @@ using KvStore.Storage.Types;
 namespace KvStore.Resp.Rdb;
 
 /// <summary>Consumers who share a stream, and what they were given.</summary>
-internal sealed record RdbGroup(
-    ReadOnlyMemory<byte> Name, StreamGroup State, Dictionary<StreamId, PendingEntry> Given,
-    List<(ReadOnlyMemory<byte> Name, StreamConsumer State)> Consumers);
+internal sealed record RdbConsumerGroup(
+    ReadOnlyMemory<byte> Name, ConsumerGroupState State, Dictionary<StreamId, PendingEntry> PendingEntries,
+    List<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers);
 
 /// <summary>What a stream consists of.</summary>
-/// <param name="Added">How many entries it ever had; null when the form does not say.</param>
+/// <param name="EntriesAdded">How many entries it ever had; null when the form does not say.</param>
 internal sealed record RdbStream(
-    List<(StreamId Id, StreamEntry Entry)> Entries, StreamId LastId, StreamId DeletedId, long? Added, List<RdbGroup> Groups)
+    List<(StreamId Id, StreamEntry Entry)> Entries, StreamId LastId, StreamId MaxDeletedId, long? EntriesAdded, List<RdbConsumerGroup> Groups)
 {
     private const int IsDeleted = 1;
     private const int HasFieldsOfFirst = 2;
 
     /// <param name="version">1 is that of Redis 5, 2 of 7.0, 3 of 7.2, 4 of 8.6, and 5 of 8.8.</param>
-    public static RdbStream Read(RdbInput input, int version)
+    public static RdbStream Read(RdbReader input, int version)
     {
         var entries = new List<(StreamId Id, StreamEntry Entry)>();
         for (var packs = input.ReadLength(); packs > 0; packs--)
@@ -35,7 +35,7 @@ internal sealed record RdbStream(
         }
 
         RdbException.ThrowIf((entries.Count > 0 && entries[^1].Id > lastId) || added < entries.Count);
-        var groups = new List<RdbGroup>();
+        var groups = new List<RdbConsumerGroup>();
         for (var left = input.ReadLength(); left > 0; left--)
         {
             groups.Add(ReadGroup(input, version));
@@ -50,27 +50,27 @@ internal sealed record RdbStream(
     }
 
     // The first element counts the entries and names some fields, which most entries have, and then do not name again.
-    private static IEnumerable<(StreamId Id, StreamEntry Entry)> ReadPack(RdbInput input)
+    private static IEnumerable<(StreamId Id, StreamEntry Entry)> ReadPack(RdbReader input)
     {
         var key = input.ReadString().Span;
         RdbException.ThrowIf(key.Length != StreamId.Bytes);
         var first = StreamId.Read(key);
-        using var parts = Packed.ReadListPack(input).GetEnumerator();
+        using var parts = CompactEncodings.ReadListPack(input).GetEnumerator();
         var count = Number() + Number();
         var fields = Take(Number());
         Number(); // The end of the first element.
         for (; count > 0; count--)
         {
             var flags = Number();
-            var id = new StreamId(first.Ms + (ulong)Number(), first.Number + (ulong)Number());
+            var id = new StreamId(first.Ms + (ulong)Number(), first.Sequence + (ulong)Number());
             var all = (flags & HasFieldsOfFirst) != 0
                 ? fields.SelectMany(field => new[] { field, Next() }).ToList()
                 : Take(2 * Number());
             Number(); // How many elements it has, for those who come from behind.
-            input.Spend(all.Sum(part => (long)part.Length)); // One long name may be that of many fields.
+            input.ChargeBytes(all.Sum(part => (long)part.Length)); // One long name may be that of many fields.
             if ((flags & IsDeleted) == 0)
             {
-                yield return (id, new StreamEntry { Parts = { all.Select(UnsafeByteOperations.UnsafeWrap) } });
+                yield return (id, new StreamEntry { FieldsAndValues = { all.Select(UnsafeByteOperations.UnsafeWrap) } });
             }
         }
 
@@ -90,27 +90,27 @@ internal sealed record RdbStream(
         }
     }
 
-    private static StreamId ReadId(RdbInput input) => new(input.ReadLength(), input.ReadLength());
+    private static StreamId ReadId(RdbReader input) => new(input.ReadLength(), input.ReadLength());
 
-    private static RdbGroup ReadGroup(RdbInput input, int version)
+    private static RdbConsumerGroup ReadGroup(RdbReader input, int version)
     {
         var (name, lastId) = (input.ReadString(), ReadId(input));
-        var state = new StreamGroup { LastId = ByteString.CopyFrom(lastId.ToBytes()), Read = version > 1 ? (long)input.ReadLength() : -1 };
+        var state = new ConsumerGroupState { LastDeliveredId = ByteString.CopyFrom(lastId.ToBytes()), EntriesRead = version > 1 ? (long)input.ReadLength() : -1 };
         var given = new Dictionary<StreamId, PendingEntry>();
         for (var left = input.ReadLength(); left > 0; left--)
         {
-            input.Spend(RdbInput.ElementBytes);
-            var (id, givenMs) = (StreamId.Read(input.Read(StreamId.Bytes).Span), input.ReadNumber(sizeof(long)));
-            given[id] = new PendingEntry { GivenMs = givenMs, TimesGiven = (long)input.ReadLength() };
+            input.ChargeBytes(RdbReader.ElementOverheadBytes);
+            var (id, givenMs) = (StreamId.Read(input.Read(StreamId.Bytes).Span), input.ReadInteger(sizeof(long)));
+            given[id] = new PendingEntry { DeliveryTimeMs = givenMs, DeliveryCount = (long)input.ReadLength() };
         }
 
-        var consumers = new List<(ReadOnlyMemory<byte> Name, StreamConsumer State)>();
+        var consumers = new List<(ReadOnlyMemory<byte> Name, ConsumerState State)>();
         for (var left = input.ReadLength(); left > 0; left--)
         {
-            input.Spend(RdbInput.ElementBytes);
-            var (consumerName, seenMs) = (input.ReadString(), input.ReadNumber(sizeof(long)));
-            var activeMs = version > 2 ? Math.Max(0, input.ReadNumber(sizeof(long))) : seenMs;
-            consumers.Add((consumerName, new StreamConsumer { SeenMs = seenMs, ActiveMs = activeMs }));
+            input.ChargeBytes(RdbReader.ElementOverheadBytes);
+            var (consumerName, seenMs) = (input.ReadString(), input.ReadInteger(sizeof(long)));
+            var activeMs = version > 2 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenMs;
+            consumers.Add((consumerName, new ConsumerState { SeenTimeMs = seenMs, ActiveTimeMs = activeMs }));
             var consumer = UnsafeByteOperations.UnsafeWrap(consumerName);
             for (var own = input.ReadLength(); own > 0; own--)
             {
@@ -124,11 +124,11 @@ internal sealed record RdbStream(
             input.Read(StreamId.Bytes); // Entries that their consumers have given back.
         }
 
-        return new RdbGroup(name, state, given, consumers);
+        return new RdbConsumerGroup(name, state, given, consumers);
     }
 
     // What Redis knows of producers that name their entries, to add none twice.
-    private static void SkipProducers(RdbInput input)
+    private static void SkipProducers(RdbReader input)
     {
         input.ReadLength(); // For how long it remembers them,
         input.ReadLength(); // and how many.

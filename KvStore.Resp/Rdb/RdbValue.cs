@@ -6,74 +6,74 @@ namespace KvStore.Resp.Rdb;
 /// <summary>An element of a list, a member, or a field; a string is one element.</summary>
 /// <param name="Value">Of a field.</param>
 /// <param name="Score">Of a member of a sorted set.</param>
-/// <param name="EndsAtMs">When a field ends, in milliseconds since 1970; 0 for never.</param>
+/// <param name="ExpiresAtMs">When a field ends, in milliseconds since 1970; 0 for never.</param>
 internal readonly record struct RdbElement(
-    ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value = default, double Score = 0, long EndsAtMs = 0);
+    ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value = default, double Score = 0, long ExpiresAtMs = 0);
 
 /// <summary>What a key holds, as Redis and Valkey write it.</summary>
 /// <param name="Elements">Those of all but a stream.</param>
 /// <param name="Stream">Null for all else.</param>
-internal sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbStream? Stream = null)
+internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStream? Stream = null)
 {
     private const int ContainerOfOne = 1;
 
     /// <summary>Reads a value in any of the forms that there were since Redis 2.4.</summary>
     /// <param name="type">The number of the form.</param>
-    /// <exception cref="UnknownTypeException">The store has no such values; it was read to its end.</exception>
+    /// <exception cref="UnsupportedRdbTypeException">The store has no such values; it was read to its end.</exception>
     /// <exception cref="RdbException">It is damaged, too large, or of a later form.</exception>
-    public static RdbValue Read(byte type, RdbInput input) => type switch
+    public static RdbValue Read(byte type, RdbReader input) => type switch
     {
-        0 => new(ValueKind.String, [new(input.ReadString())]),
+        0 => new(DataType.String, [new(input.ReadString())]),
         1 => List(input.ReadStrings(input.ReadLength())),
-        10 => List(Packed.ReadZipList(input)),
-        14 => List(Repeat(input, Packed.ReadZipList)),
+        10 => List(CompactEncodings.ReadZipList(input)),
+        14 => List(Repeat(input, CompactEncodings.ReadZipList)),
         18 => List(Repeat(input, ReadNode)),
         2 => Set(input.ReadStrings(input.ReadLength())),
-        11 => Set(Packed.ReadIntegers(input)),
-        20 => Set(Packed.ReadListPack(input)),
+        11 => Set(CompactEncodings.ReadIntSet(input)),
+        20 => Set(CompactEncodings.ReadListPack(input)),
         4 => Hash(Repeat(input, static input => input.ReadStrings(2))),
-        9 => Hash(Packed.ReadZipMap(input)),
-        13 => Hash(Packed.ReadZipList(input)),
-        16 => Hash(Packed.ReadListPack(input)),
-        22 => Of(ValueKind.Hash, Repeat(input, ReadFieldOfValkey)),
-        24 => Of(ValueKind.Hash, ReadFields(input)),
-        25 => Of(ValueKind.Hash, ReadPackedFields(input)),
-        3 => Of(ValueKind.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: ReadScore(input))))),
-        5 => Of(ValueKind.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: input.ReadDouble())))),
-        12 => SortedSet(Packed.ReadZipList(input)),
-        17 => SortedSet(Packed.ReadListPack(input)),
+        9 => Hash(CompactEncodings.ReadZipMap(input)),
+        13 => Hash(CompactEncodings.ReadZipList(input)),
+        16 => Hash(CompactEncodings.ReadListPack(input)),
+        22 => Of(DataType.Hash, Repeat(input, ReadFieldOfValkey)),
+        24 => Of(DataType.Hash, ReadFields(input)),
+        25 => Of(DataType.Hash, ReadPackedFields(input)),
+        3 => Of(DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: ReadScore(input))))),
+        5 => Of(DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: input.ReadDouble())))),
+        12 => SortedSet(CompactEncodings.ReadZipList(input)),
+        17 => SortedSet(CompactEncodings.ReadListPack(input)),
         15 => Of(RdbStream.Read(input, version: 1)),
         19 => Of(RdbStream.Read(input, version: 2)),
         21 => Of(RdbStream.Read(input, version: 3)),
         26 => Of(RdbStream.Read(input, version: 4)),
         27 => Of(RdbStream.Read(input, version: 5)),
-        7 => throw new UnknownTypeException($"values of the module {RdbModule.Skip(input)}"),
+        7 => throw new UnsupportedRdbTypeException($"values of the module {RdbModule.Skip(input)}"),
         28 => throw SkipArray(input),
         _ => throw new RdbException($"The store does not know values of the type {type}"),
     };
 
     private static RdbValue List(IEnumerable<ReadOnlyMemory<byte>> values) =>
-        Of(ValueKind.List, values.Select(value => new RdbElement(value)));
+        Of(DataType.List, values.Select(value => new RdbElement(value)));
 
     private static RdbValue Set(IEnumerable<ReadOnlyMemory<byte>> members) =>
-        Of(ValueKind.Set, members.Select(member => new RdbElement(member)));
+        Of(DataType.Set, members.Select(member => new RdbElement(member)));
 
     private static RdbValue Hash(IEnumerable<ReadOnlyMemory<byte>> parts) =>
-        Of(ValueKind.Hash, Groups(parts, 2).Select(field => new RdbElement(field[0], field[1])));
+        Of(DataType.Hash, Groups(parts, 2).Select(field => new RdbElement(field[0], field[1])));
 
-    private static RdbValue SortedSet(IEnumerable<ReadOnlyMemory<byte>> parts) => Of(ValueKind.SortedSet, Groups(parts, 2).Select(member =>
+    private static RdbValue SortedSet(IEnumerable<ReadOnlyMemory<byte>> parts) => Of(DataType.SortedSet, Groups(parts, 2).Select(member =>
         Score.TryParse(member[1].Span, out var score) ? new RdbElement(member[0], Score: score) : throw new RdbException()));
 
-    private static RdbValue Of(ValueKind kind, IEnumerable<RdbElement> elements)
+    private static RdbValue Of(DataType kind, IEnumerable<RdbElement> elements)
     {
         var all = elements.ToList();
         RdbException.ThrowIf(all.Count == 0 || all.Exists(element => double.IsNaN(element.Score)));
-        RdbException.ThrowIf(kind != ValueKind.List && all.Count > 1
+        RdbException.ThrowIf(kind != DataType.List && all.Count > 1
             && all.Select(element => UnsafeByteOperations.UnsafeWrap(element.Name)).Distinct(KeyComparer.Instance).Count() < all.Count);
         return new RdbValue(kind, all);
     }
 
-    private static RdbValue Of(RdbStream stream) => new(ValueKind.Stream, [], stream);
+    private static RdbValue Of(RdbStream stream) => new(DataType.Stream, [], stream);
 
     private static IEnumerable<RdbElement> One(RdbElement element) => [element];
 
@@ -87,11 +87,11 @@ internal sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbSt
     }
 
     // As many as a number before them says.
-    private static IEnumerable<T> Repeat<T>(RdbInput input, Func<RdbInput, IEnumerable<T>> read)
+    private static IEnumerable<T> Repeat<T>(RdbReader input, Func<RdbReader, IEnumerable<T>> read)
     {
         for (var count = input.ReadLength(); count > 0; count--)
         {
-            input.Spend(RdbInput.ElementBytes);
+            input.ChargeBytes(RdbReader.ElementOverheadBytes);
             foreach (var part in read(input))
             {
                 yield return part;
@@ -100,32 +100,32 @@ internal sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbSt
     }
 
     // A long element stands alone, and others in packs.
-    private static IEnumerable<ReadOnlyMemory<byte>> ReadNode(RdbInput input) =>
-        input.ReadLength() == ContainerOfOne ? [input.ReadString()] : Packed.ReadListPack(input);
+    private static IEnumerable<ReadOnlyMemory<byte>> ReadNode(RdbReader input) =>
+        input.ReadLength() == ContainerOfOne ? [input.ReadString()] : CompactEncodings.ReadListPack(input);
 
-    private static IEnumerable<RdbElement> ReadFieldOfValkey(RdbInput input) =>
-        One(new(input.ReadString(), input.ReadString(), EndsAtMs: Math.Max(0, input.ReadNumber(sizeof(long)))));
+    private static IEnumerable<RdbElement> ReadFieldOfValkey(RdbReader input) =>
+        One(new(input.ReadString(), input.ReadString(), ExpiresAtMs: Math.Max(0, input.ReadInteger(sizeof(long)))));
 
     // The earliest end stands first, and then how much later each field ends, and 1.
-    private static IEnumerable<RdbElement> ReadFields(RdbInput input)
+    private static IEnumerable<RdbElement> ReadFields(RdbReader input)
     {
-        var firstMs = input.ReadNumber(sizeof(long));
+        var firstMs = input.ReadInteger(sizeof(long));
         return Repeat(input, input =>
         {
             var laterMs = (long)input.ReadLength();
-            return One(new(input.ReadString(), input.ReadString(), EndsAtMs: laterMs == 0 ? 0 : firstMs + laterMs - 1));
+            return One(new(input.ReadString(), input.ReadString(), ExpiresAtMs: laterMs == 0 ? 0 : firstMs + laterMs - 1));
         });
     }
 
-    private static IEnumerable<RdbElement> ReadPackedFields(RdbInput input)
+    private static IEnumerable<RdbElement> ReadPackedFields(RdbReader input)
     {
-        input.ReadNumber(sizeof(long)); // The earliest end.
-        return Groups(Packed.ReadListPack(input), 3).Select(field =>
-            long.TryParse(field[2].Span, CultureInfo.InvariantCulture, out var endsAtMs)
-                ? new RdbElement(field[0], field[1], EndsAtMs: endsAtMs) : throw new RdbException());
+        input.ReadInteger(sizeof(long)); // The earliest end.
+        return Groups(CompactEncodings.ReadListPack(input), 3).Select(field =>
+            long.TryParse(field[2].Span, CultureInfo.InvariantCulture, out var expiresAtMs)
+                ? new RdbElement(field[0], field[1], ExpiresAtMs: expiresAtMs) : throw new RdbException());
     }
 
-    private static double ReadScore(RdbInput input) => input.ReadByte() switch
+    private static double ReadScore(RdbReader input) => input.ReadByte() switch
     {
         253 => double.NaN,
         254 => double.PositiveInfinity,
@@ -133,7 +133,7 @@ internal sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbSt
         var length => Score.TryParse(input.Read(length).Span, out var score) ? score : throw new RdbException(),
     };
 
-    private static UnknownTypeException SkipArray(RdbInput input)
+    private static UnsupportedRdbTypeException SkipArray(RdbReader input)
     {
         var count = input.ReadLength();
         if (input.ReadLength() > 0)
@@ -147,6 +147,6 @@ internal sealed record RdbValue(ValueKind Kind, List<RdbElement> Elements, RdbSt
             _ = input.ReadLength() is 1 or 2 ? input.Read(sizeof(long)) : input.ReadString();
         }
 
-        return new UnknownTypeException("arrays");
+        return new UnsupportedRdbTypeException("arrays");
     }
 }

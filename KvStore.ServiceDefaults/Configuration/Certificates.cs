@@ -27,20 +27,20 @@ public sealed class Certificates
     /// <summary>Reads the files.</summary>
     /// <param name="certificateFile">The certificate, and those between it and its authority; null for none.</param>
     /// <param name="keyFile">Its private key; null when it stands in the same file.</param>
-    /// <param name="authoritiesFile">Whom to trust; null for whom the system trusts.</param>
+    /// <param name="caFile">Whom to trust; null for whom the system trusts.</param>
     /// <exception cref="IOException">A file cannot be read.</exception>
     /// <exception cref="CryptographicException">A file does not hold what it should.</exception>
-    public Certificates(string? certificateFile, string? keyFile, string? authoritiesFile, TimeProvider time)
+    public Certificates(string? certificateFile, string? keyFile, string? caFile, TimeProvider time)
     {
-        (_certificateFile, _keyFile, _authoritiesFile, _time) = (certificateFile, keyFile ?? certificateFile, authoritiesFile, time);
+        (_certificateFile, _keyFile, _authoritiesFile, _time) = (certificateFile, keyFile ?? certificateFile, caFile, time);
         (_content, _lookedAt) = (Load(ReadFiles()), time.GetTimestamp());
     }
 
     /// <summary>Told in words when the files cannot be used as they stand now.</summary>
-    public Action<string>? WhenRefused { get; set; }
+    public Action<string>? OnReloadFailed { get; set; }
 
     /// <summary>What the service shows; null when it has none.</summary>
-    public SslStreamCertificateContext? Own => Current.Own;
+    public SslStreamCertificateContext? LocalCertificate => Current.Own;
 
     private Content Current
     {
@@ -61,17 +61,17 @@ public sealed class Certificates
 
     /// <summary>Reads <c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>.</summary>
     /// <returns>Null when none is set.</returns>
-    public static Certificates? Read(Variables variables, TimeProvider time)
+    public static Certificates? FromEnvironment(SettingsReader variables, TimeProvider time)
     {
-        var (certificate, authorities) = (variables.Text("TLS_CERT_FILE"), variables.Text("TLS_CA_CERT_FILE"));
+        var (certificate, authorities) = (variables.GetString("TLS_CERT_FILE"), variables.GetString("TLS_CA_CERT_FILE"));
         try
         {
             return certificate is null && authorities is null ? null
-                : new Certificates(certificate, variables.Text("TLS_KEY_FILE"), authorities, time);
+                : new Certificates(certificate, variables.GetString("TLS_KEY_FILE"), authorities, time);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
-            variables.Refuse(
+            variables.AddError(
                 certificate is null ? "TLS_CA_CERT_FILE" : "TLS_CERT_FILE",
                 $"a PEM file with a certificate whose key is in TLS_KEY_FILE, and authorities in TLS_CA_CERT_FILE. {e.Message}");
             return null;
@@ -111,10 +111,10 @@ public sealed class Certificates
             var options = new SslClientAuthenticationOptions
             {
                 TargetHost = host,
-                ClientCertificateContext = Own,
+                ClientCertificateContext = LocalCertificate,
                 ApplicationProtocols = protocol is null ? null : [new(protocol), SslApplicationProtocol.Http11],
                 RemoteCertificateValidationCallback = (_, shown, chain, _) =>
-                    (fault = FaultOf(ShownCertificate.Of(shown, chain), name, host)) is null,
+                    (fault = GetValidationError(RemoteCertificate.From(shown, chain), name, host)) is null,
             };
             await secure.AuthenticateAsClientAsync(options, cancellationToken);
             return secure;
@@ -133,7 +133,7 @@ public sealed class Certificates
     /// <param name="certificate">Null when none was shown.</param>
     /// <param name="name">What people call the service that shows it.</param>
     /// <param name="host">Where that service is.</param>
-    public string? FaultOf(ShownCertificate? certificate, string name, string host)
+    public string? GetValidationError(RemoteCertificate? certificate, string name, string host)
     {
         if (certificate is not var (shown, between))
         {
@@ -182,7 +182,7 @@ public sealed class Certificates
             if (e.Message != _problem)
             {
                 _problem = e.Message;
-                WhenRefused?.Invoke($"{e.Message} What the files of TLS_CERT_FILE and the others had before counts until they are mended.");
+                OnReloadFailed?.Invoke($"{e.Message} What the files of TLS_CERT_FILE and the others had before counts until they are mended.");
             }
         }
     }
@@ -224,10 +224,10 @@ public sealed class Certificates
 }
 
 /// <summary>What the other side of a connection has shown.</summary>
-/// <param name="Between">The certificates between its own and its authority's, as far as they came along.</param>
-public sealed record ShownCertificate(X509Certificate2 Own, X509Certificate2Collection Between)
+/// <param name="Intermediates">The certificates between its own and its authority's, as far as they came along.</param>
+public sealed record RemoteCertificate(X509Certificate2 Leaf, X509Certificate2Collection Intermediates)
 {
     /// <summary>From what a <see cref="RemoteCertificateValidationCallback"/> is given; null for nothing.</summary>
-    public static ShownCertificate? Of(X509Certificate? own, X509Chain? chain) =>
+    public static RemoteCertificate? From(X509Certificate? own, X509Chain? chain) =>
         own is X509Certificate2 shown ? new(shown, new(chain?.ChainPolicy.ExtraStore ?? [])) : null;
 }

@@ -9,7 +9,7 @@ namespace KvStore.ServiceDefaults.Telemetry;
 /// </summary>
 /// <remarks>
 /// The sampler is not told the path of a request, and a probe must not take the place of a request that somebody wants to see. So a
-/// request passes here, and <see cref="Admits"/> decides on it a moment later, before anything has been recorded.
+/// request passes here, and <see cref="ShouldSampleCurrentRequest"/> decides on it a moment later, before anything has been recorded.
 /// </remarks>
 internal sealed class TraceSampler : Sampler
 {
@@ -36,13 +36,13 @@ internal sealed class TraceSampler : Sampler
 
     /// <summary>The sampler for OTEL_TRACES_SAMPLER unset or <c>always_on</c>, with the rate in OTEL_TRACES_SAMPLER_ARG.</summary>
     /// <returns>Null for every other sampler: the SDK makes those itself.</returns>
-    public static TraceSampler? Read(Variables variables) =>
-        variables.Text("OTEL_TRACES_SAMPLER") is null or "always_on" or "parentbased_always_on"
-            ? new(variables.Number("OTEL_TRACES_SAMPLER_ARG", 0.001, 1_000_000, unset: 50, "traces per second"), TimeProvider.System)
+    public static TraceSampler? FromEnvironment(SettingsReader variables) =>
+        variables.GetString("OTEL_TRACES_SAMPLER") is null or "always_on" or "parentbased_always_on"
+            ? new(variables.GetNumber("OTEL_TRACES_SAMPLER_ARG", 0.001, 1_000_000, defaultValue: 50, "traces per second"), TimeProvider.System)
             : null;
 
     /// <summary>Whether requests to a path may have a span.</summary>
-    public static bool MayTrace(string? path) =>
+    public static bool IsTraceablePath(string? path) =>
         path?.StartsWith("/replicate", StringComparison.Ordinal) != true && !UntracedPaths.Contains(path);
 
     public override SamplingResult ShouldSample(in SamplingParameters samplingParameters) => new(samplingParameters.Name switch
@@ -53,7 +53,7 @@ internal sealed class TraceSampler : Sampler
     });
 
     /// <summary>Whether the request that begins now stays sampled.</summary>
-    public bool Admits() => Activity.Current is { ParentId: not null } || TryTake();
+    public bool ShouldSampleCurrentRequest() => Activity.Current is { ParentId: not null } || TryTake();
 
     // The bucket is one number, the time at which it will be full again (the generic cell rate algorithm of ITU-T I.371): no lock, no
     // allocation, and no write when nothing is left. Who loses a race for it begins no trace.

@@ -7,8 +7,8 @@ namespace KvStore.Storage.Types;
 /// that it ends with (P. Flajolet, É. Fusy, O. Gandouet, F. Meunier: HyperLogLog, 2007). The standard error is 0.8 %.
 /// </summary>
 /// <remarks>It has the hash and the bytes of Redis, so one can go there and back, and grow in both.</remarks>
-/// <param name="isOld">Whether nodes of version 1.0 must be able to read it, so that a new one begins as theirs.</param>
-internal sealed class HyperLogLog(bool isOld = false)
+/// <param name="useLegacyFormat">Whether nodes of version 1.0 must be able to read it, so that a new one begins as theirs.</param>
+internal sealed class HyperLogLog(bool useLegacyFormat = false)
 {
     private const int IndexBits = 14;
     private const int Size = 1 << IndexBits;
@@ -20,7 +20,7 @@ internal sealed class HyperLogLog(bool isOld = false)
     private const byte OldHash = 1;
 
     private readonly byte[] _registers = new byte[Size];
-    private bool? _hasOldHash = isOld ? true : null; // Null while it is empty.
+    private bool? _hasOldHash = useLegacyFormat ? true : null; // Null while it is empty.
 
     private static ReadOnlySpan<byte> Mark => "HYLL"u8;
 
@@ -30,7 +30,7 @@ internal sealed class HyperLogLog(bool isOld = false)
     {
         if (_hasOldHash == true)
         {
-            return Raise(OldHyperLogLog.PlaceOf(element));
+            return Raise(LegacyHyperLogLog.HashElement(element));
         }
 
         var hash = Hash(element);
@@ -41,9 +41,9 @@ internal sealed class HyperLogLog(bool isOld = false)
     /// <summary>Adds all that another one was given.</summary>
     /// <param name="stored">What <see cref="ToBytes"/> made of it, or Redis.</param>
     /// <returns>False when it is something else.</returns>
-    public bool TryAddAll(ReadOnlySpan<byte> stored)
+    public bool TryMerge(ReadOnlySpan<byte> stored)
     {
-        var isStoredOld = OldHyperLogLog.IsOne(stored);
+        var isStoredOld = LegacyHyperLogLog.Matches(stored);
         if (!stored.StartsWith(Mark) || (stored.Length < HeadBytes && !isStoredOld))
         {
             return false;
@@ -52,7 +52,7 @@ internal sealed class HyperLogLog(bool isOld = false)
         _hasOldHash = (isStoredOld || stored[Mark.Length + 1] == OldHash) && _hasOldHash != false;
         if (isStoredOld)
         {
-            return OldHyperLogLog.TryRead(stored, Raise);
+            return LegacyHyperLogLog.TryRead(stored, Raise);
         }
 
         return stored[Mark.Length] switch
@@ -66,9 +66,9 @@ internal sealed class HyperLogLog(bool isOld = false)
     /// <summary>All registers, or runs of equal ones: whichever is shorter.</summary>
     public byte[] ToBytes()
     {
-        if (isOld && _hasOldHash == true)
+        if (useLegacyFormat && _hasOldHash == true)
         {
-            return OldHyperLogLog.Write(_registers);
+            return LegacyHyperLogLog.Write(_registers);
         }
 
         // Behind the mark stands the form, and a byte that Redis leaves alone. The last one says that no estimate stands before it.

@@ -9,13 +9,13 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public static readonly StreamId Min = new(UInt128.MinValue);
     public static readonly StreamId Max = new(UInt128.MaxValue);
 
-    public StreamId(ulong ms, ulong number) : this(new UInt128(ms, number))
+    public StreamId(ulong ms, ulong sequence) : this(new UInt128(ms, sequence))
     {
     }
 
     public ulong Ms => (ulong)(Value >> 64);
 
-    public ulong Number => (ulong)Value;
+    public ulong Sequence => (ulong)Value;
 
     public StreamId Next => new(Value + 1);
 
@@ -33,15 +33,15 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public static StreamId Read(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? Min : new(BinaryPrimitives.ReadUInt128BigEndian(bytes));
 
     /// <summary>Reads it as clients write it.</summary>
-    /// <param name="number">What it has when only the time is given.</param>
-    public static StreamId? Parse(ReadOnlySpan<byte> text, ulong number = 0)
+    /// <param name="sequence">What it has when only the time is given.</param>
+    public static StreamId? Parse(ReadOnlySpan<byte> text, ulong sequence = 0)
     {
         var dash = text.IndexOf((byte)'-');
-        return TryParse(dash < 0 ? text : text[..dash], out var ms) && (dash < 0 || TryParse(text[(dash + 1)..], out number))
-            ? new StreamId(ms, number) : null;
+        return TryParse(dash < 0 ? text : text[..dash], out var ms) && (dash < 0 || TryParse(text[(dash + 1)..], out sequence))
+            ? new StreamId(ms, sequence) : null;
 
-        static bool TryParse(ReadOnlySpan<byte> text, out ulong number) =>
-            ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
+        static bool TryParse(ReadOnlySpan<byte> text, out ulong sequence) =>
+            ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out sequence);
     }
 
     public byte[] ToBytes()
@@ -53,5 +53,5 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
 
     public int CompareTo(StreamId other) => Value.CompareTo(other.Value);
 
-    public override string ToString() => $"{Ms}-{Number}";
+    public override string ToString() => $"{Ms}-{Sequence}";
 }

@@ -3,24 +3,24 @@ using KvStore.Tests.Redis;
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>Runs monitoring tools that are made for Redis against a cluster.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class MonitoringToolTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class MonitoringToolTests(FlushableCluster cluster)
 {
     [Fact]
     public async Task Prometheus_sees_how_many_keys_there_are()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("FLUSHALL");
-        await client.AskAsync("MSET a 1 b 2");
-        var address = $"127.0.0.1:{FreePort.Take()}";
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("FLUSHALL");
+        await client.ExecuteAsync("MSET a 1 b 2");
+        var address = $"127.0.0.1:{FreePort.Next()}";
         using var exporter = Process.Start(
             RedisServer.FindTool("prometheus-redis-exporter")!,
-            ["-redis.addr", $"redis://127.0.0.1:{cluster.PortOf("leader")}", "-web.listen-address", address]);
+            ["-redis.addr", $"redis://127.0.0.1:{cluster.GetRedisPort("leader")}", "-web.listen-address", address]);
         using var http = new HttpClient();
 
         try
         {
-            await Eventually.HoldsAsync("the exporter to count two keys", async () =>
+            await Eventually.IsTrueAsync("the exporter to count two keys", async () =>
             {
                 try
                 {
@@ -42,12 +42,12 @@ public sealed class MonitoringToolTests(FlushedCluster cluster)
     [Fact]
     public async Task The_tool_of_Valkey_finds_the_largest_keys()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("FLUSHALL");
-        await client.AskAsync("MSET small 1 large 1234567890");
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("FLUSHALL");
+        await client.ExecuteAsync("MSET small 1 large 1234567890");
 
-        var found = await CommandLine.RunAsync(
-            RedisServer.FindTool("valkey-cli")!, ["-p", $"{cluster.PortOf("leader")}", "--bigkeys"], TimeSpan.FromMinutes(1));
+        var found = await ChildProcess.RunAsync(
+            RedisServer.FindTool("valkey-cli")!, ["-p", $"{cluster.GetRedisPort("leader")}", "--bigkeys"], TimeSpan.FromMinutes(1));
 
         Assert.Contains("found '\"large\"' has 10 bytes", found.EnsureSuccess().Output, StringComparison.Ordinal);
     }

@@ -1,4 +1,5 @@
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 
 namespace KvStore.SystemTests.Comparison;
 
@@ -16,7 +17,7 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
         ["generic", "string", "bitmap", "hyperloglog", "hash", "list", "set", "sorted-set", "geo", "stream", Scripts];
 
     private readonly ILookup<string, RequestSyntax> _syntaxes = docs.Items.Chunk(2)
-        .Where(static command => Command.Find(Encoding.ASCII.GetBytes(command[0].Text!)) is KeysCommand)
+        .Where(static command => Command.Find(Encoding.ASCII.GetBytes(command[0].Text!)) is DataCommand)
         .SelectMany(static command => command[1]["subcommands"]?.Items.Chunk(2) ?? [command], static (command, part) => new RequestSyntax(
             command[1]["group"]!.Text!, part[0].Text!.ToUpperInvariant(), part[1]["arguments"]?.Items ?? []))
         .Where(static syntax => !KnownDifferences.Commands.Contains(syntax.Name))

@@ -30,15 +30,15 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <param name="options">More arguments, such as <c>--appendonly yes</c>.</param>
     public static async Task<RedisServer> StartAsync(string program, params string[] options)
     {
-        var port = FreePort.Take();
+        var port = FreePort.Next();
         var server = new RedisServer(
             Process.Start(program, ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options]), port);
-        await Eventually.HoldsAsync($"{program} listens", async () =>
+        await Eventually.IsTrueAsync($"{program} listens", async () =>
         {
             try
             {
                 using var client = await RedisClient.ConnectAsync(port);
-                return await client.AskAsync("PING") == "+PONG";
+                return await client.ExecuteAsync("PING") == "+PONG";
             }
             catch (SocketException)
             {

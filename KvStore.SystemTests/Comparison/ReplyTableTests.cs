@@ -1,6 +1,6 @@
 using Google.Protobuf;
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Tests.Redis;
 
@@ -10,18 +10,18 @@ namespace KvStore.SystemTests.Comparison;
 public sealed class ReplyTableTests
 {
     [Theory]
-    [MemberData(nameof(BitTests.Subjects), MemberType = typeof(BitTests))]
-    [MemberData(nameof(CommandTests.Subjects), MemberType = typeof(CommandTests))]
-    [MemberData(nameof(DumpTests.Subjects), MemberType = typeof(DumpTests))]
-    [MemberData(nameof(HyperLogLogTests.Subjects), MemberType = typeof(HyperLogLogTests))]
-    [MemberData(nameof(NewerCommandTests.Subjects), MemberType = typeof(NewerCommandTests))]
-    [MemberData(nameof(SortTests.Subjects), MemberType = typeof(SortTests))]
-    [MemberData(nameof(StreamTests.Subjects), MemberType = typeof(StreamTests))]
-    [MemberData(nameof(UserTests.Subjects), MemberType = typeof(UserTests))]
+    [MemberData(nameof(BitmapTests.ReplyTables), MemberType = typeof(BitmapTests))]
+    [MemberData(nameof(CommandTests.ReplyTables), MemberType = typeof(CommandTests))]
+    [MemberData(nameof(DumpTests.ReplyTables), MemberType = typeof(DumpTests))]
+    [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]
+    [MemberData(nameof(NewerCommandTests.ReplyTables), MemberType = typeof(NewerCommandTests))]
+    [MemberData(nameof(SortTests.ReplyTables), MemberType = typeof(SortTests))]
+    [MemberData(nameof(StreamTests.ReplyTables), MemberType = typeof(StreamTests))]
+    [MemberData(nameof(AclTests.ReplyTables), MemberType = typeof(AclTests))]
     public async Task Redis_gives_these_replies(string subject, string table)
     {
         await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        await CommandTests.HoldsAsync(server.Port, subject, table);
+        await CommandTests.AssertRepliesAsync(server.Port, subject, table);
     }
 
     [Fact]
@@ -31,16 +31,16 @@ public sealed class ReplyTableTests
         using var client = await RedisClient.ConnectAsync(server.Port);
         foreach (var (command, reply) in FunctionTests.Table)
         {
-            Assert.Equal($"{command} → {reply}", $"{command} → {await client.AskAsync(command)}");
+            Assert.Equal($"{command} → {reply}", $"{command} → {await client.ExecuteAsync(command)}");
         }
     }
 
     [Theory]
-    [MemberData(nameof(TrackingTests.Talks), MemberType = typeof(TrackingTests))]
+    [MemberData(nameof(TrackingTests.Scenarios), MemberType = typeof(TrackingTests))]
     public async Task Redis_tells_the_same(string subject, string talk)
     {
         await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        await TrackingTests.HoldsAsync(server.Port, subject, talk);
+        await TrackingTests.AssertScenarioAsync(server.Port, subject, talk);
     }
 
     [Fact]
@@ -69,17 +69,17 @@ public sealed class ReplyTableTests
         {
             var user = new User("ana", ByteString.Empty);
             Assert.All(rule.Split(' '), word => Assert.Null(user.Apply(word)));
-            Assert.Equal("+OK", await redis.AskAsync($"ACL SETUSER ana reset {rule}"));
+            Assert.Equal("+OK", await redis.ExecuteAsync($"ACL SETUSER ana reset {rule}"));
             foreach (var request in commands.Concat(special))
             {
-                var (asked, reply) = (request, await redis.AskAsync($"ACL DRYRUN ana {request}"));
+                var (asked, reply) = (request, await redis.ExecuteAsync($"ACL DRYRUN ana {request}"));
                 while (reply.StartsWith("-ERR wrong number", StringComparison.Ordinal))
                 {
-                    reply = await redis.AskAsync($"ACL DRYRUN ana {asked += " 1"}");
+                    reply = await redis.ExecuteAsync($"ACL DRYRUN ana {asked += " 1"}");
                 }
 
                 var words = asked.Split(' ').Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word)).ToArray();
-                var denial = user.Deny(Command.Find(words[0].Span)!, Arguments.Of(words))?.DescribeFor(user);
+                var denial = user.Check(Command.Find(words[0].Span)!, Arguments.Create(words))?.Describe(user);
                 Assert.Equal(
                     $"{rule}: {asked}: {reply}", $"{rule}: {asked}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
             }

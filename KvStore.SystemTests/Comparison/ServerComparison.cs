@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Net.Sockets;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
@@ -115,11 +116,11 @@ internal sealed class ServerComparison : IDisposable
 
     private static List<ServerReply> AskStore(List<string[][]> steps, bool isResp3)
     {
-        using var store = new CommandStore { NowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() };
+        using var store = new CommandHarness { NowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() };
         return steps.ConvertAll(step =>
         {
             var output = new ArrayBufferWriter<byte>();
-            (IsTogether(step) ? store.ExecuteTogether(step) : store.Execute(step[0])).WriteTo(output, isResp3);
+            (IsTogether(step) ? store.ExecuteTransaction(step) : store.Execute(step[0])).WriteTo(output, isResp3);
             return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray()));
         });
     }

@@ -36,48 +36,48 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
         var seed = FirstSeed + round;
         Output.WriteLine($"Again: KVSTORE_LONG_TESTS=1 {SeedVariable}={seed} {RoundsVariable}=1 dotnet test --filter CrashRoundTests");
         var (random, name) = (new Random(seed), $"round-{seed}-");
-        Cluster.IsDamaged = true;
-        await Cluster.GiveClocksAsync();
+        Cluster.NeedsReplacement = true;
+        await Cluster.EnableFakeClocksAsync();
         await Cluster.SetQuorumAsync(random.Next(1, 6));
         await Cluster.SetLagAsync(0, random.Next(3) * 100);
 
-        var (load, history) = (CrashLoad.Start(Cluster, name, seed), new HistoryLoad(Cluster, $"history-{seed}-", seed));
+        var (load, history) = (WriteWorkload.Start(Cluster, name, seed), new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed));
         await using (load)
         await using (history)
         {
             history.Start();
-            await using var greedy = random.Next(3) == 0 ? GreedyClient.Start(Cluster) : null;
+            await using var greedy = random.Next(3) == 0 ? HeavyClient.Start(Cluster) : null;
             await load.WaitForCommittedAsync(100);
             for (var i = 0; i < FaultsPerRound; i++)
             {
                 await MakeFaultAsync(random, load);
                 await Task.Delay(random.Next(6_000)); // How long it lasts, at random: sometimes long enough for another node to lead.
-                await (random.Next(2) == 0 ? Cluster.EndFaultsAsync() : Task.CompletedTask); // Else the next one comes on top.
+                await (random.Next(2) == 0 ? Cluster.HealAsync() : Task.CompletedTask); // Else the next one comes on top.
             }
 
-            await Cluster.EndFaultsAsync();
+            await Cluster.HealAsync();
             await load.WaitForCommittedAsync(50);
         }
 
-        await Cluster.WaitUntilFollowedAsync();
-        Output.WriteLine(string.Join(", ", load.Writes.CountBy(write => write.Fate).Select(count => $"{count.Value} {count.Key}")));
+        await Cluster.WaitForStableLeaderAsync();
+        Output.WriteLine(string.Join(", ", load.Writes.CountBy(write => write.Outcome).Select(count => $"{count.Value} {count.Key}")));
         Output.WriteLine(history.Summary);
-        Assert.Empty(history.Faults());
-        await Eventually.BecomesAsync(
+        Assert.Empty(history.FindViolations());
+        await Eventually.WaitForAsync(
             async () => (await Task.WhenAll(Cluster.Nodes.Select(FaultsOnAsync))).SelectMany(faults => faults).ToList(),
             faults => faults.Count == 0, faults => string.Join(Environment.NewLine, faults.Take(20)),
             "every node to hold what clients were told");
-        var shortOnes = load.Writes.Where(write => write.IsShort).Select(write => write.Key).ToHashSet();
-        await Eventually.BecomesAsync(
-            Cluster.WaitUntilIdenticalAsync, now => !shortOnes.Overlaps(now.Store.Keys),
+        var shortOnes = load.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key).ToHashSet();
+        await Eventually.WaitForAsync(
+            Cluster.WaitForConvergenceAsync, now => !shortOnes.Overlaps(now.Store.Keys),
             now => string.Join(' ', now.Store.Keys.Where(shortOnes.Contains)), "the short values to end");
-        Cluster.IsDamaged = false;
+        Cluster.NeedsReplacement = false;
 
         async Task<IEnumerable<string>> FaultsOnAsync(string node) =>
-            CrashCheck.Faults(load.Writes, name, await Cluster.StateAsync(node)).Select(fault => $"{node}: {fault}");
+            DurabilityChecker.FindViolations(load.Writes, name, await Cluster.GetStateAsync(node)).Select(fault => $"{node}: {fault}");
     }
 
-    private async Task MakeFaultAsync(Random random, CrashLoad load)
+    private async Task MakeFaultAsync(Random random, WriteWorkload load)
     {
         string[] running = [.. Cluster.Nodes.Where(Cluster.IsRunning)];
         var count = random.Next(4) == 0 ? running.Length : random.Next(1, 3);
@@ -94,10 +94,10 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
                 await Cluster.PauseAsync(targets);
                 break;
             case 2:
-                Array.ForEach(targets, node => Cluster.Cut(node, (LinkCut)random.Next(4)));
+                Array.ForEach(targets, node => Cluster.Isolate(node, (LinkFault)random.Next(4)));
                 break;
             case 3:
-                Output.WriteLine($"These: {string.Join(", ", Cluster.CutSomeLinks(random))}");
+                Output.WriteLine($"These: {string.Join(", ", Cluster.BreakRandomLinks(random))}");
                 break;
             case 4:
                 Cluster.JumpClocks(targets, random);
@@ -106,16 +106,16 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
                 await Task.WhenAll(targets.Select(node => Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
                 break;
             case 6:
-                await Cluster.EndFaultsAsync(); // Who is paused does not notice.
+                await Cluster.HealAsync(); // Who is paused does not notice.
                 await Cluster.FillDiskAsync();
                 break;
             default:
                 // One disk at a time may be lost, and the next when the cluster has a copy on it again.
-                await Cluster.EndFaultsAsync();
-                await Cluster.WaitUntilFollowedAsync(isAtRest: false);
+                await Cluster.HealAsync();
+                await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
                 var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)]; // None ran before.
-                await (kind == 7 ? Cluster.RestoreOldCopyAsync(target, () => load.WaitForCommittedAsync(20)) : Cluster.WipeAsync(target));
-                await Cluster.WaitUntilFollowedAsync(isAtRest: false);
+                await (kind == 7 ? Cluster.RestoreStaleCopyAsync(target, () => load.WaitForCommittedAsync(20)) : Cluster.WipeAsync(target));
+                await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
                 break;
         }
     }

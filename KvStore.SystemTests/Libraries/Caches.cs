@@ -14,7 +14,7 @@ internal static class Caches
 {
     public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
     {
-        var connection = await cluster.RedisConnectionAsync();
+        var connection = await cluster.GetRedisConnectionStringAsync();
         var server = new ServiceCollection()
             .AddStackExchangeRedisCache(options => options.Configuration = connection)
             .BuildServiceProvider();
@@ -22,7 +22,7 @@ internal static class Caches
         await cache.SetStringAsync("cached city", "Orhei", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) });
         await cache.SetStringAsync(
             "cached briefly", "!", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMilliseconds(100) });
-        await Eventually.HoldsAsync("the brief value to end", async () => await cache.GetStringAsync("cached briefly") is null);
+        await Eventually.IsTrueAsync("the brief value to end", async () => await cache.GetStringAsync("cached briefly") is null);
 
         return async () =>
         {
@@ -39,7 +39,7 @@ internal static class Caches
 
     public static async Task<Func<Task>> HybridAsync(Cluster cluster)
     {
-        var connection = await cluster.RedisConnectionAsync();
+        var connection = await cluster.GetRedisConnectionStringAsync();
         var observer = Start();
         var shared = observer.GetRequiredService<IDistributedCache>();
         Assert.Equal("first", await GetAsync("first"));
@@ -62,7 +62,7 @@ internal static class Caches
         {
             await using var server = Start();
             var value = await server.GetRequiredService<HybridCache>().GetOrCreateAsync("made by", _ => ValueTask.FromResult(name));
-            await Eventually.HoldsAsync("the value to be shared", async () => await shared.GetAsync("made by") is not null);
+            await Eventually.IsTrueAsync("the value to be shared", async () => await shared.GetAsync("made by") is not null);
             return value;
         }
 
@@ -76,7 +76,7 @@ internal static class Caches
 
     public static async Task<Func<Task>> FusionAsync(Cluster cluster)
     {
-        var connection = await cluster.RedisConnectionAsync();
+        var connection = await cluster.GetRedisConnectionStringAsync();
         var (one, other) = (Start(), Start());
         var (writer, reader) = (one.GetRequiredService<IFusionCache>(), other.GetRequiredService<IFusionCache>());
         await ChangeAsync("Orhei");
@@ -93,7 +93,7 @@ internal static class Caches
         };
 
         // What the other server has in memory is old by then, and the backplane tells it. In a failover that may be lost, without an error.
-        Task ChangeAsync(string city) => Eventually.BecomesAsync(
+        Task ChangeAsync(string city) => Eventually.WaitForAsync(
             async () =>
             {
                 await writer.SetAsync("fusion city", city);

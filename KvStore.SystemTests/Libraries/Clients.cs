@@ -8,14 +8,14 @@ internal static class Clients
 {
     public static async Task<Func<Task>> CsRedisAsync(Cluster cluster)
     {
-        var client = new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.RedisAddressOf(node).Authority)]);
+        var client = new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)]);
         Assert.True(await client.SetAsync("by CSRedis", "Orhei"));
 
         return async () =>
         {
             using (client)
             {
-                await Eventually.HoldsAsync("a write on the new leader", async () =>
+                await Eventually.IsTrueAsync("a write on the new leader", async () =>
                 {
                     try
                     {

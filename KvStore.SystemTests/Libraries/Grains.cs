@@ -77,7 +77,7 @@ internal static class Grains
 {
     public static async Task<Func<Task>> OrleansAsync(Cluster cluster)
     {
-        var redis = ConfigurationOptions.Parse(await cluster.RedisConnectionAsync());
+        var redis = ConfigurationOptions.Parse(await cluster.GetRedisConnectionStringAsync());
         var first = await StartAsync();
         await CityOn(first).RenameAsync("Orhei");
         await CityOn(first).RemindAsync("a fair");
@@ -104,7 +104,7 @@ internal static class Grains
         {
             var silo = new HostBuilder()
                 .UseOrleans(silo => silo
-                    .ConfigureEndpoints(IPAddress.Loopback, siloPort: FreePort.Take(), gatewayPort: FreePort.Take())
+                    .ConfigureEndpoints(IPAddress.Loopback, siloPort: FreePort.Next(), gatewayPort: FreePort.Next())
                     .UseRedisClustering(options => options.ConfigurationOptions = redis)
                     .AddRedisGrainStorageAsDefault(options => options.ConfigurationOptions = redis)
                     .UseRedisReminderService(options => options.ConfigurationOptions = redis))
@@ -129,5 +129,5 @@ internal static class Grains
     }
 
     private static Task IsRemindedAsync(IHost silo, string of) =>
-        Eventually.HoldsAsync($"the reminder of {of}", async () => (await CityOn(silo).ReadAsync()).Reminder == of);
+        Eventually.IsTrueAsync($"the reminder of {of}", async () => (await CityOn(silo).ReadAsync()).Reminder == of);
 }

@@ -16,7 +16,7 @@ public static class Jobs
 
     internal static async Task<Func<Task>> HangfireAsync(Cluster cluster)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
 
         // Workers are woken by a message, which may be lost in a failover. Then they look again after 3 minutes, unless told otherwise.
         var storage = new RedisStorage(redis, new RedisStorageOptions { FetchTimeout = TimeSpan.FromSeconds(1) });
@@ -36,8 +36,8 @@ public static class Jobs
             {
                 await FinishesAsync(id => client.Enqueue(() => Finish(id)));
                 Assert.True(client.Requeue(early));
-                await Eventually.HoldsAsync("a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
-                await Eventually.BecomesAsync(
+                await Eventually.IsTrueAsync("a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
+                await Eventually.WaitForAsync(
                     () => Task.FromResult(storage.GetMonitoringApi().JobDetails(early).History[0].StateName),
                     state => state == "Succeeded", state => state, "the job to have succeeded");
             }
@@ -48,6 +48,6 @@ public static class Jobs
     {
         var id = $"{Guid.NewGuid()}";
         await Eventually.SucceedsAsync(() => Task.FromResult(enqueue(id)));
-        await Eventually.HoldsAsync("a job to be done", () => Task.FromResult(Done.ContainsKey(id)));
+        await Eventually.IsTrueAsync("a job to be done", () => Task.FromResult(Done.ContainsKey(id)));
     }
 }

@@ -10,15 +10,15 @@ namespace KvStore.SystemTests.Libraries;
 public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
 {
-    private static readonly Dictionary<string, Library> Libraries = new()
+    private static readonly Dictionary<string, LibraryScenario> Libraries = new()
     {
         ["CSRedisCore"] = Clients.CsRedisAsync,
         ["IDistributedCache"] = Caches.DistributedAsync,
         ["HybridCache"] = Caches.HybridAsync,
         ["FusionCache"] = Caches.FusionAsync,
-        ["sessions and DataProtection"] = Sites.KeepSessionsAsync,
-        ["output caching"] = Sites.CacheOutputAsync,
-        ["SignalR"] = Sites.SendMessagesAsync,
+        ["sessions and DataProtection"] = WebApplications.KeepSessionsAsync,
+        ["output caching"] = WebApplications.CacheOutputAsync,
+        ["SignalR"] = WebApplications.SendMessagesAsync,
         ["RedLock.net"] = Locks.RedLockAsync,
         ["DistributedLock"] = Locks.DistributedAsync,
         ["RedisRateLimiting"] = RateLimits.FixedWindowAsync,
@@ -31,5 +31,5 @@ public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover
     [Theory]
     [MemberData(nameof(Names))]
     public Task A_library_does_its_work_and_goes_on_when_the_leader_is_killed(string library) =>
-        failover.HoldsForAsync(library, Cluster, Libraries);
+        failover.VerifyAsync(library, Cluster, Libraries);
 }

@@ -12,7 +12,7 @@ internal static class Locks
 
     public static async Task<Func<Task>> RedLockAsync(Cluster cluster)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
         var factory = RedLockFactory.Create([redis]);
         var first = await factory.CreateLockAsync("door", Life);
         Assert.True(first.IsAcquired);
@@ -34,7 +34,7 @@ internal static class Locks
 
     public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
         var gate = new RedisDistributedLock("gate", redis.GetDatabase());
         var seats = new RedisDistributedSemaphore("seats", maxCount: 2, redis.GetDatabase());
         var first = await gate.AcquireAsync();

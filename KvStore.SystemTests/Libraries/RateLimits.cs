@@ -11,7 +11,7 @@ internal static class RateLimits
 
     public static async Task<Func<Task>> FixedWindowAsync(Cluster cluster)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.RedisConnectionAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
         var options = new RedisFixedWindowRateLimiterOptions
         {
             ConnectionMultiplexerFactory = () => redis,

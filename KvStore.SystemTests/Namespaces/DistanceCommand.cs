@@ -20,22 +20,22 @@ internal static class DistanceCommand
             return 1;
         }
 
-        if (DistantLinks.Obstacle is { } obstacle)
+        if (LinkEmulator.MissingPrerequisite is { } obstacle)
         {
             Console.Error.WriteLine(obstacle);
             return 1;
         }
 
-        await using var machines = await NodeMachines.StartAsync(output: null, quorum: 3);
+        await using var machines = await NamespaceCluster.StartAsync(output: null, quorum: 3);
         await MeasureAsync(machines, WarmUp);
         var loss = 0.0;
-        await machines.SpreadAsync((from, to) => Distance.Between(Places, from, to) with { Loss = loss });
+        await machines.EmulateLinksAsync((from, to) => LinkProperties.Between(Places, from, to) with { Loss = loss });
         Console.WriteLine("| W | its farthest follower | a write takes | 99 of 100 take at most | 1 % of packets lost: a write | 99 of 100 |");
         Console.WriteLine("|---|---|---|---|---|---|");
         for (var quorum = 1; quorum < Places.Length; quorum++)
         {
             await machines.SetQuorumAsync("leader", quorum);
-            var cells = new List<string> { $"{quorum}", $"{Distance.Between(Places, 0, quorum).RoundTripMs} ms" };
+            var cells = new List<string> { $"{quorum}", $"{LinkProperties.Between(Places, 0, quorum).RoundTripMs} ms" };
             foreach (var share in new[] { 0, 0.01 })
             {
                 loss = share;
@@ -49,7 +49,7 @@ internal static class DistanceCommand
         return 0;
     }
 
-    private static async Task<List<double>> MeasureAsync(NodeMachines machines, int writes)
+    private static async Task<List<double>> MeasureAsync(NamespaceCluster machines, int writes)
     {
         var times = new List<double>();
         for (var i = 0; i <= writes; i++)

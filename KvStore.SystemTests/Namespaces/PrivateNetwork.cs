@@ -24,7 +24,7 @@ internal sealed class PrivateNetwork : IAsyncDisposable
     }
 
     /// <summary>Why this machine cannot have one; null when it can.</summary>
-    public static string? Obstacle { get; } =
+    public static string? MissingPrerequisite { get; } =
         !OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess ? "It needs Linux and root, for a network of its own."
         : !File.Exists("/usr/sbin/iptables") ? "It needs Debian's package iptables."
         : null;
@@ -33,10 +33,10 @@ internal sealed class PrivateNetwork : IAsyncDisposable
     public int Count { get; }
 
     /// <summary>The address of a machine, which are counted from 0.</summary>
-    public string AddressOf(int machine) => $"{_net}.{machine + 1}";
+    public string GetAddress(int machine) => $"{_net}.{machine + 1}";
 
     /// <summary>What comes before a command that runs on a machine.</summary>
-    public IEnumerable<string> On(int machine) => ["ip", "netns", "exec", $"{_name}{machine}"];
+    public IEnumerable<string> GetCommandPrefix(int machine) => ["ip", "netns", "exec", $"{_name}{machine}"];
 
     /// <summary>Makes the network, and removes those of test runs that were killed.</summary>
     public Task StartAsync() => RunAsync($$"""
@@ -62,23 +62,23 @@ internal sealed class PrivateNetwork : IAsyncDisposable
         """);
 
     /// <summary>Gives a machine a network device of this one.</summary>
-    public Task PlugAsync(int machine, string device) =>
+    public Task AttachDeviceAsync(int machine, string device) =>
         RunAsync($"ip link set {device} netns {_name}{machine} && ip -n {_name}{machine} link set {device} up");
 
     /// <summary>Has a machine reach all other machines by such a device. The tests reach it as before.</summary>
     public Task RouteAsync(int machine, string device) => RunAsync($$"""
         set -e
         for i in $(seq 0 {{Count - 1}}); do
-          [ $i = {{machine}} ] || ip -n {{_name}}{{machine}} route add {{_net}}.$((i + 1)) dev {{device}} src {{AddressOf(machine)}}
+          [ $i = {{machine}} ] || ip -n {{_name}}{{machine}} route add {{_net}}.$((i + 1)) dev {{device}} src {{GetAddress(machine)}}
         done
         """);
 
     /// <summary>Stops every packet between two groups of machines, both ways.</summary>
-    public Task CutAsync(PacketCut how, IReadOnlyCollection<int> some, IReadOnlyCollection<int> others)
+    public Task PartitionAsync(PartitionMode how, IReadOnlyCollection<int> some, IReadOnlyCollection<int> others)
     {
-        var fate = how == PacketCut.Dropped ? "-j DROP" : "-p tcp -j REJECT --reject-with tcp-reset";
+        var fate = how == PartitionMode.Dropped ? "-j DROP" : "-p tcp -j REJECT --reject-with tcp-reset";
         var ways = some.SelectMany(one => others.SelectMany(other => new[] { (From: one, To: other), (From: other, To: one) }));
-        var rules = ways.Select(way => $"{string.Join(' ', On(way.From))} iptables -A OUTPUT -d {AddressOf(way.To)} {fate}");
+        var rules = ways.Select(way => $"{string.Join(' ', GetCommandPrefix(way.From))} iptables -A OUTPUT -d {GetAddress(way.To)} {fate}");
         return RunAsync(string.Join('\n', rules.Prepend("set -e")));
     }
 
@@ -89,5 +89,5 @@ internal sealed class PrivateNetwork : IAsyncDisposable
     public async ValueTask DisposeAsync() =>
         await RunAsync($"ip link del {_link}; for left in $(ip netns list | grep -o '^{_name}[a-z0-9]*'); do ip netns del $left; done");
 
-    private static async Task RunAsync(string script) => (await CommandLine.RunAsync("sh", ["-c", script], Limit)).EnsureSuccess();
+    private static async Task RunAsync(string script) => (await ChildProcess.RunAsync("sh", ["-c", script], Limit)).EnsureSuccess();
 }

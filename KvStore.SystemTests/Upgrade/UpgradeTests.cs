@@ -6,7 +6,7 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Upgrade;
 
 /// <summary>The last release and this build in one cluster, each node on a machine of its own.</summary>
-[Collection(MachineTests.Name)]
+[Collection(NamespaceTests.Name)]
 public sealed class UpgradeTests(ITestOutputHelper output)
 {
     private const int AwayMax = 2; // Writes go on without them.
@@ -27,19 +27,19 @@ public sealed class UpgradeTests(ITestOutputHelper output)
     public async Task Nodes_are_replaced_by_those_of_this_build_and_back_while_clients_write()
     {
         var lastRelease = Prerequisites.LastRelease!;
-        await using var machines = await NodeMachines.StartAsync(output, quorum: 3, lastRelease);
-        var history = new HistoryLoad(machines, "upgrade-", seed: 1);
+        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 3, lastRelease);
+        var history = new LinearizabilityWorkload(machines, "upgrade-", seed: 1);
         await using (history)
         {
             history.Start();
             await WriteKindsAsync(machines, "old-");
             foreach (var nodes in Cluster.Nodes.SkipLast(1).Reverse().Chunk(AwayMax))
             {
-                await machines.ReplaceAsync(NodeMachine.ThisBuild, nodes);
+                await machines.ReplaceAsync(NamespaceNode.ThisBuild, nodes);
             }
 
-            await Eventually.HoldsAsync( // It may have handed over to the one that is still old.
-                "the first node to lead again", async () => await machines.WaitUntilFollowedAsync(isAtRest: false) == Cluster.Nodes[0]);
+            await Eventually.IsTrueAsync( // It may have handed over to the one that is still old.
+                "the first node to lead again", async () => await machines.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
             await WriteKindsAsync(machines, "mixed-");
             foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"]) // Older nodes let everybody in.
             {
@@ -54,21 +54,21 @@ public sealed class UpgradeTests(ITestOutputHelper output)
             await RequireKindsAsync(machines, "old-", "mixed-");
             foreach (var node in Cluster.Nodes)
             {
-                await machines.ReplaceAsync(NodeMachine.ThisBuild, node);
+                await machines.ReplaceAsync(NamespaceNode.ThisBuild, node);
             }
 
             await RequireKindsAsync(machines, "old-", "mixed-");
-            await Eventually.BecomesAsync(
+            await Eventually.WaitForAsync(
                 () => AskAsync(machines, "HEXPIRE old-hash 100 FIELDS 1 a"), reply => reply == "*1 :1", reply => reply,
                 "what is new to be there");
         }
 
         output.WriteLine(history.Summary);
-        Assert.Empty(history.Faults());
-        await machines.WaitUntilIdenticalAsync();
+        Assert.Empty(history.FindViolations());
+        await machines.WaitForConvergenceAsync();
     }
 
-    private static async Task WriteKindsAsync(NodeMachines machines, string name)
+    private static async Task WriteKindsAsync(NamespaceCluster machines, string name)
     {
         foreach (var (write, _, _) in Kinds)
         {
@@ -76,7 +76,7 @@ public sealed class UpgradeTests(ITestOutputHelper output)
         }
     }
 
-    private static async Task RequireKindsAsync(NodeMachines machines, params string[] names)
+    private static async Task RequireKindsAsync(NamespaceCluster machines, params string[] names)
     {
         foreach (var name in names)
         {
@@ -88,11 +88,11 @@ public sealed class UpgradeTests(ITestOutputHelper output)
     }
 
     // The leader may change at any moment.
-    private static Task<string> AskAsync(NodeMachines machines, string command) => Eventually.BecomesAsync(
+    private static Task<string> AskAsync(NamespaceCluster machines, string command) => Eventually.WaitForAsync(
         async () =>
         {
-            using var redis = await machines.ConnectRedisAsync(await machines.WaitUntilFollowedAsync(isAtRest: false));
-            return await redis.AskAsync(command);
+            using var redis = await machines.ConnectRedisAsync(await machines.WaitForStableLeaderAsync(requireCaughtUp: false));
+            return await redis.ExecuteAsync(command);
         },
         reply => reply != "the end" && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
         reply => reply, $"an answer to {command}");

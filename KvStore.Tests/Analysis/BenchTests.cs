@@ -70,7 +70,7 @@ public sealed partial class BenchTests : IDisposable
 
         Assert.True(CountNodes() >= 6);
         tool.Kill();
-        await Eventually.HoldsAsync("the end of all nodes", () => Task.FromResult(CountNodes() == 0));
+        await Eventually.IsTrueAsync("the end of all nodes", () => Task.FromResult(CountNodes() == 0));
     }
 
     [Fact]
@@ -78,7 +78,7 @@ public sealed partial class BenchTests : IDisposable
     {
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
-        var load = new Load(RedisProtocol.Reads());
+        var load = new LoadGenerator(RedisProtocol.Reads());
         var running = Task.Run(() => load.Run(
             (IPEndPoint)server.LocalEndpoint, connections: 1, Enumerable.Range(0, 9), TimeSpan.MaxValue, CancellationToken.None));
         using var client = await server.AcceptTcpClientAsync();

@@ -22,8 +22,8 @@ public class DelayTheoryTests
         var tolerance = (max - min) * 0.006; // More than six standard errors of the mean.
 
         Assert.Equal(sorted.Average(), theory.MeanMs(quorum), tolerance);
-        Assert.Equal(Summary.Percentile(sorted, 50), theory.PercentileMs(quorum, 0.5), tolerance);
-        Assert.Equal(Summary.Percentile(sorted, 95), theory.PercentileMs(quorum, 0.95), tolerance);
+        Assert.Equal(SampleStatistics.Percentile(sorted, 50), theory.PercentileMs(quorum, 0.5), tolerance);
+        Assert.Equal(SampleStatistics.Percentile(sorted, 95), theory.PercentileMs(quorum, 0.95), tolerance);
 
         double Draw() => Enumerable.Range(0, followers)
             .Select(_ => min + (random.NextDouble() * (max - min))).Order().ElementAt(quorum - 1);

@@ -28,7 +28,7 @@ public sealed class QuorumCommandTests(TestCluster nodes) : IClassFixture<TestCl
     {
         await RunAsync(nodes.Leader.Url);
 
-        Assert.Equal(3, (await nodes.Client.FetchAsync("/config/quorum")).Json.Number("quorum"));
+        Assert.Equal(3, (await nodes.Client.FetchAsync("/config/quorum")).Json.GetInt64("quorum"));
     }
 
     private async Task RunAsync(string? leader)

@@ -13,11 +13,11 @@ public sealed class ContractTests(TestCluster cluster)
     [Fact]
     public async Task The_leader_describes_itself()
     {
-        var info = (await cluster.Client.FetchAsync("/")).Is(HttpStatusCode.OK);
+        var info = (await cluster.Client.FetchAsync("/")).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal("leader", info.Text("role"));
-        Assert.Equal(cluster.FollowerUrls, info.Texts("followers"));
-        Assert.Equal(3, info.Number("write_quorum"));
+        Assert.Equal("leader", info.GetString("role"));
+        Assert.Equal(cluster.FollowerUrls, info.GetStrings("followers"));
+        Assert.Equal(3, info.GetInt64("write_quorum"));
     }
 
     [Fact]
@@ -25,11 +25,11 @@ public sealed class ContractTests(TestCluster cluster)
     {
         foreach (var follower in cluster.Followers)
         {
-            var info = (await follower.Client.FetchAsync("/")).Is(HttpStatusCode.OK);
+            var info = (await follower.Client.FetchAsync("/")).AssertJson(HttpStatusCode.OK);
 
-            Assert.Equal(("follower", follower.Id), (info.Text("role"), info.Text("id")));
-            Assert.False(info.Has("followers") || info.Has("write_quorum"));
-            Assert.Equal(cluster.Leader.Url, info.Text("leader"));
+            Assert.Equal(("follower", follower.Id), (info.GetString("role"), info.GetString("id")));
+            Assert.False(info.HasProperty("followers") || info.HasProperty("write_quorum"));
+            Assert.Equal(cluster.Leader.Url, info.GetString("leader"));
         }
     }
 
@@ -44,65 +44,65 @@ public sealed class ContractTests(TestCluster cluster)
     [Fact]
     public async Task A_write_and_what_can_be_read_of_it()
     {
-        var written = (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).Is(HttpStatusCode.OK);
+        var written = (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal([.. WriteMembers, "version", "term", "committed", "token"], Members(written));
-        Assert.Equal(("success", "k", "v"), (written.Text("status"), written.Text("key"), written.Text("value")));
-        Assert.InRange(written.Number("replicated_to"), 3, 5);
-        Assert.Equal((5, 3), (written.Number("total_followers"), written.Number("write_quorum")));
+        Assert.Equal(("success", "k", "v"), (written.GetString("status"), written.GetString("key"), written.GetString("value")));
+        Assert.InRange(written.GetInt64("replicated_to"), 3, 5);
+        Assert.Equal((5, 3), (written.GetInt64("total_followers"), written.GetInt64("write_quorum")));
         Assert.True(written.GetProperty("latency_seconds").GetDouble() > 0);
         Assert.True(written.GetProperty("committed").GetBoolean());
 
-        var version = written.Number("version");
-        await cluster.AllShowEverythingAsync();
+        var version = written.GetInt64("version");
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            var read = (await node.Client.ReadAsync("k")).Is(HttpStatusCode.OK);
+            var read = (await node.Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK);
             Assert.Equal(["key", "value", "version"], Members(read)[..3]);
-            Assert.Equal(("k", "v", version), (read.Text("key"), read.Text("value"), read.Number("version")));
-            Assert.Equal(["keys", "token"], Members((await node.Client.FetchAsync("/keys")).Is(HttpStatusCode.OK)));
+            Assert.Equal(("k", "v", version), (read.GetString("key"), read.GetString("value"), read.GetInt64("version")));
+            Assert.Equal(["keys", "token"], Members((await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK)));
 
-            var state = (await node.Client.FetchAsync("/state")).Is(HttpStatusCode.OK);
-            Assert.Equal("v", state.GetProperty("store").Text("k"));
-            Assert.Equal(version, state.GetProperty("versions").Number("k"));
-            Assert.Equal(state.GetProperty("store").EnumerateObject().Count(), state.Number("keys_count"));
-            Assert.Equal(node == cluster.Leader ? null : node.Id, state.Has("follower_id") ? state.Text("follower_id") : null);
+            var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
+            Assert.Equal("v", state.GetProperty("store").GetString("k"));
+            Assert.Equal(version, state.GetProperty("versions").GetInt64("k"));
+            Assert.Equal(state.GetProperty("store").EnumerateObject().Count(), state.GetInt64("keys_count"));
+            Assert.Equal(node == cluster.Leader ? null : node.Id, state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
         }
     }
 
     [Fact]
     public async Task A_delete_answers_as_a_write_does_without_a_value()
     {
-        (await cluster.Client.PutAsync("deleted", "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("deleted", "v")).AssertJson(HttpStatusCode.OK);
 
-        var deleted = (await cluster.Client.RemoveAsync("deleted")).Is(HttpStatusCode.OK);
+        var deleted = (await cluster.Client.DeleteKeyAsync("deleted")).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal([.. WriteMembers.Where(name => name != "value"), "version", "term", "committed", "token"], Members(deleted));
-        (await cluster.Client.RemoveAsync("deleted")).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync("deleted")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Fact]
     public async Task What_became_of_a_write_with_its_story()
     {
-        var written = (await cluster.Client.PutAsync("looked up", "v")).Is(HttpStatusCode.OK);
-        var (version, term) = (written.Number("version"), written.Number("term"));
+        var written = (await cluster.Client.PutKeyAsync("looked up", "v")).AssertJson(HttpStatusCode.OK);
+        var (version, term) = (written.GetInt64("version"), written.GetInt64("term"));
 
-        var write = await Eventually.BecomesAsync(
-            async () => (await cluster.Client.FetchAsync($"/writes/{version}?term={term}")).Is(HttpStatusCode.OK),
-            write => write.Number("replicated_to") == 5, write => $"{write}", "five confirmations");
+        var write = await Eventually.WaitForAsync(
+            async () => (await cluster.Client.FetchAsync($"/writes/{version}?term={term}")).AssertJson(HttpStatusCode.OK),
+            write => write.GetInt64("replicated_to") == 5, write => $"{write}", "five confirmations");
 
         Assert.Equal((version, term, "looked up", 3),
-            (write.Number("version"), write.Number("term"), write.Text("key"), write.Number("write_quorum")));
+            (write.GetInt64("version"), write.GetInt64("term"), write.GetString("key"), write.GetInt64("write_quorum")));
         Assert.True(write.GetProperty("committed").GetBoolean());
         Assert.True(write.GetProperty("stored_after_seconds").GetDouble() > 0);
         Assert.Equal(cluster.Followers.Select(node => node.Id),
-            write.GetProperty("followers").EnumerateArray().Select(follower => follower.Text("follower")));
+            write.GetProperty("followers").EnumerateArray().Select(follower => follower.GetString("follower")));
         Assert.All(write.GetProperty("followers").EnumerateArray(), follower =>
             Assert.InRange(follower.GetProperty("stored_after_seconds").GetDouble(), 0,
                 follower.GetProperty("confirmed_after_seconds").GetDouble()));
 
-        (await cluster.Client.FetchAsync($"/writes/{version}?term={term + 1}")).IsProblem(HttpStatusCode.Gone);
-        (await cluster.Client.FetchAsync($"/writes/{version}?term=x")).IsProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.FetchAsync($"/writes/{version}?term={term + 1}")).AssertProblem(HttpStatusCode.Gone);
+        (await cluster.Client.FetchAsync($"/writes/{version}?term=x")).AssertProblem(HttpStatusCode.UnprocessableEntity);
     }
 
     [Theory]
@@ -113,7 +113,7 @@ public sealed class ContractTests(TestCluster cluster)
     [InlineData("1.5")]
     [InlineData("abc")]
     public async Task A_version_that_was_never_given_is_404(string version) =>
-        (await cluster.Client.FetchAsync($"/writes/{version}")).IsProblem(HttpStatusCode.NotFound);
+        (await cluster.Client.FetchAsync($"/writes/{version}")).AssertProblem(HttpStatusCode.NotFound);
 
     [Fact]
     public async Task The_settings_are_literally_that()
@@ -131,7 +131,7 @@ public sealed class ContractTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            var problem = (await node.Client.CallAsync(new HttpMethod(method), path)).IsProblem(status, detail);
+            var problem = (await node.Client.RequestAsync(new HttpMethod(method), path)).AssertProblem(status, detail);
             Assert.Equal(["status", "detail", "type", "title"], Members(problem).Except(["token"]));
         }
     }
@@ -146,9 +146,9 @@ public sealed class ContractTests(TestCluster cluster)
             // Whatever the body is.
             foreach (var body in (string[])["""{"key":"k","value":"v"}""", "{"])
             {
-                var answer = await follower.Client.CallAsync(new HttpMethod(method), path, new StringContent(body));
+                var answer = await follower.Client.RequestAsync(new HttpMethod(method), path, new StringContent(body));
 
-                Assert.Equal(cluster.Leader.Url, answer.IsProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").Text("leader"));
+                Assert.Equal(cluster.Leader.Url, answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
                 Assert.Equal(["GET"], answer.ContentHeaders.Allow);
             }
         }
@@ -160,33 +160,33 @@ public sealed class ContractTests(TestCluster cluster)
     [InlineData("/writes/1")]
     [InlineData("/replication/writes")]
     public async Task What_only_the_leader_has_is_404_on_a_follower(string path) =>
-        (await cluster.Followers[0].Client.FetchAsync(path)).IsProblem(HttpStatusCode.NotFound, "Not Found");
+        (await cluster.Followers[0].Client.FetchAsync(path)).AssertProblem(HttpStatusCode.NotFound, "Not Found");
 
     [Fact]
     public async Task The_leader_tells_of_every_node()
     {
-        (await cluster.Client.PutAsync("shown", "v")).Is(HttpStatusCode.OK);
-        await cluster.AllShowEverythingAsync();
+        (await cluster.Client.PutKeyAsync("shown", "v")).AssertJson(HttpStatusCode.OK);
+        await cluster.WaitUntilVisibleEverywhereAsync();
 
-        var seen = (await cluster.Client.FetchAsync("/replication")).Is(HttpStatusCode.OK);
+        var seen = (await cluster.Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(("leader", "leader", "leader"), (seen.Text("role"), seen.Text("id"), seen.Text("leader")));
-        Assert.True(seen.Number("term") > 0);
+        Assert.Equal(("leader", "leader", "leader"), (seen.GetString("role"), seen.GetString("id"), seen.GetString("leader")));
+        Assert.True(seen.GetInt64("term") > 0);
         Assert.True(seen.GetProperty("leader_since").GetDateTime() < DateTime.UtcNow);
         var followers = seen.GetProperty("followers").EnumerateArray().ToList();
         Assert.Equal(cluster.Followers.Select(node => (node.Id, node.Url)),
-            followers.Select(follower => (follower.Text("id"), follower.Text("address"))));
+            followers.Select(follower => (follower.GetString("id"), follower.GetString("address"))));
         Assert.All(followers, follower =>
         {
-            Assert.Equal("healthy", follower.Text("state"));
-            Assert.Equal((seen.Number("last_index"), seen.Number("last_index")),
-                (follower.Number("match_index"), follower.Number("shown_index")));
-            Assert.Equal((0, 0d), (follower.Number("lag_entries"), follower.GetProperty("lag_seconds").GetDouble()));
+            Assert.Equal("healthy", follower.GetString("state"));
+            Assert.Equal((seen.GetInt64("last_index"), seen.GetInt64("last_index")),
+                (follower.GetInt64("match_index"), follower.GetInt64("shown_index")));
+            Assert.Equal((0, 0d), (follower.GetInt64("lag_entries"), follower.GetProperty("lag_seconds").GetDouble()));
         });
 
-        var follower1 = (await cluster.Followers[0].Client.FetchAsync("/replication")).Is(HttpStatusCode.OK);
-        Assert.Equal(("follower", "follower1", "leader", seen.Number("term")),
-            (follower1.Text("role"), follower1.Text("id"), follower1.Text("leader"), follower1.Number("term")));
+        var follower1 = (await cluster.Followers[0].Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
+        Assert.Equal(("follower", "follower1", "leader", seen.GetInt64("term")),
+            (follower1.GetString("role"), follower1.GetString("id"), follower1.GetString("leader"), follower1.GetInt64("term")));
         Assert.All(follower1.GetProperty("nodes").EnumerateArray(), node => Assert.True(node.GetProperty("connected").GetBoolean()));
     }
 
@@ -196,12 +196,12 @@ public sealed class ContractTests(TestCluster cluster)
         var seen = new HashSet<string>();
         foreach (var value in (string[])["1", "1", "2"]) // The same value is a newer version.
         {
-            (await cluster.Client.PutAsync("digested", value)).Is(HttpStatusCode.OK);
-            await cluster.AllBecomeEqualAsync();
-            var digest = (await cluster.Client.FetchAsync("/replication/digest")).Is(HttpStatusCode.OK);
+            (await cluster.Client.PutKeyAsync("digested", value)).AssertJson(HttpStatusCode.OK);
+            await cluster.WaitForConvergenceAsync();
+            var digest = (await cluster.Client.FetchAsync("/replication/digest")).AssertJson(HttpStatusCode.OK);
             Assert.Equal(["index", "count", "digest"], Members(digest));
-            Assert.True(digest.Number("count") > 0);
-            Assert.True(seen.Add(digest.Text("digest")));
+            Assert.True(digest.GetInt64("count") > 0);
+            Assert.True(seen.Add(digest.GetString("digest")));
         }
     }
 

@@ -9,48 +9,48 @@ public sealed class DeleteTests(TestCluster cluster)
     [Fact]
     public async Task A_deleted_key_is_gone_from_every_node_and_every_list()
     {
-        (await cluster.Client.PutAsync("gone", "v")).Is(HttpStatusCode.OK);
-        (await cluster.Client.RemoveAsync("gone")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("gone", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("gone")).AssertJson(HttpStatusCode.OK);
 
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            (await node.Client.ReadAsync("gone")).IsProblem(HttpStatusCode.NotFound, "Key not found");
-            Assert.DoesNotContain("gone", (await node.Client.FetchAsync("/keys")).Is(HttpStatusCode.OK).Texts("keys"));
-            var state = (await node.Client.FetchAsync("/state")).Is(HttpStatusCode.OK);
-            Assert.False(state.GetProperty("store").Has("gone"));
-            Assert.False(state.GetProperty("versions").Has("gone"));
+            (await node.Client.GetKeyAsync("gone")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+            Assert.DoesNotContain("gone", (await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+            var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
+            Assert.False(state.GetProperty("store").HasProperty("gone"));
+            Assert.False(state.GetProperty("versions").HasProperty("gone"));
         }
     }
 
     [Fact]
     public async Task An_unknown_key_is_404_and_logs_nothing()
     {
-        var before = await cluster.LastIndexAsync();
+        var before = await cluster.GetLastIndexAsync();
 
-        (await cluster.Client.RemoveAsync("unknown")).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync("unknown")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
 
-        Assert.Equal(before, await cluster.LastIndexAsync());
+        Assert.Equal(before, await cluster.GetLastIndexAsync());
     }
 
     [Fact]
     public async Task A_second_delete_is_404_and_logs_nothing()
     {
-        (await cluster.Client.PutAsync("twice", "v")).Is(HttpStatusCode.OK);
-        (await cluster.Client.RemoveAsync("twice")).Is(HttpStatusCode.OK);
-        var before = await cluster.LastIndexAsync();
+        (await cluster.Client.PutKeyAsync("twice", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("twice")).AssertJson(HttpStatusCode.OK);
+        var before = await cluster.GetLastIndexAsync();
 
-        (await cluster.Client.RemoveAsync("twice")).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync("twice")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
 
-        Assert.Equal(before, await cluster.LastIndexAsync());
+        Assert.Equal(before, await cluster.GetLastIndexAsync());
     }
 
     [Fact]
     public async Task Of_many_deletes_at_once_exactly_one_succeeds()
     {
-        (await cluster.Client.PutAsync("raced", "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("raced", "v")).AssertJson(HttpStatusCode.OK);
 
-        var answers = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => cluster.Client.RemoveAsync("raced")));
+        var answers = await Task.WhenAll(Enumerable.Range(0, 10).Select(_ => cluster.Client.DeleteKeyAsync("raced")));
 
         Assert.Single(answers, answer => answer.Status == HttpStatusCode.OK);
         Assert.Equal(9, answers.Count(answer => answer.Status == HttpStatusCode.NotFound));
@@ -59,14 +59,14 @@ public sealed class DeleteTests(TestCluster cluster)
     [Fact]
     public async Task A_key_can_be_written_again_after_its_delete()
     {
-        (await cluster.Client.PutAsync("again", "1")).Is(HttpStatusCode.OK);
-        (await cluster.Client.RemoveAsync("again")).Is(HttpStatusCode.OK);
-        (await cluster.Client.PutAsync("again", "2")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("again", "1")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("again")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("again", "2")).AssertJson(HttpStatusCode.OK);
 
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal("2", (await node.Client.ReadAsync("again")).Is(HttpStatusCode.OK).Text("value"));
+            Assert.Equal("2", (await node.Client.GetKeyAsync("again")).AssertJson(HttpStatusCode.OK).GetString("value"));
         }
     }
 }

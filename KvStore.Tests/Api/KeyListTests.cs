@@ -14,13 +14,13 @@ public sealed class KeyListTests(TestCluster cluster)
     {
         foreach (var key in (string[])[.. Keys.Reverse(), "lisa", "list", "list0", "lit"])
         {
-            (await cluster.Client.PutAsync(key, "v")).Is(HttpStatusCode.OK);
+            (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
         }
 
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal(Keys, (await node.Client.FetchAsync("/keys?prefix=list/")).Is(HttpStatusCode.OK).Texts("keys"));
+            Assert.Equal(Keys, (await node.Client.FetchAsync("/keys?prefix=list/")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
             for (var limit = 1; limit <= Keys.Length + 1; limit++)
             {
                 Assert.Equal(Keys.Chunk(limit), await ReadPartsAsync(node, limit));
@@ -31,27 +31,27 @@ public sealed class KeyListTests(TestCluster cluster)
     [Fact]
     public async Task Without_a_prefix_the_parts_are_all_keys()
     {
-        (await cluster.Client.PutAsync("some key", "v")).Is(HttpStatusCode.OK);
-        var all = (await cluster.Client.FetchAsync("/keys")).Is(HttpStatusCode.OK).Texts("keys");
+        (await cluster.Client.PutKeyAsync("some key", "v")).AssertJson(HttpStatusCode.OK);
+        var all = (await cluster.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys");
 
-        Assert.Equal(all, (await cluster.Client.FetchAsync("/keys?limit=10000")).Is(HttpStatusCode.OK).Texts("keys"));
-        Assert.Equal(all.Take(1), (await cluster.Client.FetchAsync("/keys?limit=1")).Is(HttpStatusCode.OK).Texts("keys"));
+        Assert.Equal(all, (await cluster.Client.FetchAsync("/keys?limit=10000")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+        Assert.Equal(all.Take(1), (await cluster.Client.FetchAsync("/keys?limit=1")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
         Assert.Empty((await cluster.Client.FetchAsync($"/keys?limit=1&after={Uri.EscapeDataString(all[^1])}"))
-            .Is(HttpStatusCode.OK).Texts("keys"));
+            .AssertJson(HttpStatusCode.OK).GetStrings("keys"));
     }
 
     [Fact]
     public async Task A_session_sends_its_token_as_a_header()
     {
-        var token = (await cluster.Client.PutAsync("of a session", "v")).Is(HttpStatusCode.OK).Text("token");
+        var token = (await cluster.Client.PutKeyAsync("of a session", "v")).AssertJson(HttpStatusCode.OK).GetString("token");
         foreach (var node in cluster.Nodes)
         {
             Assert.Equal(["of a session"],
-                (await FetchAsync(node, "/keys?prefix=of%20a%20session&after=a", token)).Is(HttpStatusCode.OK).Texts("keys"));
-            Assert.Equal("v", (await FetchAsync(node, "/keys/of%20a%20session", token)).Is(HttpStatusCode.OK).Text("value"));
-            Assert.True((await FetchAsync(node, "/state", token)).Is(HttpStatusCode.OK).GetProperty("store").Has("of a session"));
-            (await FetchAsync(node, "/keys?limit=1", "0-1")).IsProblem(HttpStatusCode.Gone);
-            (await FetchAsync(node, "/keys?limit=1", "x")).IsProblem(HttpStatusCode.UnprocessableEntity);
+                (await FetchAsync(node, "/keys?prefix=of%20a%20session&after=a", token)).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+            Assert.Equal("v", (await FetchAsync(node, "/keys/of%20a%20session", token)).AssertJson(HttpStatusCode.OK).GetString("value"));
+            Assert.True((await FetchAsync(node, "/state", token)).AssertJson(HttpStatusCode.OK).GetProperty("store").HasProperty("of a session"));
+            (await FetchAsync(node, "/keys?limit=1", "0-1")).AssertProblem(HttpStatusCode.Gone);
+            (await FetchAsync(node, "/keys?limit=1", "x")).AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
     }
 
@@ -62,10 +62,10 @@ public sealed class KeyListTests(TestCluster cluster)
     [InlineData("x")]
     [InlineData("")]
     public async Task A_limit_is_a_whole_number_up_to_10000(string limit) =>
-        (await cluster.Client.FetchAsync($"/keys?limit={limit}")).IsProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.FetchAsync($"/keys?limit={limit}")).AssertProblem(HttpStatusCode.UnprocessableEntity);
 
-    private static Task<Answer> FetchAsync(TestNode node, string path, string token) =>
-        node.Client.CallAsync(HttpMethod.Get, path, header: ("KvStore-Token", token));
+    private static Task<ApiResponse> FetchAsync(TestNode node, string path, string token) =>
+        node.Client.RequestAsync(HttpMethod.Get, path, header: ("KvStore-Token", token));
 
     private static async Task<List<IReadOnlyList<string>>> ReadPartsAsync(TestNode node, int limit)
     {
@@ -73,9 +73,9 @@ public sealed class KeyListTests(TestCluster cluster)
         for (var after = ""; after is not null && parts.Count <= Keys.Length;)
         {
             var part = (await node.Client.FetchAsync($"/keys?prefix=list/&limit={limit}&after={Uri.EscapeDataString(after)}"))
-                .Is(HttpStatusCode.OK);
-            parts.Add(part.Texts("keys"));
-            after = part.Has("next") ? part.Text("next") : null;
+                .AssertJson(HttpStatusCode.OK);
+            parts.Add(part.GetStrings("keys"));
+            after = part.HasProperty("next") ? part.GetString("next") : null;
         }
 
         return parts;

@@ -4,21 +4,21 @@ using System.Net.Http.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary><c>/config/lag</c>, on a leader with a cluster secret and a write timeout of 3 s.</summary>
-public sealed class LagConfigTests(GuardedCluster guarded) : IClassFixture<GuardedCluster>
+public sealed class LagConfigTests(SecuredCluster guarded) : IClassFixture<SecuredCluster>
 {
-    private const string Secret = GuardedCluster.Secret;
+    private const string Secret = SecuredCluster.Secret;
 
     private readonly HttpClient _client = guarded.Client;
 
     [Fact]
     public async Task The_lag_can_be_read_without_the_secret()
     {
-        (await PostAsync(new { min_delay_ms = 10, max_delay_ms = 20 }, Secret)).Is(HttpStatusCode.OK);
+        (await PostAsync(new { min_delay_ms = 10, max_delay_ms = 20 }, Secret)).AssertJson(HttpStatusCode.OK);
 
-        var lag = (await _client.FetchAsync("/config/lag")).Is(HttpStatusCode.OK);
+        var lag = (await _client.FetchAsync("/config/lag")).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal(["max_delay_ms", "min_delay_ms"], lag.EnumerateObject().Select(member => member.Name).Order());
-        Assert.Equal((10, 20), (lag.Number("min_delay_ms"), lag.Number("max_delay_ms")));
+        Assert.Equal((10, 20), (lag.GetInt64("min_delay_ms"), lag.GetInt64("max_delay_ms")));
     }
 
     [Theory]
@@ -28,10 +28,10 @@ public sealed class LagConfigTests(GuardedCluster guarded) : IClassFixture<Guard
     [InlineData(2999, 2999)]
     public async Task A_range_below_the_write_timeout_can_be_set_with_the_secret(int min, int max)
     {
-        var lag = (await PostAsync(new { min_delay_ms = min, max_delay_ms = max }, Secret)).Is(HttpStatusCode.OK);
+        var lag = (await PostAsync(new { min_delay_ms = min, max_delay_ms = max }, Secret)).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(min, lag.Number("min_delay_ms"));
-        Assert.Equal(max, lag.Number("max_delay_ms"));
+        Assert.Equal(min, lag.GetInt64("min_delay_ms"));
+        Assert.Equal(max, lag.GetInt64("max_delay_ms"));
         Assert.Equal((min, max), await LagAsync());
     }
 
@@ -49,7 +49,7 @@ public sealed class LagConfigTests(GuardedCluster guarded) : IClassFixture<Guard
 
         var answer = await PostAsync($$"""{"min_delay_ms":{{min}},"max_delay_ms":{{max}}}""", Secret);
 
-        Assert.Contains("3000", answer.IsProblem(HttpStatusCode.BadRequest).Text("detail"), StringComparison.Ordinal);
+        Assert.Contains("3000", answer.AssertProblem(HttpStatusCode.BadRequest).GetString("detail"), StringComparison.Ordinal);
         Assert.Equal(before, await LagAsync());
     }
 
@@ -65,7 +65,7 @@ public sealed class LagConfigTests(GuardedCluster guarded) : IClassFixture<Guard
     {
         var before = await LagAsync();
 
-        (await PostAsync(body, Secret)).IsUnprocessable(fields);
+        (await PostAsync(body, Secret)).AssertValidationProblem(fields);
 
         Assert.Equal(before, await LagAsync());
     }
@@ -82,21 +82,21 @@ public sealed class LagConfigTests(GuardedCluster guarded) : IClassFixture<Guard
 
         var answer = await PostAsync(new { min_delay_ms = 77, max_delay_ms = 78 }, secret);
 
-        answer.IsProblem(HttpStatusCode.Unauthorized);
+        answer.AssertProblem(HttpStatusCode.Unauthorized);
         Assert.Equal("Bearer", Assert.Single(answer.Headers.WwwAuthenticate).Scheme);
         Assert.DoesNotContain(Secret, answer.Text, StringComparison.OrdinalIgnoreCase);
         Assert.Equal(before, await LagAsync());
     }
 
-    private Task<Answer> PostAsync(object body, string? secret) =>
-        _client.CallAsync(HttpMethod.Post, "/config/lag", JsonContent.Create(body), secret);
+    private Task<ApiResponse> PostAsync(object body, string? secret) =>
+        _client.RequestAsync(HttpMethod.Post, "/config/lag", JsonContent.Create(body), secret);
 
-    private Task<Answer> PostAsync(string body, string secret) => _client.CallAsync(
+    private Task<ApiResponse> PostAsync(string body, string secret) => _client.RequestAsync(
         HttpMethod.Post, "/config/lag", new StringContent(body, System.Text.Encoding.UTF8, "application/json"), secret);
 
     private async Task<(long Min, long Max)> LagAsync()
     {
-        var lag = (await _client.FetchAsync("/config/lag")).Is(HttpStatusCode.OK);
-        return (lag.Number("min_delay_ms"), lag.Number("max_delay_ms"));
+        var lag = (await _client.FetchAsync("/config/lag")).AssertJson(HttpStatusCode.OK);
+        return (lag.GetInt64("min_delay_ms"), lag.GetInt64("max_delay_ms"));
     }
 }

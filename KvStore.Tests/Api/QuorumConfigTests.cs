@@ -3,20 +3,20 @@ using System.Net;
 namespace KvStore.Tests.Api;
 
 /// <summary><c>/config/quorum</c>, which needs no secret.</summary>
-public sealed class QuorumConfigTests(GuardedCluster guarded) : IClassFixture<GuardedCluster>
+public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<SecuredCluster>
 {
     private readonly HttpClient _client = guarded.Client;
 
     [Fact]
     public async Task The_quorum_can_be_read()
     {
-        (await ChangeAsync("3")).Is(HttpStatusCode.OK);
+        (await ChangeAsync("3")).AssertJson(HttpStatusCode.OK);
 
-        var quorum = (await _client.FetchAsync("/config/quorum")).Is(HttpStatusCode.OK);
+        var quorum = (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal(["quorum", "total_followers"], quorum.EnumerateObject().Select(member => member.Name).Order());
-        Assert.Equal(3, quorum.Number("quorum"));
-        Assert.Equal(5, quorum.Number("total_followers"));
+        Assert.Equal(3, quorum.GetInt64("quorum"));
+        Assert.Equal(5, quorum.GetInt64("total_followers"));
     }
 
     [Theory]
@@ -29,14 +29,14 @@ public sealed class QuorumConfigTests(GuardedCluster guarded) : IClassFixture<Gu
     {
         var old = await QuorumAsync();
 
-        var change = (await ChangeAsync($"{quorum}")).Is(HttpStatusCode.OK);
+        var change = (await ChangeAsync($"{quorum}")).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal("updated", change.Text("status"));
-        Assert.Equal(old, change.Number("old_quorum"));
-        Assert.Equal(quorum, change.Number("new_quorum"));
-        Assert.Equal(5, change.Number("total_followers"));
+        Assert.Equal("updated", change.GetString("status"));
+        Assert.Equal(old, change.GetInt64("old_quorum"));
+        Assert.Equal(quorum, change.GetInt64("new_quorum"));
+        Assert.Equal(5, change.GetInt64("total_followers"));
         Assert.Equal(quorum, await QuorumAsync());
-        Assert.Equal(quorum, (await _client.FetchAsync("/")).Json.Number("write_quorum"));
+        Assert.Equal(quorum, (await _client.FetchAsync("/")).Json.GetInt64("write_quorum"));
     }
 
     [Theory]
@@ -56,7 +56,7 @@ public sealed class QuorumConfigTests(GuardedCluster guarded) : IClassFixture<Gu
     {
         var before = await QuorumAsync();
 
-        (await ChangeAsync(quorum)).IsProblem(HttpStatusCode.BadRequest, "Quorum must be between 1 and 5");
+        (await ChangeAsync(quorum)).AssertProblem(HttpStatusCode.BadRequest, "Quorum must be between 1 and 5");
 
         Assert.Equal(before, await QuorumAsync());
     }
@@ -75,7 +75,7 @@ public sealed class QuorumConfigTests(GuardedCluster guarded) : IClassFixture<Gu
     {
         var before = await QuorumAsync();
 
-        (await ChangeAsync(quorum)).IsUnprocessable("quorum");
+        (await ChangeAsync(quorum)).AssertValidationProblem("quorum");
 
         Assert.Equal(before, await QuorumAsync());
     }
@@ -85,32 +85,32 @@ public sealed class QuorumConfigTests(GuardedCluster guarded) : IClassFixture<Gu
     {
         var before = await QuorumAsync();
 
-        (await _client.PostRawAsync("/config/quorum", "{}")).IsUnprocessable("quorum");
-        (await _client.PostRawAsync("/config/quorum", """{"new_quorum":2}""")).IsUnprocessable("quorum");
-        (await _client.PostRawAsync("/config/quorum", "")).IsUnprocessable("body");
-        (await _client.PostRawAsync("/config/quorum", "2")).IsUnprocessable("body");
-        (await _client.PostRawAsync("/config/quorum", "not JSON")).IsUnprocessable("body");
-        (await _client.CallAsync(HttpMethod.Post, "/config/quorum", new StringContent("""{"quorum":2}"""))).IsUnprocessable("body");
+        (await _client.PostRawAsync("/config/quorum", "{}")).AssertValidationProblem("quorum");
+        (await _client.PostRawAsync("/config/quorum", """{"new_quorum":2}""")).AssertValidationProblem("quorum");
+        (await _client.PostRawAsync("/config/quorum", "")).AssertValidationProblem("body");
+        (await _client.PostRawAsync("/config/quorum", "2")).AssertValidationProblem("body");
+        (await _client.PostRawAsync("/config/quorum", "not JSON")).AssertValidationProblem("body");
+        (await _client.RequestAsync(HttpMethod.Post, "/config/quorum", new StringContent("""{"quorum":2}"""))).AssertValidationProblem("body");
 
         Assert.Equal(before, await QuorumAsync());
     }
 
     [Fact]
     public async Task A_whole_number_may_be_written_with_a_fraction_of_zero() =>
-        Assert.Equal(2, (await ChangeAsync("2.0")).Is(HttpStatusCode.OK).Number("new_quorum"));
+        Assert.Equal(2, (await ChangeAsync("2.0")).AssertJson(HttpStatusCode.OK).GetInt64("new_quorum"));
 
     [Fact]
     public async Task It_is_in_force_for_writes_that_start_after_it()
     {
-        (await ChangeAsync("5")).Is(HttpStatusCode.OK);
-        var write = (await _client.PutAsync("k", "v")).Is(HttpStatusCode.OK);
-        Assert.Equal((5, 5), (write.Number("write_quorum"), write.Number("replicated_to")));
+        (await ChangeAsync("5")).AssertJson(HttpStatusCode.OK);
+        var write = (await _client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
+        Assert.Equal((5, 5), (write.GetInt64("write_quorum"), write.GetInt64("replicated_to")));
 
-        (await ChangeAsync("1")).Is(HttpStatusCode.OK);
-        Assert.Equal(1, (await _client.PutAsync("k", "v")).Is(HttpStatusCode.OK).Number("write_quorum"));
+        (await ChangeAsync("1")).AssertJson(HttpStatusCode.OK);
+        Assert.Equal(1, (await _client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK).GetInt64("write_quorum"));
     }
 
-    private Task<Answer> ChangeAsync(string quorum) => _client.PostRawAsync("/config/quorum", $$"""{"quorum":{{quorum}}}""");
+    private Task<ApiResponse> ChangeAsync(string quorum) => _client.PostRawAsync("/config/quorum", $$"""{"quorum":{{quorum}}}""");
 
-    private async Task<long> QuorumAsync() => (await _client.FetchAsync("/config/quorum")).Is(HttpStatusCode.OK).Number("quorum");
+    private async Task<long> QuorumAsync() => (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK).GetInt64("quorum");
 }

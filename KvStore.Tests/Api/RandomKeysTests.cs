@@ -17,7 +17,7 @@ public sealed class RandomKeysTests(TestCluster cluster)
     {
         var random = new Random(seed);
         var keys = Enumerable.Range(0, 60).Select(_ => RandomKey(random)).Distinct().ToList();
-        var expected = (await cluster.Client.FetchAsync("/state")).Is(HttpStatusCode.OK).GetProperty("store").EnumerateObject()
+        var expected = (await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).GetProperty("store").EnumerateObject()
             .ToDictionary(member => member.Name, member => member.Value.GetString()!);
         for (var step = 0; step < 150; step++)
         {
@@ -32,11 +32,11 @@ public sealed class RandomKeysTests(TestCluster cluster)
             else
             {
                 expected[key] = $"{step} {RandomKey(random)}";
-                (await cluster.Client.PutAsync(key, expected[key])).Is(HttpStatusCode.OK);
+                (await cluster.Client.PutKeyAsync(key, expected[key])).AssertJson(HttpStatusCode.OK);
             }
         }
 
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
             await AgreesAsync(node, expected, keys, seed);
@@ -45,19 +45,19 @@ public sealed class RandomKeysTests(TestCluster cluster)
 
     private static async Task AgreesAsync(TestNode node, Dictionary<string, string> expected, List<string> keys, int seed)
     {
-        var state = (await node.Client.FetchAsync("/state")).Is(HttpStatusCode.OK);
+        var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
         var store = state.GetProperty("store").EnumerateObject().ToDictionary(member => member.Name, member => member.Value.GetString()!);
         Assert.True(
             expected.OrderBy(pair => pair.Key, StringComparer.Ordinal)
                 .SequenceEqual(store.OrderBy(pair => pair.Key, StringComparer.Ordinal)),
             $"The state of {node.Id} is not what the writes amount to, with seed {seed}.");
-        Assert.Equal(expected.Count, state.Number("keys_count"));
+        Assert.Equal(expected.Count, state.GetInt64("keys_count"));
         Assert.Equal(expected.Keys.Order(StringComparer.Ordinal),
-            (await node.Client.FetchAsync("/keys")).Json.Texts("keys").Order(StringComparer.Ordinal));
+            (await node.Client.FetchAsync("/keys")).Json.GetStrings("keys").Order(StringComparer.Ordinal));
         foreach (var key in keys)
         {
             var read = await RawHttp.GetAsync(node.Address, Target(key));
-            var value = read.Status == HttpStatusCode.OK ? read.Json.Text("value") : null;
+            var value = read.Status == HttpStatusCode.OK ? read.Json.GetString("value") : null;
             Assert.True(value == expected.GetValueOrDefault(key), $"{node.Id} reads {Target(key)} otherwise, with seed {seed}.");
         }
     }

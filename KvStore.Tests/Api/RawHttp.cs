@@ -10,7 +10,7 @@ namespace KvStore.Tests.Api;
 /// </summary>
 internal static class RawHttp
 {
-    public static async Task<RawAnswer> SendAsync(Uri address, string method, string target)
+    public static async Task<RawResponse> SendAsync(Uri address, string method, string target)
     {
         using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Parse(address.Host), address.Port);
@@ -22,9 +22,9 @@ internal static class RawHttp
         return Parse(whole.ToArray());
     }
 
-    public static Task<RawAnswer> GetAsync(Uri address, string target) => SendAsync(address, "GET", target);
+    public static Task<RawResponse> GetAsync(Uri address, string target) => SendAsync(address, "GET", target);
 
-    private static RawAnswer Parse(byte[] whole)
+    private static RawResponse Parse(byte[] whole)
     {
         var split = whole.AsSpan().IndexOf("\r\n\r\n"u8);
         Assert.True(split > 0, $"Not an HTTP answer: {Encoding.Latin1.GetString(whole)}");
@@ -36,7 +36,7 @@ internal static class RawHttp
         }
 
         var status = (HttpStatusCode)int.Parse(head.Split(' ')[1], CultureInfo.InvariantCulture);
-        return new RawAnswer(status, head, Encoding.UTF8.GetString(body));
+        return new RawResponse(status, head, Encoding.UTF8.GetString(body));
     }
 
     private static byte[] Unchunk(ReadOnlySpan<byte> chunked)
@@ -58,21 +58,21 @@ internal static class RawHttp
 }
 
 /// <summary>What came back.</summary>
-internal sealed record RawAnswer(HttpStatusCode Status, string Head, string Body)
+internal sealed record RawResponse(HttpStatusCode Status, string Head, string Body)
 {
     public JsonElement Json => JsonDocument.Parse(Body).RootElement;
 
-    public void IsKey(string key, string value)
+    public void AssertKeyValue(string key, string value)
     {
         Assert.True(Status == HttpStatusCode.OK, $"{(int)Status} came instead of 200 for {JsonSerializer.Serialize(key)}: {Body}");
-        Assert.Equal(key, Json.Text("key"));
-        Assert.Equal(value, Json.Text("value"));
+        Assert.Equal(key, Json.GetString("key"));
+        Assert.Equal(value, Json.GetString("value"));
     }
 
-    public void IsProblem(HttpStatusCode status, string detail)
+    public void AssertProblem(HttpStatusCode status, string detail)
     {
         Assert.Equal(status, Status);
         Assert.Contains("application/problem+json", Head, StringComparison.Ordinal);
-        Assert.StartsWith(detail, Json.Text("detail"), StringComparison.Ordinal);
+        Assert.StartsWith(detail, Json.GetString("detail"), StringComparison.Ordinal);
     }
 }

@@ -36,11 +36,11 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/KEYS/any%2fcase", "any/case")]
     public async Task A_target_names_one_key(string target, string key)
     {
-        (await cluster.Client.PutAsync(key, $"of {target}")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, $"of {target}")).AssertJson(HttpStatusCode.OK);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, target)).IsKey(key, $"of {target}");
-        Assert.Equal(key, (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).Json.Text("key"));
-        (await RawHttp.GetAsync(cluster.Leader.Address, target)).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyValue(key, $"of {target}");
+        Assert.Equal(key, (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).Json.GetString("key"));
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Theory]
@@ -50,9 +50,9 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/plain?q", "plain")]
     public async Task A_whole_URL_as_the_target_names_the_same_key(string path, string key)
     {
-        (await cluster.Client.PutAsync(key, "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, cluster.Leader.Url + path)).IsKey(key, "v");
+        (await RawHttp.GetAsync(cluster.Leader.Address, cluster.Leader.Url + path)).AssertKeyValue(key, "v");
     }
 
     [Theory]
@@ -67,7 +67,7 @@ public sealed class RawTargetTests(TestCluster cluster)
         foreach (var node in cluster.Nodes)
         {
             (await RawHttp.GetAsync(node.Address, target))
-                .IsProblem(HttpStatusCode.BadRequest, "The key in the path is not percent-encoded UTF-8");
+                .AssertProblem(HttpStatusCode.BadRequest, "The key in the path is not percent-encoded UTF-8");
         }
     }
 
@@ -84,15 +84,15 @@ public sealed class RawTargetTests(TestCluster cluster)
         foreach (var method in (string[])["GET", "DELETE"])
         {
             (await RawHttp.SendAsync(cluster.Leader.Address, method, target))
-                .IsProblem(HttpStatusCode.BadRequest, "The key in the path is not percent-encoded UTF-8");
+                .AssertProblem(HttpStatusCode.BadRequest, "The key in the path is not percent-encoded UTF-8");
         }
     }
 
     [Fact]
     public async Task The_empty_key_is_unknown()
     {
-        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/")).IsProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", "/keys/")).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", "/keys/")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Theory]
@@ -102,24 +102,24 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/%6Beys/a%2Fb")]
     public async Task A_path_that_only_becomes_a_keys_path_by_normalising_is_unknown(string target)
     {
-        (await cluster.Client.PutAsync("there", "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("there", "v")).AssertJson(HttpStatusCode.OK);
 
         foreach (var method in (string[])["GET", "DELETE"])
         {
-            (await RawHttp.SendAsync(cluster.Leader.Address, method, target)).IsProblem(HttpStatusCode.NotFound, "Not Found");
+            (await RawHttp.SendAsync(cluster.Leader.Address, method, target)).AssertProblem(HttpStatusCode.NotFound, "Not Found");
         }
 
-        (await cluster.Client.ReadAsync("there")).Is(HttpStatusCode.OK);
+        (await cluster.Client.GetKeyAsync("there")).AssertJson(HttpStatusCode.OK);
     }
 
     [Fact]
     public async Task A_key_of_1_KiB_can_be_read_with_every_byte_escaped()
     {
         var key = string.Concat(Enumerable.Repeat("😀", 256));
-        (await cluster.Client.PutAsync(key, "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
 
         (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:x2}"))))
-            .IsKey(key, "v");
+            .AssertKeyValue(key, "v");
     }
 
     [Fact]
@@ -127,8 +127,8 @@ public sealed class RawTargetTests(TestCluster cluster)
     {
         var target = "/keys/" + new string('k', 2000);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, target)).IsProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Fact]

@@ -19,15 +19,15 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         Assert.Equal(1024, Encoding.UTF8.GetByteCount(key));
 
-        (await cluster.Client.PutAsync(key, "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
 
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal(key, (await node.Client.ReadAsync(key)).Is(HttpStatusCode.OK).Text("key"));
+            Assert.Equal(key, (await node.Client.GetKeyAsync(key)).AssertJson(HttpStatusCode.OK).GetString("key"));
         }
 
-        (await cluster.Client.RemoveAsync(key)).Is(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync(key)).AssertJson(HttpStatusCode.OK);
     }
 
     [Theory]
@@ -36,12 +36,12 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var key = longest + "x";
 
-        var detail = (await cluster.Client.PutAsync(key, "v")).IsUnprocessable("key").Text("detail");
+        var detail = (await cluster.Client.PutKeyAsync(key, "v")).AssertValidationProblem("key").GetString("detail");
 
         Assert.Contains("1024", detail, StringComparison.Ordinal);
         Assert.Contains("1025", detail, StringComparison.Ordinal);
-        (await cluster.Client.ReadAsync(key)).IsProblem(HttpStatusCode.NotFound, "Key not found");
-        (await cluster.Client.RemoveAsync(key)).IsProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.GetKeyAsync(key)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync(key)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     public static TheoryData<string, int> LargestValues => new() { { "a", MiB }, { "é", MiB / 2 }, { "😀", MiB / 4 } };
@@ -52,9 +52,9 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var value = Repeat(text, times);
 
-        Assert.Equal(value, (await cluster.Client.PutAsync("large", value)).Is(HttpStatusCode.OK).Text("value"));
+        Assert.Equal(value, (await cluster.Client.PutKeyAsync("large", value)).AssertJson(HttpStatusCode.OK).GetString("value"));
 
-        Assert.Equal(value, (await cluster.Client.ReadAsync("large")).Is(HttpStatusCode.OK).Text("value"));
+        Assert.Equal(value, (await cluster.Client.GetKeyAsync("large")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Fact]
@@ -62,30 +62,30 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var body = $$"""{"key":"{{Repeat("\\u006b", 1024)}}","value":"{{Repeat("\\u0061", MiB)}}"}""";
 
-        (await cluster.Client.PostRawAsync("/keys", body)).Is(HttpStatusCode.OK);
+        (await cluster.Client.PostRawAsync("/keys", body)).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(Repeat("a", MiB), (await cluster.Client.ReadAsync(Repeat("k", 1024))).Is(HttpStatusCode.OK).Text("value"));
+        Assert.Equal(Repeat("a", MiB), (await cluster.Client.GetKeyAsync(Repeat("k", 1024))).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Theory]
     [MemberData(nameof(LargestValues))]
     public async Task A_value_one_byte_larger_is_413_and_the_detail_says_the_limit_and_what_came(string text, int times)
     {
-        var before = await cluster.LastIndexAsync();
+        var before = await cluster.GetLastIndexAsync();
 
-        var answer = await cluster.Client.PutAsync("too large", Repeat(text, times) + "x");
+        var answer = await cluster.Client.PutKeyAsync("too large", Repeat(text, times) + "x");
 
-        var problem = answer.IsProblem(HttpStatusCode.RequestEntityTooLarge);
-        Assert.Contains($"{MiB}", problem.Text("detail"), StringComparison.Ordinal);
-        Assert.Contains($"{MiB + 1}", problem.Text("detail"), StringComparison.Ordinal);
-        Assert.True(problem.GetProperty("errors").Has("value"));
-        Assert.Equal(before, await cluster.LastIndexAsync());
+        var problem = answer.AssertProblem(HttpStatusCode.RequestEntityTooLarge);
+        Assert.Contains($"{MiB}", problem.GetString("detail"), StringComparison.Ordinal);
+        Assert.Contains($"{MiB + 1}", problem.GetString("detail"), StringComparison.Ordinal);
+        Assert.True(problem.GetProperty("errors").HasProperty("value"));
+        Assert.Equal(before, await cluster.GetLastIndexAsync());
     }
 
     [Fact]
     public async Task A_body_beyond_every_limit_is_413_whether_its_length_is_announced_or_not()
     {
-        var before = await cluster.LastIndexAsync();
+        var before = await cluster.GetLastIndexAsync();
         var body = JsonSerializer.SerializeToUtf8Bytes(new { key = "huge", value = Repeat("a", 9 * MiB) });
         foreach (var chunked in (bool[])[false, true])
         {
@@ -96,12 +96,12 @@ public sealed class SizeLimitTests(TestCluster cluster)
             };
             using var response = await cluster.Client.SendAsync(request);
 
-            var answer = new Answer(
+            var answer = new ApiResponse(
                 response.StatusCode, response.Headers, response.Content.Headers, await response.Content.ReadAsByteArrayAsync());
-            Assert.Contains($"{MiB}", answer.IsProblem(HttpStatusCode.RequestEntityTooLarge).Text("detail"), StringComparison.Ordinal);
+            Assert.Contains($"{MiB}", answer.AssertProblem(HttpStatusCode.RequestEntityTooLarge).GetString("detail"), StringComparison.Ordinal);
         }
 
-        Assert.Equal(before, await cluster.LastIndexAsync());
+        Assert.Equal(before, await cluster.GetLastIndexAsync());
     }
 
     // Many clients look for an answer only when they have sent everything, and find the connection broken if it was closed meanwhile.

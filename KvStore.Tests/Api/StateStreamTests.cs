@@ -21,18 +21,18 @@ public sealed class StateStreamTests : IAsyncLifetime
     {
         using var stream = await SlowReader.StartAsync(_cluster.Leader.Address, "/state");
 
-        (await _cluster.Client.PutAsync("k39", "overwritten")).Is(HttpStatusCode.OK);
-        (await _cluster.Client.RemoveAsync("k38")).Is(HttpStatusCode.OK);
-        (await _cluster.Client.PutAsync("z new", "v")).Is(HttpStatusCode.OK);
+        (await _cluster.Client.PutKeyAsync("k39", "overwritten")).AssertJson(HttpStatusCode.OK);
+        (await _cluster.Client.DeleteKeyAsync("k38")).AssertJson(HttpStatusCode.OK);
+        (await _cluster.Client.PutKeyAsync("z new", "v")).AssertJson(HttpStatusCode.OK);
 
         var state = await stream.ReadJsonAsync();
-        Assert.Equal(KeyCount, state.Number("keys_count"));
+        Assert.Equal(KeyCount, state.GetInt64("keys_count"));
         Assert.All(state.GetProperty("store").EnumerateObject(), member => Assert.Equal(Value, member.Value.GetString()));
         Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
             state.GetProperty("store").EnumerateObject().Select(member => member.Name));
         Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
             state.GetProperty("versions").EnumerateObject().Select(member => member.Name));
-        Assert.Equal("overwritten", (await _cluster.Client.ReadAsync("k39")).Is(HttpStatusCode.OK).Text("value"));
+        Assert.Equal("overwritten", (await _cluster.Client.GetKeyAsync("k39")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Fact]
@@ -45,16 +45,16 @@ public sealed class StateStreamTests : IAsyncLifetime
         foreach (var path in (string[])["/state", "/keys"])
         {
             var refused = await node.Client.FetchAsync(path);
-            refused.IsProblem(HttpStatusCode.ServiceUnavailable);
-            refused.SaysWhenToRetry();
+            refused.AssertProblem(HttpStatusCode.ServiceUnavailable);
+            refused.AssertRetryAfter();
         }
 
         first.Dispose();
-        await Eventually.HoldsAsync("the place of a client that went away is free again", async () =>
+        await Eventually.IsTrueAsync("the place of a client that went away is free again", async () =>
             (await node.Client.FetchAsync("/keys")).Status == HttpStatusCode.OK);
 
         using var third = await SlowReader.StartAsync(node.Address, "/state");
-        await Eventually.HoldsAsync("the places of clients that do not read are free again", async () =>
+        await Eventually.IsTrueAsync("the places of clients that do not read are free again", async () =>
             (await node.Client.FetchAsync("/keys")).Status == HttpStatusCode.OK);
     }
 
@@ -63,7 +63,7 @@ public sealed class StateStreamTests : IAsyncLifetime
         await _cluster.InitializeAsync();
         for (var i = 0; i < KeyCount; i++)
         {
-            (await _cluster.Client.PutAsync($"k{i:D2}", Value)).Is(HttpStatusCode.OK);
+            (await _cluster.Client.PutKeyAsync($"k{i:D2}", Value)).AssertJson(HttpStatusCode.OK);
         }
     }
 

@@ -18,8 +18,8 @@ public sealed class TestCluster : IAsyncLifetime
     private static readonly string[] Names = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-api-tests-");
-    private readonly Dictionary<string, int> _ports = Names.ToDictionary(id => id, _ => FreePort.Take());
-    private readonly Dictionary<string, int> _redisPorts = Names.ToDictionary(id => id, _ => FreePort.Take());
+    private readonly Dictionary<string, int> _ports = Names.ToDictionary(id => id, _ => FreePort.Next());
+    private readonly Dictionary<string, int> _redisPorts = Names.ToDictionary(id => id, _ => FreePort.Next());
     private readonly SortedDictionary<int, TestNode> _running = [];
 
     /// <summary>How many nodes there are. What has nothing to do with quorums needs no more than two.</summary>
@@ -75,11 +75,11 @@ public sealed class TestCluster : IAsyncLifetime
             _running.Add(Array.IndexOf(Names, node.Id), node);
         }
 
-        await AllAreHealthyAsync();
+        await WaitUntilHealthyAsync();
     }
 
     /// <summary>Stops a node in good order. Nobody else takes its port: see <see cref="FreePort"/>.</summary>
-    public async Task StopAsync(string id)
+    public async Task StopNodeAsync(string id)
     {
         if (_running.Remove(Array.IndexOf(Names, id), out var node))
         {
@@ -89,40 +89,40 @@ public sealed class TestCluster : IAsyncLifetime
 
     /// <summary>Starts a node that was stopped, at the same address.</summary>
     /// <param name="id">Its name.</param>
-    /// <param name="changed">Variables that are not as for the others.</param>
-    /// <param name="isWiped">Whether its folder is empty now.</param>
-    public async Task<TestNode> StartAsync(string id, Dictionary<string, string>? changed = null, bool isWiped = false)
+    /// <param name="overrides">Variables that are not as for the others.</param>
+    /// <param name="wipeData">Whether its folder is empty now.</param>
+    public async Task<TestNode> StartNodeAsync(string id, Dictionary<string, string>? overrides = null, bool wipeData = false)
     {
-        if (isWiped)
+        if (wipeData)
         {
-            Directory.Delete(FolderOf(id), recursive: true);
+            Directory.Delete(GetDataDirectory(id), recursive: true);
         }
 
-        return _running[Array.IndexOf(Names, id)] = await NewNodeAsync(id, changed ?? []);
+        return _running[Array.IndexOf(Names, id)] = await NewNodeAsync(id, overrides ?? []);
     }
 
     /// <summary>Starts another node with the name of one that runs, an address of its own, and an empty folder.</summary>
-    public Task<TestNode> StartTwinAsync(string id) => TestNode.StartAsync(
-        id, $"http://127.0.0.1:{FreePort.Take()}",
+    public Task<TestNode> StartDuplicateNodeAsync(string id) => TestNode.StartAsync(
+        id, $"http://127.0.0.1:{FreePort.Next()}",
         [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", FolderOf($"{id}-twin")),
+            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", GetDataDirectory($"{id}-twin")),
             new("CLUSTER_SECRET", Secret), .. Settings,
         ]);
 
     /// <summary>Waits until <c>leader</c> leads, and every other node that runs is healthy.</summary>
-    public Task AllAreHealthyAsync() => Eventually.BecomesAsync(
+    public Task WaitUntilHealthyAsync() => Eventually.WaitForAsync(
         () => Client.FetchAsync("/replication"),
-        answer => answer.Json.Text("role") == "leader" && answer.Json.GetProperty("followers").EnumerateArray()
-            .Where(follower => Followers.Any(node => node.Id == follower.Text("id"))).All(follower => follower.Text("state") == "healthy"),
+        answer => answer.Json.GetString("role") == "leader" && answer.Json.GetProperty("followers").EnumerateArray()
+            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id"))).All(follower => follower.GetString("state") == "healthy"),
         answer => answer.Text, "a leader with healthy followers");
 
     /// <summary>Waits until a node of those that run leads.</summary>
-    public Task<TestNode?> SomebodyLeadsAsync() => Eventually.BecomesAsync(
+    public Task<TestNode?> WaitForLeaderAsync() => Eventually.WaitForAsync(
         async () =>
         {
             foreach (var node in Nodes)
             {
-                if ((await node.Client.FetchAsync("/")).Json.Text("role") == "leader")
+                if ((await node.Client.FetchAsync("/")).Json.GetString("role") == "leader")
                 {
                     return node;
                 }
@@ -133,29 +133,29 @@ public sealed class TestCluster : IAsyncLifetime
         node => node is not null, _ => "nobody", "a leader");
 
     /// <summary>Waits until every follower that runs shows the leader's whole log.</summary>
-    public Task AllShowEverythingAsync() => Eventually.BecomesAsync(
-        async () => (await Client.FetchAsync("/replication")).Is(HttpStatusCode.OK),
-        seen => seen.GetProperty("followers").EnumerateArray().Where(follower => Followers.Any(node => node.Id == follower.Text("id")))
-            .All(follower => follower.Number("shown_index") == seen.Number("last_index")),
+    public Task WaitUntilVisibleEverywhereAsync() => Eventually.WaitForAsync(
+        async () => (await Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK),
+        seen => seen.GetProperty("followers").EnumerateArray().Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
+            .All(follower => follower.GetInt64("shown_index") == seen.GetInt64("last_index")),
         seen => $"{seen}", "every follower to show everything");
 
     /// <summary>Waits until every node that runs has the same state, with all that is in a log (SAME END).</summary>
-    public Task AllBecomeEqualAsync() => Eventually.BecomesAsync(
+    public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
         async () =>
         {
-            var indexes = await Task.WhenAll(Nodes.Select(async node => (await node.Client.FetchAsync("/")).Json.Number("last_index")));
+            var indexes = await Task.WhenAll(Nodes.Select(async node => (await node.Client.FetchAsync("/")).Json.GetInt64("last_index")));
             var digests = await Task.WhenAll(Nodes.Select(async node => (await node.Client.FetchAsync("/replication/digest")).Text));
             return (Last: indexes.Max(), Digests: digests);
         },
         seen => seen.Digests.Distinct().Count() == 1 && JsonDocument.Parse(seen.Digests[0]).RootElement is var digest
-            && digest.Has("digest") && digest.Number("index") >= seen.Last,
+            && digest.HasProperty("digest") && digest.GetInt64("index") >= seen.Last,
         seen => string.Join(", ", seen.Digests), "equal digests");
 
     /// <summary>The newest entry in the log of <c>leader</c>.</summary>
-    public async Task<long> LastIndexAsync() => (await Client.FetchAsync("/")).Json.Number("last_index");
+    public async Task<long> GetLastIndexAsync() => (await Client.FetchAsync("/")).Json.GetInt64("last_index");
 
     /// <summary>A folder for a node with this name.</summary>
-    public string FolderOf(string id) => Path.Combine(_folder.FullName, id);
+    public string GetDataDirectory(string id) => Path.Combine(_folder.FullName, id);
 
     /// <inheritdoc />
     public async Task DisposeAsync()
@@ -165,14 +165,14 @@ public sealed class TestCluster : IAsyncLifetime
     }
 
     /// <summary>Where a node serves Redis clients.</summary>
-    public int RedisPortOf(string id) => _redisPorts[id];
+    public int GetRedisPort(string id) => _redisPorts[id];
 
     private string UrlOf(string id) => $"{Scheme}://127.0.0.1:{_ports[id]}";
 
     private Task<TestNode> NewNodeAsync(string id, Dictionary<string, string> changed) => TestNode.StartAsync(
         id, UrlOf(id),
         [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", FolderOf(id)),
+            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", GetDataDirectory(id)),
             new("CLUSTER_SECRET", Secret),
             new("REDIS_PORT", $"{_redisPorts[id]}"),
             .. Settings, .. changed,

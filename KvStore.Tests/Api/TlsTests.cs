@@ -9,11 +9,11 @@ public sealed class TlsTests : IAsyncLifetime, IDisposable
 {
     private const string Address = "127.0.0.1";
 
-    private readonly CertificateFiles _files = new("our authority");
+    private readonly TestCertificateAuthority _files = new("our authority");
     private TestCluster _cluster = null!;
 
     public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(
-        new TestCluster { Size = 3, Scheme = "https", Settings = _files.For(Address) });
+        new TestCluster { Size = 3, Scheme = "https", Settings = _files.IssueNodeSettings(Address) });
 
     public Task DisposeAsync() => _cluster.DisposeAsync();
 
@@ -22,10 +22,10 @@ public sealed class TlsTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Clients_of_both_protocols_read_and_write()
     {
-        (await _cluster.Client.PutAsync("city", "Soroca")).Is(HttpStatusCode.OK);
+        (await _cluster.Client.PutKeyAsync("city", "Soroca")).AssertJson(HttpStatusCode.OK);
 
-        var options = new ConfigurationOptions { Ssl = true, AsyncTimeout = 60_000, EndPoints = { { Address, _cluster.RedisPortOf("leader") } } };
-        options.TrustIssuer(_files.AuthorityFile);
+        var options = new ConfigurationOptions { Ssl = true, AsyncTimeout = 60_000, EndPoints = { { Address, _cluster.GetRedisPort("leader") } } };
+        options.TrustIssuer(_files.CaCertificateFile);
         await using var redis = await ConnectionMultiplexer.ConnectAsync(options);
         var keys = redis.GetDatabase();
         Assert.Equal("Soroca", (string?)await keys.StringGetAsync("city"));
@@ -37,42 +37,42 @@ public sealed class TlsTests : IAsyncLifetime, IDisposable
     [Fact]
     public async Task Who_comes_without_TLS_is_told_so()
     {
-        using var client = await RedisClient.ConnectAsync(_cluster.RedisPortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
 
-        Assert.StartsWith("-ERR This port has TLS", await client.AskAsync("GET city"), StringComparison.Ordinal);
-        Assert.Null(await client.ReadAsync());
+        Assert.StartsWith("-ERR This port has TLS", await client.ExecuteAsync("GET city"), StringComparison.Ordinal);
+        Assert.Null(await client.ReadReplyAsync());
     }
 
     [Fact]
     public async Task Who_calls_brings_the_certificates_between_its_own_and_the_authority()
     {
-        using var between = new CertificateFiles("between", _files);
-        await _cluster.StopAsync("leader");
-        await _cluster.StartAsync("leader", between.For(Address)); // It calls all others.
+        using var between = new TestCertificateAuthority("between", _files);
+        await _cluster.StopNodeAsync("leader");
+        await _cluster.StartNodeAsync("leader", between.IssueNodeSettings(Address)); // It calls all others.
 
-        await _cluster.AllAreHealthyAsync();
+        await _cluster.WaitUntilHealthyAsync();
     }
 
     [Fact]
     public async Task A_node_with_a_wrong_certificate_is_refused_in_words_until_its_file_has_a_right_one()
     {
-        using var others = new CertificateFiles("another authority");
+        using var others = new TestCertificateAuthority("another authority");
         foreach (var (settings, words) in new[]
         {
-            (others.For(Address), "from nobody whom this node trusts"),
-            (_files.For("127.0.0.2"), $"is not for {Address}"),
-            (_files.For(Address, end: DateTimeOffset.UtcNow.AddDays(-1)), "ended on"),
+            (others.IssueNodeSettings(Address), "from nobody whom this node trusts"),
+            (_files.IssueNodeSettings("127.0.0.2"), $"is not for {Address}"),
+            (_files.IssueNodeSettings(Address, notAfter: DateTimeOffset.UtcNow.AddDays(-1)), "ended on"),
         })
         {
-            await _cluster.StopAsync("follower2");
-            await _cluster.StartAsync("follower2", new(settings) { ["TLS_CA_CERT_FILE"] = _files.AuthorityFile });
-            await Eventually.BecomesAsync(
+            await _cluster.StopNodeAsync("follower2");
+            await _cluster.StartNodeAsync("follower2", new(settings) { ["TLS_CA_CERT_FILE"] = _files.CaCertificateFile });
+            await Eventually.WaitForAsync(
                 async () => (await _cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[1],
-                follower => follower.Has("cause") && follower.Text("cause").Contains(words, StringComparison.Ordinal),
+                follower => follower.HasProperty("cause") && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
                 follower => $"{follower}", $"a cause with '{words}'");
-            _files.Write(settings["TLS_CERT_FILE"], Address);
+            _files.WriteCertificate(settings["TLS_CERT_FILE"], Address);
         }
 
-        await _cluster.AllAreHealthyAsync();
+        await _cluster.WaitUntilHealthyAsync();
     }
 }

@@ -17,8 +17,8 @@ public sealed class UnknownPathTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            (await node.Client.FetchAsync(path)).IsProblem(HttpStatusCode.NotFound, "Not Found");
-            (await node.Client.PostAsync(path, new { })).IsProblem(HttpStatusCode.NotFound, "Not Found");
+            (await node.Client.FetchAsync(path)).AssertProblem(HttpStatusCode.NotFound, "Not Found");
+            (await node.Client.PostAsync(path, new { })).AssertProblem(HttpStatusCode.NotFound, "Not Found");
         }
     }
 
@@ -36,9 +36,9 @@ public sealed class UnknownPathTests(TestCluster cluster)
     [InlineData("POST", "/writes/1", "GET")]
     public async Task A_wrong_method_on_the_leader_is_405_and_names_the_right_ones(string method, string path, string allowed)
     {
-        var answer = await cluster.Client.CallAsync(new HttpMethod(method), path);
+        var answer = await cluster.Client.RequestAsync(new HttpMethod(method), path);
 
-        answer.IsProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed");
+        answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed");
         Assert.Equal(allowed, string.Join(", ", answer.ContentHeaders.Allow.Order()));
     }
 
@@ -54,7 +54,7 @@ public sealed class UnknownPathTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            var answer = await node.Client.CallAsync(HttpMethod.Head, path);
+            var answer = await node.Client.RequestAsync(HttpMethod.Head, path);
 
             Assert.Equal(status, answer.Status);
             Assert.Equal(status == HttpStatusCode.OK ? "application/json" : "application/problem+json", answer.MediaType);

@@ -14,30 +14,30 @@ public sealed class WatchTests(TestCluster cluster)
     [Fact]
     public async Task Every_node_tells_of_the_changes_under_a_prefix_in_the_order_of_the_log()
     {
-        await cluster.AllShowEverythingAsync();
+        await cluster.WaitUntilVisibleEverywhereAsync();
         var watchers = await Task.WhenAll(cluster.Nodes.Select(node => Watcher.StartAsync(node, PathOf(_name))));
 
         var versions = new List<long>();
         for (var i = 0; i < 20; i++)
         {
-            versions.Add((await cluster.Client.PutAsync($"{_name}{i % 3}", $"{i}\n")).Is(HttpStatusCode.OK).Number("version"));
-            (await cluster.Client.PutAsync("another", "v")).Is(HttpStatusCode.OK);
+            versions.Add((await cluster.Client.PutKeyAsync($"{_name}{i % 3}", $"{i}\n")).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+            (await cluster.Client.PutKeyAsync("another", "v")).AssertJson(HttpStatusCode.OK);
         }
 
-        var deleted = (await cluster.Client.RemoveAsync($"{_name}0")).Is(HttpStatusCode.OK);
+        var deleted = (await cluster.Client.DeleteKeyAsync($"{_name}0")).AssertJson(HttpStatusCode.OK);
 
         foreach (var watcher in watchers)
         {
             for (var i = 0; i < versions.Count; i++)
             {
                 var (kind, id, change) = await watcher.NextAsync();
-                Assert.Equal(("put", change.Text("token")), (kind, id));
+                Assert.Equal(("put", change.GetString("token")), (kind, id));
                 Assert.Equal(($"{_name}{i % 3}", $"{i}\n", versions[i]),
-                    (change.Text("key"), change.Text("value"), change.Number("version")));
+                    (change.GetString("key"), change.GetString("value"), change.GetInt64("version")));
             }
 
             var (last, _, gone) = await watcher.NextAsync();
-            Assert.Equal(("delete", $"{_name}0", deleted.Text("token")), (last, gone.Text("key"), gone.Text("token")));
+            Assert.Equal(("delete", $"{_name}0", deleted.GetString("token")), (last, gone.GetString("key"), gone.GetString("token")));
             watcher.Dispose();
         }
     }
@@ -45,24 +45,24 @@ public sealed class WatchTests(TestCluster cluster)
     [Fact]
     public async Task Who_comes_back_to_another_node_with_the_last_id_misses_nothing_and_gets_a_batch_whole()
     {
-        var first = (await cluster.Client.PutAsync($"{_name}a", "1")).Is(HttpStatusCode.OK);
+        var first = (await cluster.Client.PutKeyAsync($"{_name}a", "1")).AssertJson(HttpStatusCode.OK);
         var second = (await cluster.Client.PostAsync("/batch", new
         {
             writes = (object[])
                 [new { key = $"{_name}a", delete = true }, new { key = $"{_name}b", value = "2" }, new { key = "another", value = "3" }],
-        })).Is(HttpStatusCode.OK);
+        })).AssertJson(HttpStatusCode.OK);
 
-        using var watcher = await Watcher.StartAsync(cluster.Leader, $"{PathOf(_name)}&from={first.Number("version")}");
-        Assert.Equal(first.Text("token"), (await watcher.NextAsync()).Id);
+        using var watcher = await Watcher.StartAsync(cluster.Leader, $"{PathOf(_name)}&from={first.GetInt64("version")}");
+        Assert.Equal(first.GetString("token"), (await watcher.NextAsync()).Id);
         var half = await watcher.NextAsync();
-        Assert.Equal(("delete", first.Text("token")), (half.Kind, half.Id)); // It has no id of its own, so the one before counts.
+        Assert.Equal(("delete", first.GetString("token")), (half.Kind, half.Id)); // It has no id of its own, so the one before counts.
 
         foreach (var node in cluster.Nodes)
         {
             using var back = await Watcher.StartAsync(node, $"{PathOf(_name)}&from=1", half.Id);
-            Assert.Equal(("delete", second.Number("version")), (await back.NextAsync()) is var (kind, _, change)
-                ? (kind, change.Number("version")) : default);
-            Assert.Equal(("put", second.Text("token")), (await back.NextAsync()) is var (next, id, _) ? (next, id) : default);
+            Assert.Equal(("delete", second.GetInt64("version")), (await back.NextAsync()) is var (kind, _, change)
+                ? (kind, change.GetInt64("version")) : default);
+            Assert.Equal(("put", second.GetString("token")), (await back.NextAsync()) is var (next, id, _) ? (next, id) : default);
         }
     }
 
@@ -72,10 +72,10 @@ public sealed class WatchTests(TestCluster cluster)
         await using var own = await TestCluster.StartAsync(new TestCluster { Settings = new() { ["WRITE_TIMEOUT_MS"] = "2000" } });
         using var watcher = await Watcher.StartAsync(own.Leader, "/watch");
         // One is left, which is too few to commit.
-        await Task.WhenAll(own.Followers.Skip(1).Select(follower => own.StopAsync(follower.Id)));
-        var write = own.Client.PutAsync("lonely", "v");
-        await Eventually.HoldsAsync(
-            "the write is in the log", async () => (await own.Client.ReadAsync("lonely")).Status == HttpStatusCode.OK);
+        await Task.WhenAll(own.Followers.Skip(1).Select(follower => own.StopNodeAsync(follower.Id)));
+        var write = own.Client.PutKeyAsync("lonely", "v");
+        await Eventually.IsTrueAsync(
+            "the write is in the log", async () => (await own.Client.GetKeyAsync("lonely")).Status == HttpStatusCode.OK);
 
         own.Leader.BeginShutdown();
 
@@ -88,25 +88,25 @@ public sealed class WatchTests(TestCluster cluster)
     {
         var folder = Directory.CreateTempSubdirectory("kvstore-watch-tests-");
         var path = Path.Combine(folder.FullName, "snapshot");
-        (await cluster.Client.PutAsync("k", "v")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
         Assert.Equal(0, await SnapshotCommand.RunAsync(["save", "--node", cluster.Leader.Url, path]));
         await using var restored = new TestCluster();
-        Assert.Equal(0, await SnapshotCommand.RunAsync(["restore", path, "--data", restored.FolderOf("leader")]));
+        Assert.Equal(0, await SnapshotCommand.RunAsync(["restore", path, "--data", restored.GetDataDirectory("leader")]));
         folder.Delete(recursive: true);
 
         // A follower with an empty log, which gets all that was in it as a snapshot.
-        using var watcher = await Watcher.StartAsync(await restored.StartAsync("follower1"), "/watch?from=1");
+        using var watcher = await Watcher.StartAsync(await restored.StartNodeAsync("follower1"), "/watch?from=1");
         foreach (var id in (string[])["leader", "follower2", "follower3", "follower4", "follower5"])
         {
-            await restored.StartAsync(id);
+            await restored.StartNodeAsync(id);
         }
 
-        await restored.AllAreHealthyAsync();
+        await restored.WaitUntilHealthyAsync();
 
         var (kind, _, problem) = await watcher.NextAsync();
-        Assert.Equal(("lost", 410), (kind, problem.Number("status")));
+        Assert.Equal(("lost", 410), (kind, problem.GetInt64("status")));
         Assert.Null((await watcher.NextAsync()).Kind);
-        (await restored.Client.FetchAsync("/watch?from=1")).IsProblem(HttpStatusCode.Gone);
+        (await restored.Client.FetchAsync("/watch?from=1")).AssertProblem(HttpStatusCode.Gone);
     }
 
     [Theory]
@@ -115,9 +115,9 @@ public sealed class WatchTests(TestCluster cluster)
     [InlineData("")]
     public async Task Nonsense_is_422(string from)
     {
-        (await cluster.Client.FetchAsync($"/watch?from={from}")).IsProblem(HttpStatusCode.UnprocessableEntity);
-        (await cluster.Client.CallAsync(HttpMethod.Get, "/watch", header: ("Last-Event-ID", from)))
-            .IsProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.FetchAsync($"/watch?from={from}")).AssertProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.RequestAsync(HttpMethod.Get, "/watch", header: ("Last-Event-ID", from)))
+            .AssertProblem(HttpStatusCode.UnprocessableEntity);
     }
 
     [Fact]
@@ -130,8 +130,8 @@ public sealed class WatchTests(TestCluster cluster)
 
             var refused = await cluster.Followers[4].Client.FetchAsync("/watch");
 
-            refused.IsProblem(HttpStatusCode.ServiceUnavailable);
-            refused.SaysWhenToRetry();
+            refused.AssertProblem(HttpStatusCode.ServiceUnavailable);
+            refused.AssertRetryAfter();
             Assert.All(watchers, watcher => watcher.Dispose());
         }
     }
@@ -145,7 +145,7 @@ public sealed class WatchTests(TestCluster cluster)
         public static async Task<Watcher> StartAsync(TestNode node, string path, string? lastEventId = null)
         {
             // Those of the test before may still hold every place: a node sees a moment later that they have gone.
-            var response = await Eventually.BecomesAsync(
+            var response = await Eventually.WaitForAsync(
                 () =>
                 {
                     var request = new HttpRequestMessage(HttpMethod.Get, path);

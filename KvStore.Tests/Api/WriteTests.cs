@@ -12,28 +12,28 @@ public sealed class WriteTests(TestCluster cluster)
         var versions = new List<long>();
         for (var i = 0; i < 5; i++)
         {
-            versions.Add((await cluster.Client.PutAsync("counted", $"{i}")).Is(HttpStatusCode.OK).Number("version"));
+            versions.Add((await cluster.Client.PutKeyAsync("counted", $"{i}")).AssertJson(HttpStatusCode.OK).GetInt64("version"));
         }
 
         Assert.Equal(versions.Order().Distinct(), versions);
-        var read = (await cluster.Client.ReadAsync("counted")).Is(HttpStatusCode.OK);
-        Assert.Equal("4", read.Text("value"));
-        Assert.Equal(versions[^1], read.Number("version"));
+        var read = (await cluster.Client.GetKeyAsync("counted")).AssertJson(HttpStatusCode.OK);
+        Assert.Equal("4", read.GetString("value"));
+        Assert.Equal(versions[^1], read.GetInt64("version"));
     }
 
     [Fact]
     public async Task A_write_is_readable_on_the_leader_at_once_and_on_every_follower_in_the_end()
     {
-        var version = (await cluster.Client.PutAsync("everywhere", "v")).Is(HttpStatusCode.OK).Number("version");
+        var version = (await cluster.Client.PutKeyAsync("everywhere", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
 
-        (await cluster.Client.ReadAsync("everywhere")).Is(HttpStatusCode.OK);
-        await cluster.AllShowEverythingAsync();
+        (await cluster.Client.GetKeyAsync("everywhere")).AssertJson(HttpStatusCode.OK);
+        await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            var read = (await node.Client.ReadAsync("everywhere")).Is(HttpStatusCode.OK);
-            Assert.Equal("everywhere", read.Text("key"));
-            Assert.Equal("v", read.Text("value"));
-            Assert.Equal(version, read.Number("version"));
+            var read = (await node.Client.GetKeyAsync("everywhere")).AssertJson(HttpStatusCode.OK);
+            Assert.Equal("everywhere", read.GetString("key"));
+            Assert.Equal("v", read.GetString("value"));
+            Assert.Equal(version, read.GetInt64("version"));
         }
     }
 
@@ -42,19 +42,19 @@ public sealed class WriteTests(TestCluster cluster)
     {
         for (var i = 0; i < 20; i++)
         {
-            (await cluster.Client.PutAsync("quorum", $"{i}")).Is(HttpStatusCode.OK);
+            (await cluster.Client.PutKeyAsync("quorum", $"{i}")).AssertJson(HttpStatusCode.OK);
 
-            var reads = await Task.WhenAll(cluster.Followers.Select(follower => follower.Client.ReadAsync("quorum")));
+            var reads = await Task.WhenAll(cluster.Followers.Select(follower => follower.Client.GetKeyAsync("quorum")));
 
-            Assert.True(reads.Count(read => read.Status == HttpStatusCode.OK && read.Json.Text("value") == $"{i}") >= 3);
+            Assert.True(reads.Count(read => read.Status == HttpStatusCode.OK && read.Json.GetString("value") == $"{i}") >= 3);
         }
     }
 
     [Fact]
     public async Task An_empty_value_is_a_value()
     {
-        Assert.Equal("", (await cluster.Client.PutAsync("empty", "")).Is(HttpStatusCode.OK).Text("value"));
-        Assert.Equal("", (await cluster.Client.ReadAsync("empty")).Is(HttpStatusCode.OK).Text("value"));
+        Assert.Equal("", (await cluster.Client.PutKeyAsync("empty", "")).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal("", (await cluster.Client.GetKeyAsync("empty")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Theory]
@@ -67,7 +67,7 @@ public sealed class WriteTests(TestCluster cluster)
         var content = new ByteArrayContent("""{"key":"typed","value":"v"}"""u8.ToArray());
         content.Headers.TryAddWithoutValidation("Content-Type", contentType);
 
-        (await cluster.Client.CallAsync(HttpMethod.Post, "/keys", content)).Is(HttpStatusCode.OK);
+        (await cluster.Client.RequestAsync(HttpMethod.Post, "/keys", content)).AssertJson(HttpStatusCode.OK);
     }
 
     [Fact]
@@ -75,19 +75,19 @@ public sealed class WriteTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            (await node.Client.ReadAsync("never written")).IsProblem(HttpStatusCode.NotFound, "Key not found");
+            (await node.Client.GetKeyAsync("never written")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
         }
     }
 
     [Fact]
     public async Task Every_node_lists_its_keys()
     {
-        (await cluster.Client.PutAsync("listed", "v")).Is(HttpStatusCode.OK);
-        await cluster.AllShowEverythingAsync();
+        (await cluster.Client.PutKeyAsync("listed", "v")).AssertJson(HttpStatusCode.OK);
+        await cluster.WaitUntilVisibleEverywhereAsync();
 
         foreach (var node in cluster.Nodes)
         {
-            var keys = (await node.Client.FetchAsync("/keys")).Is(HttpStatusCode.OK).Texts("keys");
+            var keys = (await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys");
             Assert.Contains("listed", keys);
             Assert.Equal(keys.Distinct(), keys);
         }
@@ -96,20 +96,20 @@ public sealed class WriteTests(TestCluster cluster)
     [Fact]
     public async Task Every_node_shows_its_state_with_versions_and_a_follower_its_id()
     {
-        var version = (await cluster.Client.PutAsync("stated", "v")).Is(HttpStatusCode.OK).Number("version");
-        await cluster.AllShowEverythingAsync();
+        var version = (await cluster.Client.PutKeyAsync("stated", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        await cluster.WaitUntilVisibleEverywhereAsync();
 
         foreach (var node in cluster.Nodes)
         {
-            var state = (await node.Client.FetchAsync("/state")).Is(HttpStatusCode.OK);
+            var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
             var store = state.GetProperty("store");
-            Assert.Equal("v", store.Text("stated"));
-            Assert.Equal(store.EnumerateObject().Count(), state.Number("keys_count"));
-            Assert.Equal(version, state.GetProperty("versions").Number("stated"));
+            Assert.Equal("v", store.GetString("stated"));
+            Assert.Equal(store.EnumerateObject().Count(), state.GetInt64("keys_count"));
+            Assert.Equal(version, state.GetProperty("versions").GetInt64("stated"));
             Assert.Equal(
                 store.EnumerateObject().Select(member => member.Name),
                 state.GetProperty("versions").EnumerateObject().Select(member => member.Name));
-            Assert.Equal(node == cluster.Leader ? null : node.Id, state.Has("follower_id") ? state.Text("follower_id") : null);
+            Assert.Equal(node == cluster.Leader ? null : node.Id, state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
         }
     }
 }

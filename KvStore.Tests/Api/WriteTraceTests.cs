@@ -23,12 +23,12 @@ public sealed class WriteTraceTests : IAsyncLifetime
     {
         await using var cluster = await StartAsync(new() { ["MIN_DELAY_MS"] = "20", ["MAX_DELAY_MS"] = "120" });
 
-        var answer = (await cluster.Client.PutTracedAsync("k", "v", _traceId)).Is(HttpStatusCode.OK);
+        var answer = (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertJson(HttpStatusCode.OK);
 
         // The request, the wait, the commit, and for each follower its share, its append and its lag.
         await Receiver.WaitForAsync(() => Trace().Count == 18, Deadline);
         var request = Assert.Single(Trace(), span => span.Kind == ActivityKind.Server);
-        Assert.Equal((answer.Number("version"), 3L, "success"),
+        Assert.Equal((answer.GetInt64("version"), 3L, "success"),
             (request.Attributes["kvstore.version"], request.Attributes["kvstore.write_quorum"], request.Attributes["kvstore.outcome"]));
         Assert.Equal(request.SpanId, Assert.Single(Trace(), span => span.Name == "commit").ParentSpanId);
         var shares = Trace().Where(span => span.Name.StartsWith("replicate ", StringComparison.Ordinal)).OrderBy(span => span.End).ToList();
@@ -48,8 +48,8 @@ public sealed class WriteTraceTests : IAsyncLifetime
         Assert.InRange(wait.End, shares[2].End, request.End);
 
         // A write of a Redis client begins a trace of its own.
-        using var redis = await RedisClient.ConnectAsync(cluster.RedisPortOf("leader"));
-        Assert.Equal("+OK", await redis.AskAsync("SET k v"));
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("+OK", await redis.ExecuteAsync("SET k v"));
         await Receiver.WaitForAsync(() =>
             Receiver.Spans.Any(span => span.Name == "set" && Receiver.Spans.Any(wait => wait.ParentSpanId == span.SpanId)), Deadline);
     }
@@ -58,9 +58,9 @@ public sealed class WriteTraceTests : IAsyncLifetime
     public async Task A_write_without_its_quorum_is_an_error_that_says_how_many_confirmed()
     {
         await using var cluster = await StartAsync(new() { ["WRITE_QUORUM"] = "5", ["WRITE_TIMEOUT_MS"] = "5000" });
-        (await cluster.Client.AdministerAsync("/admin/replication/follower3/pause")).Is(HttpStatusCode.OK);
+        (await cluster.Client.PostAdminAsync("/admin/replication/follower3/pause")).AssertJson(HttpStatusCode.OK);
 
-        (await cluster.Client.PutTracedAsync("k", "v", _traceId)).IsProblem(HttpStatusCode.ServiceUnavailable);
+        (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertProblem(HttpStatusCode.ServiceUnavailable);
 
         await Receiver.WaitForAsync(() => Trace().Any(span => span.Kind == ActivityKind.Server)
             && Trace().Any(span => span.Name.StartsWith("wait", StringComparison.Ordinal)), Deadline);

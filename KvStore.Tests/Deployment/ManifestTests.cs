@@ -85,7 +85,7 @@ public sealed class ManifestTests
 
         static string Secure(string addresses) => addresses.Replace("http:", "https:", StringComparison.Ordinal);
 
-        static string Read(params string[] path) => File.ReadAllText(Repository.PathOf(path));
+        static string Read(params string[] path) => File.ReadAllText(Repository.GetPath(path));
     }
 
     [Fact]

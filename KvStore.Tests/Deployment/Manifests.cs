@@ -35,5 +35,5 @@ internal static class Manifests
     }
 
     private static IEnumerable<JsonNode> ReadFile(string name) =>
-        YamlDocuments.Read(File.ReadAllText(Repository.PathOf("deploy", "kubernetes", name)));
+        YamlDocuments.Read(File.ReadAllText(Repository.GetPath("deploy", "kubernetes", name)));
 }

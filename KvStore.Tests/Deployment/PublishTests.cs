@@ -12,9 +12,9 @@ public sealed class PublishTests
     {
         using var folder = new TemporaryFolder();
         var output = new DirectoryInfo(AppContext.BaseDirectory); // The AppHost's own has the same end, such as Debug/net10.0.
-        var appHost = Repository.PathOf("KvStore.AppHost", "bin", output.Parent!.Name, output.Name, "KvStore.AppHost.dll");
+        var appHost = Repository.GetPath("KvStore.AppHost", "bin", output.Parent!.Name, output.Name, "KvStore.AppHost.dll");
 
-        (await CommandLine.RunAsync(
+        (await ChildProcess.RunAsync(
             Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
             [
                 appHost, "--operation", "publish", "--step", "publish", "--output-path", folder.Path,

@@ -21,7 +21,7 @@ public sealed partial class Cluster
             return;
         }
 
-        _withoutRoom.AddRange(await ProcessesOfAsync(Nodes));
+        _withoutRoom.AddRange(await GetProcessesAsync(Nodes));
         foreach (var node in Nodes)
         {
             MarkDown(node);
@@ -47,12 +47,12 @@ public sealed partial class Cluster
         }
     }
 
-    /// <summary>Has each fsync of a node take longer, until <see cref="EndFaultsAsync"/>. It needs Debian's package strace.</summary>
+    /// <summary>Has each fsync of a node take longer, until <see cref="HealAsync"/>. It needs Debian's package strace.</summary>
     public async Task SlowDiskAsync(string node, TimeSpan fsync)
     {
         if (File.Exists(Tracer))
         {
-            var pid = (await InfoAsync(node)).Pid;
+            var pid = (await GetInfoAsync(node)).Pid;
             _tracers.Add(Process.Start(new ProcessStartInfo(
                 Tracer,
                 [
@@ -66,21 +66,21 @@ public sealed partial class Cluster
     }
 
     /// <summary>Takes a copy of a node's folder, and puts it back after a while, as an old backup would be.</summary>
-    public async Task RestoreOldCopyAsync(string node, Func<Task> meanwhile)
+    public async Task RestoreStaleCopyAsync(string node, Func<Task> meanwhile)
     {
-        var copy = $"{DataOf(node)}.copy";
+        var copy = $"{GetDataDirectory(node)}.copy";
         await StopAsync(node);
-        await RunAsync("cp", "--archive", DataOf(node), copy);
+        await RunAsync("cp", "--archive", GetDataDirectory(node), copy);
         await StartAsync(node);
         await meanwhile();
         await StopAsync(node);
-        Directory.Delete(DataOf(node), recursive: true);
-        Directory.Move(copy, DataOf(node));
+        Directory.Delete(GetDataDirectory(node), recursive: true);
+        Directory.Move(copy, GetDataDirectory(node));
         await StartAsync(node);
     }
 
     // The node goes on without its tracer.
-    private async Task MakeDisksFastAsync()
+    private async Task DetachTracersAsync()
     {
         foreach (var tracer in _tracers)
         {
@@ -95,7 +95,7 @@ public sealed partial class Cluster
     }
 
     // Whoever has had nothing to write yet ends as well.
-    private async Task MakeRoomAsync()
+    private async Task FreeDiskSpaceAsync()
     {
         if (_withoutRoom.Count > 0)
         {

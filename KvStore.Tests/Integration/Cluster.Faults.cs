@@ -8,13 +8,13 @@ public sealed partial class Cluster
 {
     private static readonly int[] JumpsSeconds = [-7200, -60, -3, 3, 60, 7200];
 
-    private readonly Dictionary<string, WallClock> _clocks = [];
+    private readonly Dictionary<string, FakeWallClock> _clocks = [];
 
     /// <summary>Restarts every node with a wall clock of its own, if it has none and this machine has the library.</summary>
-    internal async Task GiveClocksAsync()
+    internal async Task EnableFakeClocksAsync()
     {
-        WallClock.CleanUp();
-        if (_clocks.Count > 0 || WallClock.Library is null)
+        FakeWallClock.CleanUp();
+        if (_clocks.Count > 0 || FakeWallClock.LibraryPath is null)
         {
             return;
         }
@@ -22,7 +22,7 @@ public sealed partial class Cluster
         var resources = App.Services.GetRequiredService<DistributedApplicationModel>().Resources;
         foreach (var node in resources.Where(resource => Nodes.Contains(resource.Name)))
         {
-            var clock = _clocks[node.Name] = new WallClock($"{DataOf(node.Name)}.clock");
+            var clock = _clocks[node.Name] = new FakeWallClock($"{GetDataDirectory(node.Name)}.clock");
             clock.Set(TimeSpan.Zero); // Else its process would start without it.
             node.Annotations.Add(new EnvironmentCallbackAnnotation(variables =>
             {
@@ -35,8 +35,8 @@ public sealed partial class Cluster
 
         await StopAsync([.. Nodes]);
         await StartAsync([.. Nodes]);
-        await LetFirstLeadAsync();
-        foreach (var info in await Task.WhenAll(Nodes.Select(InfoAsync)))
+        await RestorePreferredLeaderAsync();
+        foreach (var info in await Task.WhenAll(Nodes.Select(GetInfoAsync)))
         {
             Assert.Contains("libfaketime", await File.ReadAllTextAsync($"/proc/{info.Pid}/maps"), StringComparison.Ordinal);
         }
@@ -53,25 +53,25 @@ public sealed partial class Cluster
 
     /// <summary>Cuts about a third of the links, so that some nodes hear others and not each other.</summary>
     /// <returns>Which are cut.</returns>
-    internal IReadOnlyCollection<string> CutSomeLinks(Random random)
+    internal IReadOnlyCollection<string> BreakRandomLinks(Random random)
     {
         var cut = _links.Where(_ => random.Next(3) == 0).ToList();
-        cut.ForEach(link => link.Value.Cut((LinkCut)random.Next(4)));
+        cut.ForEach(link => link.Value.Break((LinkFault)random.Next(4)));
         return [.. cut.Select(link => $"{link.Key.From}-{link.Key.To}")];
     }
 
     /// <summary>Writes a value that ends.</summary>
-    internal async Task<WriteAnswer> WriteAsync(
+    internal async Task<WriteResponse> WriteAsync(
         string key, string value, double lifeSeconds, string node, CancellationToken cancellationToken)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, AddressOf(node, "/keys"))
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(node, "/keys"))
         {
             Content = JsonContent.Create(new { key, value, ttl_seconds = lifeSeconds }),
         };
         return await SendWriteAsync(request, cancellationToken);
     }
 
-    private void SetClocksRight()
+    private void ResetClocks()
     {
         foreach (var clock in _clocks.Values)
         {

@@ -9,15 +9,15 @@ namespace KvStore.Tests.Integration;
 public sealed partial class Cluster
 {
     private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
-    private static readonly TimeSpan ProbeLimit = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly HttpClient _client;
 
     /// <summary>Writes a value, and returns the answer, success or not.</summary>
-    internal async Task<WriteAnswer> WriteAsync(
+    internal async Task<WriteResponse> WriteAsync(
         string key, string value, string? traceParent = null, string? node = null, CancellationToken cancellationToken = default)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, AddressOf(node ?? Leader, "/keys"));
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(node ?? Leader, "/keys"));
         request.Content = JsonContent.Create(new { key, value });
         if (traceParent is not null)
         {
@@ -28,64 +28,64 @@ public sealed partial class Cluster
     }
 
     /// <summary>Deletes a key on the leader.</summary>
-    internal async Task<WriteAnswer> DeleteAsync(string key, CancellationToken cancellationToken = default)
+    internal async Task<WriteResponse> DeleteAsync(string key, CancellationToken cancellationToken = default)
     {
         // HttpClient sends a request without a body again by itself when its connection breaks, also one that was received.
-        using var request = new HttpRequestMessage(HttpMethod.Delete, AddressOfKey(Leader, key)) { Content = new ByteArrayContent([]) };
+        using var request = new HttpRequestMessage(HttpMethod.Delete, GetKeyAddress(Leader, key)) { Content = new ByteArrayContent([]) };
         return await SendWriteAsync(request, cancellationToken);
     }
 
     /// <summary>Reads a key on one node; null when it has no value there.</summary>
-    internal async Task<KeyAnswer?> ReadAsync(string node, string key)
+    internal async Task<KeyResponse?> ReadAsync(string node, string key)
     {
-        using var response = await _client.GetAsync(AddressOfKey(node, key));
-        return response.StatusCode == HttpStatusCode.NotFound ? null : await ReadBodyAsync<KeyAnswer>(response);
+        using var response = await _client.GetAsync(GetKeyAddress(node, key));
+        return response.StatusCode == HttpStatusCode.NotFound ? null : await ReadBodyAsync<KeyResponse>(response);
     }
 
     /// <summary>A node's whole state.</summary>
-    internal Task<StateAnswer> StateAsync(string node) => GetAsync<StateAnswer>(node, "/state");
+    internal Task<StateResponse> GetStateAsync(string node) => GetAsync<StateResponse>(node, "/state");
 
     /// <summary>Who a node says that it is.</summary>
-    internal Task<NodeInfo> InfoAsync(string node) => GetAsync<NodeInfo>(node, "/");
+    internal Task<NodeInfo> GetInfoAsync(string node) => GetAsync<NodeInfo>(node, "/");
 
     /// <summary>A follower as the leader sees it.</summary>
-    internal async Task<FollowerAnswer> FollowerAsync(string follower) =>
-        (await ReplicationAsync(Leader)).Followers!.Single(other => other.Id == follower);
+    internal async Task<FollowerStatus> GetFollowerAsync(string follower) =>
+        (await GetReplicationAsync(Leader)).Followers!.Single(other => other.Id == follower);
 
     /// <summary>What a node says of the cluster.</summary>
-    internal Task<ReplicationAnswer> ReplicationAsync(string node) => GetAsync<ReplicationAnswer>(node, "/replication");
+    internal Task<ReplicationResponse> GetReplicationAsync(string node) => GetAsync<ReplicationResponse>(node, "/replication");
 
     /// <summary>The write quorum in force.</summary>
-    public async Task<int> QuorumAsync() => (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
+    public async Task<int> GetQuorumAsync() => (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
 
     /// <summary>Changes the write quorum.</summary>
     public Task SetQuorumAsync(int quorum) => PostAsync("/config/quorum", new { quorum });
 
     /// <summary>The simulated lag in force.</summary>
-    internal Task<LagAnswer> LagAsync() => GetAsync<LagAnswer>(Leader, "/config/lag");
+    internal Task<LagResponse> GetLagAsync() => GetAsync<LagResponse>(Leader, "/config/lag");
 
     /// <summary>Changes the simulated lag.</summary>
     public Task SetLagAsync(int minMs, int maxMs) => PostAsync("/config/lag", new { min_delay_ms = minMs, max_delay_ms = maxMs });
 
     /// <summary>Waits until one node leads, and all others follow it, each with a disk that counts.</summary>
-    /// <param name="isAtRest">Whether nobody writes: then they must have all that it has.</param>
-    internal async Task WaitUntilFollowedAsync(bool isAtRest = true)
+    /// <param name="requireCaughtUp">Whether nobody writes: then they must have all that it has.</param>
+    internal async Task WaitForStableLeaderAsync(bool requireCaughtUp = true)
     {
-        var seen = await Eventually.BecomesAsync(
-            () => Task.WhenAll(Nodes.Select(ReplicationAsync)),
+        var seen = await Eventually.WaitForAsync(
+            () => Task.WhenAll(Nodes.Select(GetReplicationAsync)),
             now => now.Count(IsFollowed) == 1 && now.All(node => node.Leader == now[0].Leader && node.Leader is not null),
             now => string.Join("; ", now.Select(node => $"{node} {string.Join(", ", node.Followers ?? [])}")),
             "a leader that five nodes follow");
         Leader = seen[0].Leader!;
 
-        bool IsFollowed(ReplicationAnswer node) =>
-            node.Followers?.All(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !isAtRest)) == true;
+        bool IsFollowed(ReplicationResponse node) =>
+            node.Followers?.All(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == true;
     }
 
     /// <summary>Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait longer for its deaths.</summary>
-    internal Task LetFirstLeadAsync() => Eventually.HoldsAsync("the first node to lead", async () =>
+    internal Task RestorePreferredLeaderAsync() => Eventually.IsTrueAsync("the first node to lead", async () =>
     {
-        await WaitUntilFollowedAsync();
+        await WaitForStableLeaderAsync();
         if (Leader == Nodes[0])
         {
             return true;
@@ -97,10 +97,10 @@ public sealed partial class Cluster
 
     /// <summary>Waits until all six nodes hold the same.</summary>
     /// <returns>That state.</returns>
-    internal async Task<StateAnswer> WaitUntilIdenticalAsync()
+    internal async Task<StateResponse> WaitForConvergenceAsync()
     {
-        var seen = await Eventually.BecomesAsync(
-            async () => (Nodes: await Task.WhenAll(Nodes.Select(InfoAsync)), States: await Task.WhenAll(Nodes.Select(StateAsync))),
+        var seen = await Eventually.WaitForAsync(
+            async () => (Nodes: await Task.WhenAll(Nodes.Select(GetInfoAsync)), States: await Task.WhenAll(Nodes.Select(GetStateAsync))),
             now => now.Nodes.All(node => node.AppliedIndex == now.Nodes[0].LastIndex) && now.States.All(now.States[0].IsSameAs),
             now => string.Join(", ", now.Nodes.Zip(now.States.Select(now.States[0].IsSameAs))),
             "six identical states");
@@ -108,37 +108,37 @@ public sealed partial class Cluster
     }
 
     /// <summary>Where a node is.</summary>
-    public Uri AddressOf(string node) => _secureAddresses.GetValueOrDefault(node) ?? App.GetEndpoint(node);
+    public Uri GetHttpAddress(string node) => _secureAddresses.GetValueOrDefault(node) ?? App.GetEndpoint(node);
 
     /// <summary>Where a node serves Redis clients.</summary>
-    public Uri RedisAddressOf(string node) => App.GetEndpoint(node, "redis");
+    public Uri GetRedisAddress(string node) => App.GetEndpoint(node, "redis");
 
-    private Uri AddressOf(string node, string path) => new(AddressOf(node), path);
+    private Uri GetHttpAddress(string node, string path) => new(GetHttpAddress(node), path);
 
     // Every byte is escaped, and nothing normalises the path on its way.
-    private Uri AddressOfKey(string node, string key) => new(
-        $"{AddressOf(node, "/keys/")}{string.Concat(System.Text.Encoding.UTF8.GetBytes(key).Select(b => $"%{b:X2}"))}",
+    private Uri GetKeyAddress(string node, string key) => new(
+        $"{GetHttpAddress(node, "/keys/")}{string.Concat(System.Text.Encoding.UTF8.GetBytes(key).Select(b => $"%{b:X2}"))}",
         new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true });
 
-    private async Task<WriteAnswer> SendWriteAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+    private async Task<WriteResponse> SendWriteAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
         using var response = await _client.SendAsync(request, cancellationToken);
-        var answer = await response.Content.ReadFromJsonAsync<WriteAnswer>(Json, cancellationToken);
+        var answer = await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken);
         return answer! with { Code = response.StatusCode };
     }
 
     private async Task<T> GetAsync<T>(string node, string path)
     {
-        using var response = await _client.GetAsync(AddressOf(node, path));
+        using var response = await _client.GetAsync(GetHttpAddress(node, path));
         return await ReadBodyAsync<T>(response);
     }
 
     // A leader that was just elected may be replaced at once, by a node that stood at the same time.
-    private async Task PostAsync(string path, object body) => await Eventually.BecomesAsync(
+    private async Task PostAsync(string path, object body) => await Eventually.WaitForAsync(
         async () =>
         {
             var refusal = await TryPostAsync(path, body);
-            await (refusal is null ? Task.CompletedTask : WaitUntilFollowedAsync(isAtRest: false));
+            await (refusal is null ? Task.CompletedTask : WaitForStableLeaderAsync(requireCaughtUp: false));
             return refusal;
         },
         refusal => refusal is null, refusal => refusal!, $"the leader to take {path}");
@@ -146,7 +146,7 @@ public sealed partial class Cluster
     // What a node says that does not lead, or not any more; null for success.
     private async Task<string?> TryPostAsync(string path, object? body)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, AddressOf(Leader, path)) { Content = JsonContent.Create(body) };
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(Leader, path)) { Content = JsonContent.Create(body) };
         request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", Secret);
         using var response = await _client.SendAsync(request);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.ServiceUnavailable)
@@ -165,18 +165,18 @@ public sealed partial class Cluster
         return JsonSerializer.Deserialize<T>(body, Json)!;
     }
 
-    private async Task WaitUntilAsync(string node, string path, Func<int, bool> isRight) => await Eventually.BecomesAsync(
+    private async Task WaitUntilAsync(string node, string path, Func<int, bool> isRight) => await Eventually.WaitForAsync(
         () => ProbeAsync(node, path), now => isRight(now.Status), now => now.Body, $"{path} of {node} as wanted");
 
     private async Task<(int Status, string Body)> ProbeAsync(string node, string path)
     {
-        using var limit = new CancellationTokenSource(ProbeLimit);
+        using var limit = new CancellationTokenSource(ProbeTimeout);
         try
         {
-            using var response = await _client.GetAsync(AddressOf(node, path), limit.Token);
+            using var response = await _client.GetAsync(GetHttpAddress(node, path), limit.Token);
             return ((int)response.StatusCode, await response.Content.ReadAsStringAsync(limit.Token));
         }
-        catch (Exception e) when (NoAnswer.Is(e))
+        catch (Exception e) when (NetworkFailure.Matches(e))
         {
             return (0, e.Message); // Not there yet; the deadline's message shows it.
         }

@@ -11,13 +11,13 @@ public sealed partial class Cluster
     /// <exception cref="PlatformNotSupportedException">This is Windows.</exception>
     public Task PauseAsync(params string[] nodes) => Task.WhenAll(nodes.Select(async node =>
     {
-        var pid = (await InfoAsync(node)).Pid;
+        var pid = (await GetInfoAsync(node)).Pid;
         _paused[node] = pid;
         await SignalAsync(pid, "-STOP");
     }));
 
     /// <summary>Lets paused nodes go on where they were stopped (SIGCONT).</summary>
-    public Task ContinueAsync(params string[] nodes) => Task.WhenAll(nodes.Select(async node =>
+    public Task ResumeAsync(params string[] nodes) => Task.WhenAll(nodes.Select(async node =>
     {
         await SignalAsync(_paused[node], "-CONT");
         _paused.TryRemove(node, out _);

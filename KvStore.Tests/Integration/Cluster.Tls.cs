@@ -8,11 +8,11 @@ namespace KvStore.Tests.Integration;
 /// <content>
 /// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.
 /// </content>
-public sealed partial class Cluster : INodes
+public sealed partial class Cluster : IClusterEndpoints
 {
     private const string Host = "127.0.0.1";
 
-    private readonly CertificateFiles? _certificates =
+    private readonly TestCertificateAuthority? _certificates =
         Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1" ? new("crash rounds") : null;
     private readonly Dictionary<string, Uri> _secureAddresses = [];
 
@@ -23,7 +23,7 @@ public sealed partial class Cluster : INodes
         {
             TrustMode = X509ChainTrustMode.CustomRootTrust,
             RevocationMode = X509RevocationMode.NoCheck,
-            CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(_certificates.AuthorityFile) },
+            CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(_certificates.CaCertificateFile) },
         },
     };
 
@@ -32,21 +32,21 @@ public sealed partial class Cluster : INodes
         new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
 
     /// <summary>A Redis client of a node.</summary>
-    internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(RedisAddressOf(node).Port, Tls);
+    internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(GetRedisAddress(node).Port, Tls);
 
-    Task<RedisClient> INodes.ConnectRedisAsync(string node) => ConnectRedisAsync(node);
+    Task<RedisClient> IClusterEndpoints.ConnectRedisAsync(string node) => ConnectRedisAsync(node);
 
     // Its plain port stays, for Aspire's health checks.
-    private void Encrypt(IResourceBuilder<KvStoreNodeResource> node)
+    private void ConfigureTls(IResourceBuilder<KvStoreNodeResource> node)
     {
         if (_certificates is null)
         {
             return;
         }
 
-        var (id, address) = (node.Resource.Id, $"https://{Host}:{FreePort.Take()}");
+        var (id, address) = (node.Resource.Id, $"https://{Host}:{FreePort.Next()}");
         _secureAddresses[id] = new Uri(address);
-        foreach (var (name, value) in _certificates.For(Host))
+        foreach (var (name, value) in _certificates.IssueNodeSettings(Host))
         {
             node.WithEnvironment(name, value);
         }

@@ -41,8 +41,8 @@ public sealed partial class Cluster : IAsyncDisposable
     /// <summary>What the nodes printed.</summary>
     internal ClusterLog Log { get; } = new();
 
-    /// <summary>Set while nodes may be in a state that <see cref="RestoreAsync"/> does not mend.</summary>
-    public bool IsDamaged { get; set; }
+    /// <summary>Set while nodes may be in a state that <see cref="ResetAsync"/> does not mend.</summary>
+    public bool NeedsReplacement { get; set; }
 
     /// <summary>What the nodes say over OTLP.</summary>
     internal OtlpReceiver Telemetry => _telemetry ?? throw new InvalidOperationException("The cluster has not been started.");
@@ -67,35 +67,35 @@ public sealed partial class Cluster : IAsyncDisposable
     }
 
     /// <summary>Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until all follow the first node.</summary>
-    public async Task RestoreAsync()
+    public async Task ResetAsync()
     {
-        await EndFaultsAsync();
-        await LetFirstLeadAsync(); // Else it would take over in the middle of the test.
+        await HealAsync();
+        await RestorePreferredLeaderAsync(); // Else it would take over in the middle of the test.
         await SetLagAsync(0, 0);
         await SetQuorumAsync(3);
     }
 
     /// <summary>Heals the links, makes room on the disk, puts the clocks right, and sees to it that six nodes run.</summary>
-    public async Task EndFaultsAsync()
+    public async Task HealAsync()
     {
-        await MakeDisksFastAsync();
-        await MakeRoomAsync();
-        SetClocksRight(); // Before nodes start: if all were down, the cluster's time would go on where most clocks are.
+        await DetachTracersAsync();
+        await FreeDiskSpaceAsync();
+        ResetClocks(); // Before nodes start: if all were down, the cluster's time would go on where most clocks are.
         foreach (var link in _links.Values)
         {
             link.Heal();
         }
 
-        await ContinueAsync([.. _paused.Keys]);
+        await ResumeAsync([.. _paused.Keys]);
         await StartAsync([.. _down]);
     }
 
     /// <summary>Cuts a node off from all others.</summary>
-    internal void Cut(string node, LinkCut how)
+    internal void Isolate(string node, LinkFault how)
     {
         foreach (var link in _links.Where(link => link.Key.From == node || link.Key.To == node))
         {
-            link.Value.Cut(how);
+            link.Value.Break(how);
         }
     }
 
@@ -104,7 +104,7 @@ public sealed partial class Cluster : IAsyncDisposable
     {
         MarkDown(node);
         await ExecuteAsync(node, KnownResourceCommands.StopCommand);
-        await WaitUntilGoneAsync(node);
+        await WaitForExitAsync(node);
     }));
 
     /// <summary>Starts nodes that do not run, side by side, and returns when each answers.</summary>
@@ -115,37 +115,37 @@ public sealed partial class Cluster : IAsyncDisposable
     }));
 
     /// <summary>Kills nodes with SIGKILL, as nearly at once as can be; their processes are gone on return.</summary>
-    public async Task KillAsync(params string[] nodes) => await KillAsync(nodes, await ProcessesOfAsync(nodes));
+    public async Task KillAsync(params string[] nodes) => await KillAsync(nodes, await GetProcessesAsync(nodes));
 
     /// <summary>Kills a node by the command that Aspire's dashboard shows on it.</summary>
     public async Task CrashAsync(string node)
     {
         MarkDown(node);
         await ExecuteAsync(node, "crash");
-        await WaitUntilGoneAsync(node);
+        await WaitForExitAsync(node);
     }
 
     /// <summary>Takes a node's disk away and gives it an empty one.</summary>
     public async Task WipeAsync(string node)
     {
         await StopAsync(node);
-        Directory.Delete(DataOf(node), recursive: true);
+        Directory.Delete(GetDataDirectory(node), recursive: true);
         await StartAsync(node);
     }
 
     /// <summary>What the AppHost gives to a project that refers to the cluster, for its Redis client.</summary>
-    public async Task<string> RedisConnectionAsync() =>
+    public async Task<string> GetRedisConnectionStringAsync() =>
         await App.GetConnectionStringAsync("kvstore") ?? throw new InvalidOperationException("The AppHost has no connection string.");
 
     /// <summary>The folder of a node's database.</summary>
-    public string DataOf(string node) => Path.Combine(_dataPath, node);
+    public string GetDataDirectory(string node) => Path.Combine(_dataPath, node);
 
     /// <inheritdoc />
     public async ValueTask DisposeAsync()
     {
         if (_app is not null)
         {
-            await ContinueAsync([.. _paused.Keys]);
+            await ResumeAsync([.. _paused.Keys]);
             await _app.DisposeAsync();
         }
 
@@ -188,7 +188,7 @@ public sealed partial class Cluster : IAsyncDisposable
         {
             foreach (var to in Nodes.Skip(index + 1))
             {
-                _links[(from, to)] = new TcpLink(() => AddressOf(to));
+                _links[(from, to)] = new TcpLink(() => GetHttpAddress(to));
             }
 
             var addresses = new ReferenceExpressionBuilder();
@@ -206,7 +206,7 @@ public sealed partial class Cluster : IAsyncDisposable
             }
 
             NodeOf(from).WithEnvironment("NODES", addresses.Build());
-            Encrypt(NodeOf(from));
+            ConfigureTls(NodeOf(from));
         }
 
         _app = await builder.BuildAsync();
@@ -217,8 +217,8 @@ public sealed partial class Cluster : IAsyncDisposable
     }
 
     // The process that the engine knows may be a launcher around the node, so the node is asked.
-    private async Task<Process[]> ProcessesOfAsync(IEnumerable<string> nodes) =>
-        [.. (await Task.WhenAll(nodes.Select(InfoAsync))).Select(info => Process.GetProcessById(info.Pid))];
+    private async Task<Process[]> GetProcessesAsync(IEnumerable<string> nodes) =>
+        [.. (await Task.WhenAll(nodes.Select(GetInfoAsync))).Select(info => Process.GetProcessById(info.Pid))];
 
     private async Task KillAsync(IReadOnlyList<string> nodes, IReadOnlyList<Process> processes)
     {
@@ -229,7 +229,7 @@ public sealed partial class Cluster : IAsyncDisposable
             process.Dispose();
         }
 
-        await Task.WhenAll(nodes.Select(WaitUntilGoneAsync));
+        await Task.WhenAll(nodes.Select(WaitForExitAsync));
     }
 
     private async Task LaunchAsync(string node)
@@ -245,13 +245,13 @@ public sealed partial class Cluster : IAsyncDisposable
     /// <summary>Executes a command of a node or of the cluster, and fails the test when it fails.</summary>
     public async Task<ExecuteCommandResult> ExecuteAsync(string node, string command, params (string Name, string Value)[] arguments)
     {
-        var result = await TryAsync(node, command, arguments);
+        var result = await TryExecuteAsync(node, command, arguments);
         Assert.True(result.Success, $"{command} {node}: {result.Message}");
         return result;
     }
 
     /// <summary>Executes a command of a node or of the cluster.</summary>
-    public Task<ExecuteCommandResult> TryAsync(string node, string command, params (string Name, string Value)[] arguments)
+    public Task<ExecuteCommandResult> TryExecuteAsync(string node, string command, params (string Name, string Value)[] arguments)
     {
         var inputs = new InteractionInputCollection([.. arguments.Select(
             argument => new InteractionInput { Name = argument.Name, InputType = InputType.Number, Value = argument.Value })]);
@@ -259,7 +259,7 @@ public sealed partial class Cluster : IAsyncDisposable
     }
 
     /// <summary>Waits until the process of a node has ended.</summary>
-    public Task WaitUntilGoneAsync(string node) =>
+    public Task WaitForExitAsync(string node) =>
         App.ResourceNotifications.WaitForResourceAsync(node, KnownResourceStates.TerminalStates).WaitAsync(Deadline);
 
     private void MarkDown(string node)

@@ -25,9 +25,9 @@ public sealed class ClusterFixture : IAsyncLifetime
     }
 
     /// <summary>Brings the cluster back to what each test begins with; a new one replaces it when a test left it damaged.</summary>
-    public async Task RestoreAsync()
+    public async Task ResetAsync()
     {
-        if (Cluster.IsDamaged)
+        if (Cluster.NeedsReplacement)
         {
             await Cluster.DisposeAsync();
             _cluster = null;
@@ -35,8 +35,8 @@ public sealed class ClusterFixture : IAsyncLifetime
         }
 
         // One that cannot be brought back fails this test only: the next one gets another.
-        Cluster.IsDamaged = true;
-        await Cluster.RestoreAsync();
-        Cluster.IsDamaged = false;
+        Cluster.NeedsReplacement = true;
+        await Cluster.ResetAsync();
+        Cluster.NeedsReplacement = false;
     }
 }

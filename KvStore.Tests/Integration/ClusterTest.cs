@@ -15,7 +15,7 @@ public abstract class ClusterTest(ClusterFixture fixture, ITestOutputHelper outp
     {
         try
         {
-            await fixture.RestoreAsync();
+            await fixture.ResetAsync();
         }
         catch
         {

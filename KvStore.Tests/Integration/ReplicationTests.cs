@@ -12,7 +12,7 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
     {
         const string Key = "a/b %2F 🗝";
         var written = await Cluster.WriteAsync(Key, "value");
-        await AssertEverywhereAsync(Key, new KeyAnswer(Key, "value", written.Version!.Value));
+        await AssertEverywhereAsync(Key, new KeyResponse(Key, "value", written.Version!.Value));
 
         Assert.True((await Cluster.DeleteAsync(Key)).IsAcknowledged);
         await AssertEverywhereAsync(Key, null);
@@ -27,13 +27,13 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         await Cluster.SetQuorumAsync(quorum);
         await Cluster.SetLagAsync(0, 200);
 
-        var answers = new WriteAnswer[Writes];
+        var answers = new WriteResponse[Writes];
         await Parallel.ForAsync(0, Writes, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellationToken) =>
             answers[i] = await Cluster.WriteAsync(KeyOf(i), $"{i}", cancellationToken: cancellationToken));
 
         Assert.All(answers, answer => Assert.True(answer is { IsAcknowledged: true, Committed: true }, $"{answer}"));
         Assert.All(answers, answer => Assert.InRange(answer.ReplicatedTo!.Value, quorum, 5));
-        var state = await Cluster.WaitUntilIdenticalAsync();
+        var state = await Cluster.WaitForConvergenceAsync();
         foreach (var key in Enumerable.Range(0, Writes).GroupBy(KeyOf))
         {
             var newest = key.MaxBy(i => answers[i].Version);
@@ -50,25 +50,25 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         await Cluster.SlowDiskAsync(stuck, TimeSpan.FromSeconds(9));
         using var client = new HttpClient();
 
-        await Eventually.BecomesAsync(
+        await Eventually.WaitForAsync(
             async () =>
             {
                 await Cluster.WriteAsync("stuck", "value");
-                using var health = await client.GetAsync(new Uri(Cluster.AddressOf(stuck), "/health"));
+                using var health = await client.GetAsync(new Uri(Cluster.GetHttpAddress(stuck), "/health"));
                 return (health.StatusCode, Text: await health.Content.ReadAsStringAsync());
             },
             health => health.StatusCode == HttpStatusCode.ServiceUnavailable && health.Text.Contains("disk", StringComparison.Ordinal),
             health => health.Text, "the node to name its disk");
 
-        await Cluster.EndFaultsAsync();
-        await Cluster.WaitUntilFollowedAsync();
+        await Cluster.HealAsync();
+        await Cluster.WaitForStableLeaderAsync();
     }
 
-    private async Task AssertEverywhereAsync(string key, KeyAnswer? expected)
+    private async Task AssertEverywhereAsync(string key, KeyResponse? expected)
     {
         foreach (var node in Cluster.Nodes)
         {
-            await Eventually.HoldsAsync($"{expected} on {node}", async () => await Cluster.ReadAsync(node, key) == expected);
+            await Eventually.IsTrueAsync($"{expected} on {node}", async () => await Cluster.ReadAsync(node, key) == expected);
         }
     }
 }

@@ -11,8 +11,8 @@ internal sealed class TcpLink : IAsyncDisposable
 {
     private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
     private readonly Func<Uri> _follower;
-    private readonly Valve _requests = new();
-    private readonly Valve _answers = new();
+    private readonly AsyncGate _requests = new();
+    private readonly AsyncGate _answers = new();
     private readonly CancellationTokenSource _ending = new();
     private readonly Lock _gate = new();
     private readonly Dictionary<TcpLinkConnection, Task> _connections = [];
@@ -34,14 +34,14 @@ internal sealed class TcpLink : IAsyncDisposable
     public string Address { get; }
 
     /// <summary>Cuts the link; a link that is cut already is cut this way from now on.</summary>
-    public void Cut(LinkCut how)
+    public void Break(LinkFault how)
     {
         List<TcpLinkConnection> broken;
         lock (_gate)
         {
-            _isReset = how == LinkCut.Reset;
-            Set(_requests, isOpen: how is LinkCut.LostAnswers or LinkCut.Reset);
-            Set(_answers, isOpen: how is LinkCut.LostRequests or LinkCut.Reset);
+            _isReset = how == LinkFault.Reset;
+            Set(_requests, isOpen: how is LinkFault.LostResponses or LinkFault.Reset);
+            Set(_answers, isOpen: how is LinkFault.LostRequests or LinkFault.Reset);
             broken = _isReset ? [.. _connections.Keys] : [];
         }
 
@@ -75,7 +75,7 @@ internal sealed class TcpLink : IAsyncDisposable
         _ending.Dispose();
     }
 
-    private static void Set(Valve valve, bool isOpen)
+    private static void Set(AsyncGate valve, bool isOpen)
     {
         if (isOpen)
         {

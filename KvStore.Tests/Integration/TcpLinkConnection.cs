@@ -6,7 +6,7 @@ namespace KvStore.Tests.Integration;
 /// One connection through a <see cref="TcpLink"/>. The end of a stream and a reset travel like bytes: past a closed valve
 /// the other side hears of neither.
 /// </summary>
-internal sealed class TcpLinkConnection(Socket leader, Valve requests, Valve answers) : IDisposable
+internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, AsyncGate answers) : IDisposable
 {
     private const int BufferBytes = 64 << 10;
 
@@ -61,18 +61,18 @@ internal sealed class TcpLinkConnection(Socket leader, Valve requests, Valve ans
         }
         catch (SocketException)
         {
-            await answers.PassAsync(cancellationToken);
+            await answers.WaitAsync(cancellationToken);
             return false;
         }
     }
 
-    private static async Task PassAsync(Socket from, Socket to, Valve valve, CancellationToken cancellationToken)
+    private static async Task PassAsync(Socket from, Socket to, AsyncGate valve, CancellationToken cancellationToken)
     {
         var buffer = new byte[BufferBytes];
         while (true)
         {
             var count = await TryReceiveAsync(from, buffer, cancellationToken);
-            await valve.PassAsync(cancellationToken);
+            await valve.WaitAsync(cancellationToken);
             if (count is null)
             {
                 Reset(to);

@@ -48,7 +48,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     public async Task Lost_requests_arrive_when_the_link_is_healed_and_answers_pass_meanwhile()
     {
         var (leader, follower) = await ConnectAsync();
-        Link.Cut(LinkCut.LostRequests);
+        Link.Break(LinkFault.LostRequests);
         await SendAsync(leader, "request");
         var request = ReceiveAsync(follower);
 
@@ -64,7 +64,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     public async Task Lost_answers_arrive_when_the_link_is_healed_and_requests_pass_meanwhile()
     {
         var (leader, follower) = await ConnectAsync();
-        Link.Cut(LinkCut.LostAnswers);
+        Link.Break(LinkFault.LostResponses);
         await SendAsync(follower, "answer");
         var answer = ReceiveAsync(leader);
 
@@ -80,7 +80,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     public async Task What_a_black_hole_took_arrives_also_when_its_sender_is_gone()
     {
         var (leader, follower) = await ConnectAsync();
-        Link.Cut(LinkCut.BlackHole);
+        Link.Break(LinkFault.BlackHole);
         await SendAsync(leader, "late");
         leader.Dispose();
         var late = ReceiveAsync(follower);
@@ -101,7 +101,7 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     {
         var (leader, follower) = await ConnectAsync();
 
-        Link.Cut(LinkCut.Reset);
+        Link.Break(LinkFault.Reset);
 
         await AssertResetAsync(() => ReceiveAsync(leader));
         await AssertResetAsync(() => ReceiveAsync(follower));

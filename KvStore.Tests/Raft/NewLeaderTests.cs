@@ -10,12 +10,12 @@ public sealed class NewLeaderTests
 
     public NewLeaderTests()
     {
-        var config = new ClusterConfig("c", new Settings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
-        var saved = new SavedState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
+        var config = new ClusterConfig("c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
+        var saved = new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
         _node = new RaftNode(
             new RaftOptions { NodeId = "b", Nodes = Nodes }, "disk b", saved, new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
         _node.Tick(TimeSpan.Zero, 0);
-        Array.ForEach([.. Nodes.Where(other => other != "b")], other => _node.Connected(other, true));
+        Array.ForEach([.. Nodes.Where(other => other != "b")], other => _node.SetConnected(other, true));
 
         // The leader before stops, and hands over.
         Hear("a", new Probe([new(1, 1)], LastIndex: 1, Number: 1, HasMajority: true, config));
@@ -29,9 +29,9 @@ public sealed class NewLeaderTests
     [Fact]
     public void Who_has_had_no_time_to_answer_is_not_taken_to_be_silent()
     {
-        _node.Connected("a", false);
-        _node.Connected("c", false);
-        _node.Connected("c", true);
+        _node.SetConnected("a", false);
+        _node.SetConnected("c", false);
+        _node.SetConnected("c", true);
 
         var said = Step(TimeSpan.FromMilliseconds(100)).Select(message => (message as Probe)?.HasMajority).OfType<bool>();
 
@@ -42,11 +42,11 @@ public sealed class NewLeaderTests
     [Fact]
     public void Who_is_silent_for_longer_follows_it_no_more()
     {
-        _node.Connected("a", false);
+        _node.SetConnected("a", false);
 
-        Step(RaftState.AnswerPatience);
+        Step(RaftState.ResponseTimeout);
 
-        Assert.False(_node.HearsLeader);
+        Assert.False(_node.HasActiveLeader);
     }
 
     private void Hear(string from, Message message)
@@ -59,8 +59,8 @@ public sealed class NewLeaderTests
     {
         _node.Tick(now, 0);
         var ready = _node.Ready();
-        List<Message> sent = [.. ready.Messages.Concat(ready.Responses).Select(sent => sent.Message)];
-        _node.Advance(TimeSpan.Zero, stateIndex: 1);
+        List<Message> sent = [.. ready.Messages.Concat(ready.MessagesAfterSync).Select(sent => sent.Message)];
+        _node.Advance(TimeSpan.Zero, durableIndex: 1);
         return sent;
     }
 }

@@ -12,7 +12,7 @@ public sealed class QuorumsTests
     [InlineData(7, 4, 3)]
     public void Whoever_is_elected_has_met_whoever_commits(int nodes, int election, int commit)
     {
-        var quorums = Quorums.Of(nodes);
+        var quorums = Quorums.ForClusterSize(nodes);
 
         Assert.Equal(new Quorums(election, commit), quorums);
         Assert.True(quorums.Election + quorums.Commit + 1 > nodes, "An election and a commit must share a node.");

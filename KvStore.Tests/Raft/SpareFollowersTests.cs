@@ -14,7 +14,7 @@ public sealed class SpareFollowersTests
         foreach (var node in _nodes.Values)
         {
             node.Tick(_now, 0);
-            Array.ForEach([.. Nodes.Where(other => other != node.Options.NodeId)], other => node.Connected(other, true));
+            Array.ForEach([.. Nodes.Where(other => other != node.Options.NodeId)], other => node.SetConnected(other, true));
         }
 
         while (_nodes["a"].Followers?.All(follower => follower.MatchIndex == _nodes["a"].LastIndex) != true)
@@ -26,7 +26,7 @@ public sealed class SpareFollowersTests
     [Fact]
     public void So_many_as_a_write_waits_for_get_it_at_once()
     {
-        Pass(Leading.SparePause * 2);
+        Pass(LeaderState.SpareFollowerInterval * 2);
         Write();
         Assert.Equal(5, CountOfThoseWhoHaveAll()); // The first after a while.
         Pass(TimeSpan.FromMilliseconds(1));
@@ -34,8 +34,8 @@ public sealed class SpareFollowersTests
         Write();
         Assert.Equal(3, CountOfThoseWhoHaveAll());
 
-        Assert.InRange(_nodes["a"].NextTimer - _now, TimeSpan.Zero, Leading.SparePause);
-        Pass(Leading.SparePause);
+        Assert.InRange(_nodes["a"].NextTimer - _now, TimeSpan.Zero, LeaderState.SpareFollowerInterval);
+        Pass(LeaderState.SpareFollowerInterval);
         Assert.Equal(5, CountOfThoseWhoHaveAll());
     }
 
@@ -44,7 +44,7 @@ public sealed class SpareFollowersTests
     {
         _silent.Add("b");
         Write();
-        Pass(Leading.SparePause);
+        Pass(LeaderState.SpareFollowerInterval);
 
         Write();
 
@@ -62,15 +62,15 @@ public sealed class SpareFollowersTests
             Assert.InRange(leader.LastIndex, 0, 100);
         }
 
-        Pass(Leading.GatherPause);
+        Pass(LeaderState.BatchingInterval);
 
         Assert.Equal(leader.LastIndex + 1, leader.Followers![0].NextIndex);
     }
 
     private static RaftNode Make(string id)
     {
-        var config = new ClusterConfig("c", new Settings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
-        var saved = new SavedState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
+        var config = new ClusterConfig("c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
+        var saved = new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
         var options = new RaftOptions { NodeId = id, Nodes = Nodes };
         return new RaftNode(options, $"disk {id}", saved, new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
     }
@@ -96,8 +96,8 @@ public sealed class SpareFollowersTests
             {
                 node.Tick(_now, (long)_now.TotalMilliseconds);
                 var ready = node.Ready();
-                var sent = ready.Messages.Concat(ready.Responses).ToList();
-                node.Advance(TimeSpan.Zero, stateIndex: 1);
+                var sent = ready.Messages.Concat(ready.MessagesAfterSync).ToList();
+                node.Advance(TimeSpan.Zero, durableIndex: 1);
                 foreach (var (to, message) in sent.Where(message => !_silent.Contains(id) && !_silent.Contains(message.To)))
                 {
                     _nodes[to].Step(id, message);

@@ -7,14 +7,14 @@ namespace KvStore.Tests.Rdb;
 /// <summary>Values of other servers.</summary>
 public sealed class PayloadTests
 {
-    public static TheoryData<string> Known => [.. Payload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
+    public static TheoryData<string> Known => [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
 
     [Theory]
     [MemberData(nameof(Known))]
     public void A_value_of_another_server_is_what_it_was_there(string name)
     {
-        var payload = Payload.All.Single(payload => payload.Name == name);
-        using var store = new CommandStore();
+        var payload = SamplePayload.All.Single(payload => payload.Name == name);
+        using var store = new CommandHarness();
 
         Assert.Equal("+OK", Restore(store, payload.Key, payload.Bytes));
 
@@ -28,18 +28,18 @@ public sealed class PayloadTests
     [InlineData("Redis 8.8: vector set", "The store has no values of the module vectorset")]
     public void What_the_store_lacks_is_named(string name, string fault)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
-        Assert.Equal($"-ERR {fault}", Restore(store, "a", Payload.All.Single(payload => payload.Name == name).Bytes));
+        Assert.Equal($"-ERR {fault}", Restore(store, "a", SamplePayload.All.Single(payload => payload.Name == name).Bytes));
     }
 
     [Fact]
     public void Whatever_is_changed_in_a_payload_the_reply_costs_little_and_no_other_key_changes()
     {
         const long BytesMax = 200 << 20;
-        foreach (var payload in Payload.All)
+        foreach (var payload in SamplePayload.All)
         {
-            using var store = new CommandStore();
+            using var store = new CommandHarness();
             for (var seed = 0; seed < 300; seed++)
             {
                 var random = new Random(seed);
@@ -72,7 +72,7 @@ public sealed class PayloadTests
     [InlineData(99, "00")]
     public void What_no_server_writes_is_refused(byte type, string value)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         Assert.StartsWith("-ERR ", Restore(store, "a", RdbPayload.Wrap(type, Convert.FromHexString(value), version: 9)));
         Assert.Equal(":0", store.Run("EXISTS", "a"));
@@ -84,7 +84,7 @@ public sealed class PayloadTests
         const int Copies = 3_900; // An x, and 264 more for each: nearly 1 MiB.
         byte[] packed = [0, (byte)'x', .. Enumerable.Repeat((byte[])[0xE0, 0xFF, 0], Copies).SelectMany(copy => copy)];
         byte[] text = [0xC3, 0x80, .. BigEndian(packed.Length), 0x80, .. BigEndian(1 + (Copies * 264)), .. packed];
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         Assert.Equal("+OK", Restore(store, "a", RdbPayload.Wrap(1, [1, .. text], version: 9)));
         Assert.Equal("-ERR The value is too large",
@@ -93,10 +93,10 @@ public sealed class PayloadTests
         static IEnumerable<byte> BigEndian(int number) => BitConverter.GetBytes(number).Reverse();
     }
 
-    private static void Holds(CommandStore store, Payload payload) => Assert.All(payload.Replies, pair =>
-        Assert.Equal($"{pair.Command} → {pair.Reply}", $"{pair.Command} → {store.Run(RedisClient.Split(pair.Command))}"));
+    private static void Holds(CommandHarness store, SamplePayload payload) => Assert.All(payload.Replies, pair =>
+        Assert.Equal($"{pair.Command} → {pair.Reply}", $"{pair.Command} → {store.Run(RedisClient.SplitArguments(pair.Command))}"));
 
-    private static string Restore(CommandStore store, string key, byte[] payload) => Encoding.UTF8.GetString(
+    private static string Restore(CommandHarness store, string key, byte[] payload) => Encoding.UTF8.GetString(
         store.Execute("RESTORE"u8.ToArray(), Encoding.UTF8.GetBytes(key), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()) switch
         {
             { Kind: ReplyKind.Error } error => [.. "-"u8, .. error.Text.Span],

@@ -15,7 +15,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     [Fact]
     public async Task A_client_writes_on_when_the_leader_is_killed()
     {
-        var options = ConfigurationOptions.Parse(await Cluster.RedisConnectionAsync());
+        var options = ConfigurationOptions.Parse(await Cluster.GetRedisConnectionStringAsync());
         options.ConfigCheckSeconds = 3600; // By itself it would look for a new leader once a minute.
         using var client = await ConnectionMultiplexer.ConnectAsync(options);
         var database = client.GetDatabase();
@@ -25,19 +25,19 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         var dead = Cluster.Leader;
 
         await Cluster.KillAsync(dead);
-        await Eventually.BecomesAsync(
+        await Eventually.WaitForAsync(
             () => TryAsync(() => database.StringSetAsync("city", "Soroca", when: When.Exists)),
             seen => seen is "True", seen => seen, "a write on the new leader");
-        await Eventually.HoldsAsync("messages are heard again", async () =>
+        await Eventually.IsTrueAsync("messages are heard again", async () =>
         {
             await TryAsync(() => subscriber.PublishAsync(channel, "Soroca"));
             return messages.TryRead(out _);
         });
 
         await Cluster.StartAsync(dead);
-        Assert.Equal("Soroca", (await Cluster.WaitUntilIdenticalAsync()).Store["city"]);
-        await Cluster.LetFirstLeadAsync();
-        await Eventually.BecomesAsync(
+        Assert.Equal("Soroca", (await Cluster.WaitForConvergenceAsync()).Store["city"]);
+        await Cluster.RestorePreferredLeaderAsync();
+        await Eventually.WaitForAsync(
             () => TryAsync(async () => ((RedisValue[])(await database.ExecuteAsync("PUBSUB", "NUMSUB", "cities"))!)[1]),
             count => count == "1", count => count, "one subscription, so that each message is heard once");
     }
@@ -45,7 +45,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     [Fact]
     public async Task Reads_that_prefer_a_replica_go_to_followers()
     {
-        using var client = await ConnectionMultiplexer.ConnectAsync(await Cluster.RedisConnectionAsync());
+        using var client = await ConnectionMultiplexer.ConnectAsync(await Cluster.GetRedisConnectionStringAsync());
         var database = client.GetDatabase();
         await Cluster.SetQuorumAsync(5);
         await database.StringSetAsync("river", "Prut");
@@ -61,7 +61,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     public async Task A_project_with_the_client_of_Aspire_is_healthy()
     {
         var builder = Host.CreateApplicationBuilder();
-        builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.RedisConnectionAsync();
+        builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.GetRedisConnectionStringAsync();
         builder.AddRedisClient("kvstore");
         using var project = builder.Build();
 

@@ -1,14 +1,14 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>Every command, with the reply of Redis: the table is held against a real one too, where there is <c>redis-server</c>.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class CommandTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class CommandTests(FlushableCluster cluster)
 {
     private const string NoPassword =
         "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
     /// <summary>By subject: a command, <c> → </c>, and its reply. Each subject begins without keys.</summary>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "strings", """
@@ -416,23 +416,23 @@ public sealed class CommandTests(FlushedCluster cluster)
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
+    [MemberData(nameof(ReplyTables))]
     public async Task A_command_has_the_reply_of_Redis(string subject, string table) =>
-        await HoldsAsync(cluster.PortOf("leader"), subject, table);
+        await AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 
     /// <summary>The commands of a table, with their replies.</summary>
-    internal static IEnumerable<(string Command, string Reply)> Read(string table) => table.Split('\n').Select(line =>
+    internal static IEnumerable<(string Command, string Reply)> ParseTable(string table) => table.Split('\n').Select(line =>
         line.Split(" → ") is [var command, var reply] ? (command, reply) : throw new InvalidOperationException($"'{line}' is no pair."));
 
     /// <summary>Looks whether the server at a port gives the replies of a table.</summary>
-    internal static async Task HoldsAsync(int port, string subject, string table)
+    internal static async Task AssertRepliesAsync(int port, string subject, string table)
     {
         using var client = await RedisClient.ConnectAsync(port);
-        Assert.Equal("+OK", await client.AskAsync("FLUSHALL"));
+        Assert.Equal("+OK", await client.ExecuteAsync("FLUSHALL"));
         var age = Stopwatch.StartNew();
-        foreach (var (command, reply) in Read(table))
+        foreach (var (command, reply) in ParseTable(table))
         {
-            var got = (await client.AskAsync(command)).TrimEnd();
+            var got = (await client.ExecuteAsync(command)).TrimEnd();
             var isOlder = command.Split(' ')[0] is "TTL" or "HTTL" && IsOlder(got.Split(' '), reply.Split(' '), age.Elapsed);
             Assert.Equal($"{command} → {reply}", $"{command} → {(isOlder ? reply : got)}");
         }

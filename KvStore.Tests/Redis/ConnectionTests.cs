@@ -1,15 +1,15 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>What holds for a connection, whichever commands come.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class ConnectionTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class ConnectionTests(FlushableCluster cluster)
 {
     [Fact]
     public async Task Commands_in_one_packet_are_carried_out_and_answered_in_their_order()
     {
         const int Rounds = 1_500; // More than may be open at once.
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("DEL n text");
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("DEL n text");
 
         string[] commands = ["INCR n", "GET n", "PING", "MGET n none", "SET text {0}", "STRLEN text"];
         var requests =
@@ -23,7 +23,7 @@ public sealed class ConnectionTests(FlushedCluster cluster)
             var number = $"${round.ToString().Length} {round}";
             foreach (var reply in (string[])[$":{round}", number, "+PONG", $"*2 {number} $-1", "+OK", $":{round}"])
             {
-                Assert.Equal(reply, await client.ReadAsync());
+                Assert.Equal(reply, await client.ReadReplyAsync());
             }
         }
     }
@@ -31,16 +31,16 @@ public sealed class ConnectionTests(FlushedCluster cluster)
     [Fact]
     public async Task Others_see_all_of_a_transaction_or_nothing()
     {
-        using var writer = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await writer.AskAsync("MSET x 0 y 0");
-        await cluster.Nodes.AllShowEverythingAsync();
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await writer.ExecuteAsync("MSET x 0 y 0");
+        await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
         var isOver = false;
         var readers = ((string[])["leader", "follower1", "follower2"]).Select(async node =>
         {
-            using var reader = await RedisClient.ConnectAsync(cluster.PortOf(node));
+            using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
             while (!Volatile.Read(ref isOver))
             {
-                var seen = (await reader.AskAsync("MGET x y")).Split(' ');
+                var seen = (await reader.ExecuteAsync("MGET x y")).Split(' ');
                 Assert.Equal(seen[2], seen[4]);
             }
         }).ToList();
@@ -49,7 +49,7 @@ public sealed class ConnectionTests(FlushedCluster cluster)
         {
             await writer.SendAsync(((string[])["MULTI", "INCR x", "INCR y", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
             Assert.Equal(("+OK", "+QUEUED", "+QUEUED", $"*2 :{i} :{i}"),
-                (await writer.ReadAsync(), await writer.ReadAsync(), await writer.ReadAsync(), await writer.ReadAsync()));
+                (await writer.ReadReplyAsync(), await writer.ReadReplyAsync(), await writer.ReadReplyAsync(), await writer.ReadReplyAsync()));
         }
 
         Volatile.Write(ref isOver, true);
@@ -59,35 +59,35 @@ public sealed class ConnectionTests(FlushedCluster cluster)
     [Fact]
     public async Task A_follower_reads_and_says_who_writes()
     {
-        using var leader = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        using var follower = await RedisClient.ConnectAsync(cluster.PortOf("follower1"));
-        await leader.AskAsync("SET city Iaşi");
-        Assert.Equal(":5", await leader.AskAsync("WAIT 5 60000"));
+        using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        await leader.ExecuteAsync("SET city Iaşi");
+        Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
-        Assert.Equal("$5 Iaşi", await follower.AskAsync("GET city"));
-        Assert.Equal($"-READONLY You can't write against a read only replica. The leader is 127.0.0.1:{cluster.PortOf("leader")}.",
-            await follower.AskAsync("SET city Orhei"));
+        Assert.Equal("$5 Iaşi", await follower.ExecuteAsync("GET city"));
+        Assert.Equal($"-READONLY You can't write against a read only replica. The leader is 127.0.0.1:{cluster.GetRedisPort("leader")}.",
+            await follower.ExecuteAsync("SET city Orhei"));
         await follower.SendAsync(
             ((string[])["SET city Orhei", "GET city", "MULTI", "GET city", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
-        Assert.StartsWith("-READONLY", await follower.ReadAsync(), StringComparison.Ordinal);
+        Assert.StartsWith("-READONLY", await follower.ReadReplyAsync(), StringComparison.Ordinal);
         Assert.Equal(("$5 Iaşi", "+OK", "+QUEUED", "*1 $5 Iaşi"),
-            (await follower.ReadAsync(), await follower.ReadAsync(), await follower.ReadAsync(), await follower.ReadAsync()));
+            (await follower.ReadReplyAsync(), await follower.ReadReplyAsync(), await follower.ReadReplyAsync(), await follower.ReadReplyAsync()));
     }
 
     [Fact]
     public async Task Nodes_say_who_leads_as_Redis_does()
     {
-        using var leader = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        using var follower = await RedisClient.ConnectAsync(cluster.PortOf("follower1"));
-        var port = cluster.PortOf("leader");
+        using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        var port = cluster.GetRedisPort("leader");
 
-        var info = await leader.AskAsync("INFO replication");
+        var info = await leader.ExecuteAsync("INFO replication");
         Assert.Contains("role:master\r\nconnected_slaves:5\r\nslave0:ip=127.0.0.1,port=", info, StringComparison.Ordinal);
-        Assert.StartsWith("*3 $6 master :", await leader.AskAsync("ROLE"), StringComparison.Ordinal);
-        info = await follower.AskAsync("INFO");
+        Assert.StartsWith("*3 $6 master :", await leader.ExecuteAsync("ROLE"), StringComparison.Ordinal);
+        info = await follower.ExecuteAsync("INFO");
         Assert.Contains(
             $"role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:{port}\r\nmaster_link_status:up\r\n", info, StringComparison.Ordinal);
-        Assert.StartsWith($"*5 $5 slave $9 127.0.0.1 :{port} $9 connected :", await follower.AskAsync("ROLE"), StringComparison.Ordinal);
+        Assert.StartsWith($"*5 $5 slave $9 127.0.0.1 :{port} $9 connected :", await follower.ExecuteAsync("ROLE"), StringComparison.Ordinal);
     }
 
     [Theory]
@@ -95,134 +95,134 @@ public sealed class ConnectionTests(FlushedCluster cluster)
     [InlineData("follower1")]
     public async Task Every_node_is_a_sentinel_that_knows_the_leader(string node)
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf(node));
-        var port = $"{cluster.PortOf("leader")}";
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
+        var port = $"{cluster.GetRedisPort("leader")}";
         var address = $"$9 127.0.0.1 ${port.Length} {port}";
 
-        Assert.Equal($"*2 {address}", await client.AskAsync("SENTINEL get-master-addr-by-name mymaster"));
-        Assert.Equal("*-1", await client.AskAsync("SENTINEL get-master-addr-by-name other"));
-        var master = await client.AskAsync("SENTINEL master mymaster");
+        Assert.Equal($"*2 {address}", await client.ExecuteAsync("SENTINEL get-master-addr-by-name mymaster"));
+        Assert.Equal("*-1", await client.ExecuteAsync("SENTINEL get-master-addr-by-name other"));
+        var master = await client.ExecuteAsync("SENTINEL master mymaster");
         Assert.StartsWith(
             $"*40 $4 name $8 mymaster $2 ip $9 127.0.0.1 $4 port ${port.Length} {port} $5 runid $32 ", master, StringComparison.Ordinal);
         Assert.Contains(" $5 flags $6 master ", master, StringComparison.Ordinal);
-        Assert.StartsWith("*1 *40 $4 name $8 mymaster ", await client.AskAsync("SENTINEL masters"), StringComparison.Ordinal);
-        Assert.StartsWith("+OK 6 usable Sentinels.", await client.AskAsync("SENTINEL ckquorum mymaster"), StringComparison.Ordinal);
-        Assert.Equal("-ERR No such master with that name", await client.AskAsync("SENTINEL master other"));
+        Assert.StartsWith("*1 *40 $4 name $8 mymaster ", await client.ExecuteAsync("SENTINEL masters"), StringComparison.Ordinal);
+        Assert.StartsWith("+OK 6 usable Sentinels.", await client.ExecuteAsync("SENTINEL ckquorum mymaster"), StringComparison.Ordinal);
+        Assert.Equal("-ERR No such master with that name", await client.ExecuteAsync("SENTINEL master other"));
 
-        var replicas = await client.AskAsync("SENTINEL replicas mymaster");
+        var replicas = await client.ExecuteAsync("SENTINEL replicas mymaster");
         Assert.Equal((5, false), (replicas.Split("flags $5 slave").Length - 1, replicas.Contains($" $4 port ${port.Length} {port} ", StringComparison.Ordinal)));
-        var sentinels = await client.AskAsync("SENTINEL sentinels mymaster");
+        var sentinels = await client.ExecuteAsync("SENTINEL sentinels mymaster");
         Assert.Equal((5, false), (
-            sentinels.Split("flags $8 sentinel").Length - 1, sentinels.Contains($" {cluster.PortOf(node)} ", StringComparison.Ordinal)));
+            sentinels.Split("flags $8 sentinel").Length - 1, sentinels.Contains($" {cluster.GetRedisPort(node)} ", StringComparison.Ordinal)));
     }
 
     [Fact]
     public async Task The_third_version_of_the_protocol_has_maps_and_nulls()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.SendAsync(((string[])["GETDEL none", "HELLO 3", "GET none", "HELLO 2"]).SelectMany(RedisClient.Encode).ToArray());
-        Assert.Equal("$-1", await client.ReadAsync());
-        Assert.StartsWith("%7", await client.ReadAsync(), StringComparison.Ordinal);
-        Assert.Equal("_", await client.ReadAsync());
-        Assert.StartsWith("*14", await client.ReadAsync(), StringComparison.Ordinal);
+        Assert.Equal("$-1", await client.ReadReplyAsync());
+        Assert.StartsWith("%7", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        Assert.Equal("_", await client.ReadReplyAsync());
+        Assert.StartsWith("*14", await client.ReadReplyAsync(), StringComparison.Ordinal);
 
-        Assert.StartsWith("*14 $6 server $5 redis", await client.AskAsync("HELLO"), StringComparison.Ordinal);
-        Assert.StartsWith("%7 $6 server $5 redis", await client.AskAsync("HELLO 3 SETNAME me"), StringComparison.Ordinal);
-        Assert.Equal("_", await client.AskAsync("GET none"));
-        Assert.Equal("%1 $9 databases $1 1", await client.AskAsync("CONFIG GET databases"));
-        Assert.Contains("txt:# Server", await client.AskAsync("INFO server"), StringComparison.Ordinal);
-        Assert.Contains(" name=me ", await client.AskAsync("CLIENT INFO"), StringComparison.Ordinal);
+        Assert.StartsWith("*14 $6 server $5 redis", await client.ExecuteAsync("HELLO"), StringComparison.Ordinal);
+        Assert.StartsWith("%7 $6 server $5 redis", await client.ExecuteAsync("HELLO 3 SETNAME me"), StringComparison.Ordinal);
+        Assert.Equal("_", await client.ExecuteAsync("GET none"));
+        Assert.Equal("%1 $9 databases $1 1", await client.ExecuteAsync("CONFIG GET databases"));
+        Assert.Contains("txt:# Server", await client.ExecuteAsync("INFO server"), StringComparison.Ordinal);
+        Assert.Contains(" name=me ", await client.ExecuteAsync("CLIENT INFO"), StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task A_scan_of_many_keys_finds_each_once_and_a_flush_deletes_them_all()
     {
         const int Keys = 9_000; // More than one step of a flush.
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("FLUSHALL");
-        await client.AskAsync($"MSET {string.Join(' ', Enumerable.Range(0, Keys).Select(i => $"key:{i} {i}"))}");
-        Assert.Equal($":{Keys}", await client.AskAsync("DBSIZE"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("FLUSHALL");
+        await client.ExecuteAsync($"MSET {string.Join(' ', Enumerable.Range(0, Keys).Select(i => $"key:{i} {i}"))}");
+        Assert.Equal($":{Keys}", await client.ExecuteAsync("DBSIZE"));
 
         var (found, cursor) = (new List<string>(), "0");
         do
         {
-            var page = (await client.AskAsync($"SCAN {cursor} COUNT 1000 MATCH *[0-8]")).Split(' ');
+            var page = (await client.ExecuteAsync($"SCAN {cursor} COUNT 1000 MATCH *[0-8]")).Split(' ');
             cursor = page[2];
             found.AddRange(page.Where(word => word.StartsWith("key:", StringComparison.Ordinal)));
         }
         while (cursor != "0");
 
         Assert.Equal(Enumerable.Range(0, Keys).Where(i => i % 10 != 9).Select(i => $"key:{i}").Order(), found.Order());
-        Assert.Equal("+OK", await client.AskAsync("FLUSHALL"));
-        Assert.Equal(":0", await client.AskAsync("DBSIZE"));
+        Assert.Equal("+OK", await client.ExecuteAsync("FLUSHALL"));
+        Assert.Equal(":0", await client.ExecuteAsync("DBSIZE"));
     }
 
     [Fact]
     public async Task A_client_may_send_all_its_requests_before_it_reads_a_reply()
     {
         const int Requests = 12_000; // More than the system holds on the way, both of them and of their replies.
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var (key, value) = (new string('k', 1_000), new string('v', 5_000));
-        await client.AskAsync($"SET {key} {value}");
+        await client.ExecuteAsync($"SET {key} {value}");
 
         await client.SendAsync(Enumerable.Repeat(RedisClient.Encode($"GET {key}"), Requests).SelectMany(request => request).ToArray());
 
         for (var i = 0; i < Requests; i++)
         {
-            Assert.Equal($"$5000 {value}", await client.ReadAsync());
+            Assert.Equal($"$5000 {value}", await client.ReadReplyAsync());
         }
     }
 
     [Fact]
     public async Task Nobody_gets_more_than_a_node_can_hold()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         const int Reads = 65;
-        await client.AskAsync("DEL b");
-        await client.AskAsync($"SET a {new string('x', 1 << 20)}");
+        await client.ExecuteAsync("DEL b");
+        await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
 
         Assert.StartsWith("-ERR the reply would have more than 67108864 bytes",
-            await client.AskAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"), StringComparison.Ordinal);
+            await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"), StringComparison.Ordinal);
         foreach (var command in (string[])["MULTI", "SET b 1", .. Enumerable.Repeat("GET a", Reads)])
         {
-            await client.AskAsync(command);
+            await client.ExecuteAsync(command);
         }
 
-        Assert.StartsWith("-ERR the reply would have more than 67108864 bytes", await client.AskAsync("EXEC"), StringComparison.Ordinal);
+        Assert.StartsWith("-ERR the reply would have more than 67108864 bytes", await client.ExecuteAsync("EXEC"), StringComparison.Ordinal);
 
         // Nor may anybody have the leader read for seconds.
         var many = string.Concat(Enumerable.Repeat(" a", 99_000));
-        Assert.StartsWith("-ERR the keys hold more than 134217728 bytes", await client.AskAsync($"EXISTS{many}"), StringComparison.Ordinal);
+        Assert.StartsWith("-ERR the keys hold more than 134217728 bytes", await client.ExecuteAsync($"EXISTS{many}"), StringComparison.Ordinal);
         Assert.StartsWith("-ERR the keys hold more than 134217728 bytes",
-            await client.AskAsync($"WATCH{string.Concat(Enumerable.Repeat(" a", 200))}"), StringComparison.Ordinal);
+            await client.ExecuteAsync($"WATCH{string.Concat(Enumerable.Repeat(" a", 200))}"), StringComparison.Ordinal);
         foreach (var (command, reply) in ((string, string)[])[("MULTI", "+OK"), ("SET a 1", "+QUEUED"), ("EXEC", "*1 +OK")])
         {
-            Assert.Equal(reply, await client.AskAsync(command)); // Nothing is watched.
+            Assert.Equal(reply, await client.ExecuteAsync(command)); // Nothing is watched.
         }
 
-        Assert.Equal("$-1", await client.AskAsync("GET b"));
+        Assert.Equal("$-1", await client.ExecuteAsync("GET b"));
     }
 
     [Fact]
     public async Task A_transaction_of_short_commands_writes_no_more_than_nodes_can_send()
     {
         const int Copies = 33;
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync($"SET a {new string('x', 1 << 20)}");
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
         foreach (var command in (string[])["MULTI", .. Enumerable.Range(0, Copies).Select(i => $"COPY a copy{i}")])
         {
-            await client.AskAsync(command);
+            await client.ExecuteAsync(command);
         }
 
-        Assert.Equal("-ERR a transaction writes at most 33554432 bytes of keys and values", await client.AskAsync("EXEC"));
-        Assert.Equal("$-1", await client.AskAsync("GET copy0"));
+        Assert.Equal("-ERR a transaction writes at most 33554432 bytes of keys and values", await client.ExecuteAsync("EXEC"));
+        Assert.Equal("$-1", await client.ExecuteAsync("GET copy0"));
     }
 
     [Fact]
     public async Task Who_sends_much_at_once_waits_and_is_not_refused()
     {
         const int Writes = 100; // More than a leader takes before it has committed some.
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var write = RedisClient.Encode($"SET a {new string('x', 1 << 20)}");
 
         var sending = Task.Run(async () =>
@@ -234,7 +234,7 @@ public sealed class ConnectionTests(FlushedCluster cluster)
         });
         for (var i = 0; i < Writes; i++)
         {
-            Assert.Equal("+OK", await client.ReadAsync());
+            Assert.Equal("+OK", await client.ReadReplyAsync());
         }
 
         await sending;
@@ -243,31 +243,31 @@ public sealed class ConnectionTests(FlushedCluster cluster)
     [Fact]
     public async Task A_web_page_cannot_smuggle_commands_in()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.SendAsync("POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET smuggled 1\r\n"u8.ToArray());
 
-        Assert.StartsWith("-ERR", await client.ReadAsync(), StringComparison.Ordinal);
-        Assert.Null(await client.ReadAsync());
-        using var other = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        Assert.Equal("$-1", await other.AskAsync("GET smuggled"));
+        Assert.StartsWith("-ERR", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        Assert.Null(await client.ReadReplyAsync());
+        using var other = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("$-1", await other.ExecuteAsync("GET smuggled"));
     }
 
     [Fact]
     public async Task Limits_of_keys_and_values_are_those_of_the_other_listener()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var longest = new string('x', 1 << 20);
 
-        Assert.Equal("+OK", await client.AskAsync($"SET a {longest}"));
-        Assert.Equal($":{1 << 20}", await client.AskAsync("STRLEN a"));
+        Assert.Equal("+OK", await client.ExecuteAsync($"SET a {longest}"));
+        Assert.Equal($":{1 << 20}", await client.ExecuteAsync("STRLEN a"));
         foreach (var command in (string[])[$"SET a {longest}x", "APPEND a x"])
         {
-            Assert.Equal("-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.AskAsync(command));
+            Assert.Equal("-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.ExecuteAsync(command));
         }
 
         foreach (var command in (string[])["GET \"\"", "GET \0", $"SET {new string('k', 1025)} 1"])
         {
-            Assert.Equal("-ERR a key is text in UTF-8 without U+0000, of 1 to 1024 bytes", await client.AskAsync(command));
+            Assert.Equal("-ERR a key is text in UTF-8 without U+0000, of 1 to 1024 bytes", await client.ExecuteAsync(command));
         }
     }
 }

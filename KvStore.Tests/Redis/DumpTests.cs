@@ -6,8 +6,8 @@ public sealed class DumpTests
     // A dump is no text, so it stays in a script.
     private const string Copy = "return redis.call('RESTORE', KEYS[2], ARGV[1], redis.call('DUMP', KEYS[1]), unpack(ARGV, 2))";
 
-    /// <inheritdoc cref="CommandTests.Subjects"/>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "restored values", $"""
@@ -35,8 +35,8 @@ public sealed class DumpTests
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
+    [MemberData(nameof(ReplyTables))]
+    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
 
     [Theory]
     [InlineData("SET {0} text", "GET {0}", "APPEND {0} !")]
@@ -49,7 +49,7 @@ public sealed class DumpTests
     [InlineData("XGROUP CREATE {0} readers 0 MKSTREAM ENTRIESREAD 0", "XINFO GROUPS {0}", "XGROUP DESTROY {0} readers")]
     public void A_restored_value_is_the_same_and_changes_alone(string write, string read, string change)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("RPUSH", "b", "replaced");
         Run(write, "a");
         var value = Run(read, "a");
@@ -63,13 +63,13 @@ public sealed class DumpTests
         store.Run("DEL", "a", "b");
         Assert.Equal(2, store.CountRows()); // Those of the script.
 
-        string Run(string command, string key) => store.Run(RedisClient.Split(command.Replace("{0}", key, StringComparison.Ordinal)));
+        string Run(string command, string key) => store.Run(RedisClient.SplitArguments(command.Replace("{0}", key, StringComparison.Ordinal)));
     }
 
     [Fact]
     public void A_value_that_would_not_fit_into_a_reply_is_not_dumped()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var longest = new string('x', 1 << 20);
         store.Run("SET", "a", longest);
         Enumerable.Range(0, 60).ToList().ForEach(_ => store.Run("RPUSH", "b", longest));

@@ -45,16 +45,16 @@ public sealed class FunctionTests
         FUNCTION RESTORE x → -ERR DUMP payload version or checksum are wrong
         """;
 
-    public static IEnumerable<(string Command, string Reply)> Table => CommandTests.Read(Replies).Select(row =>
+    public static IEnumerable<(string Command, string Reply)> Table => CommandTests.ParseTable(Replies).Select(row =>
         (row.Command.Replace('⏎', '\n'), row.Reply.Replace('⏎', '\n')));
 
     [Fact]
-    public void A_command_has_the_reply_of_Redis()
+    public void Replies_match_Redis()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         foreach (var (command, reply) in Table.Where(row => row.Command != "FLUSHALL"))
         {
-            Assert.Equal($"{command} → {reply.ReplaceLineEndings(" ")}", $"{command} → {store.Run(RedisClient.Split(command))}");
+            Assert.Equal($"{command} → {reply.ReplaceLineEndings(" ")}", $"{command} → {store.Run(RedisClient.SplitArguments(command))}");
         }
     }
 
@@ -70,30 +70,30 @@ public sealed class FunctionTests
     [InlineData("redis.call('SET', 'a', 1)", "in its functions alone")]
     [InlineData("while true do end", "takes longer")]
     [InlineData("x = 1", "readonly")]
-    public void A_library_that_is_none_is_refused_and_changes_nothing(string code, string fault)
+    public void An_invalid_library_is_rejected_and_changes_nothing(string code, string expectedError)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         var reply = store.Run("FUNCTION", "LOAD", $"#!lua name=x\n{code}");
 
         Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);
-        Assert.Contains(fault, reply, StringComparison.Ordinal);
+        Assert.Contains(expectedError, reply, StringComparison.Ordinal);
         Assert.Equal(0, store.CountRows());
     }
 
     [Fact]
-    public void A_library_begins_anew_with_each_call()
+    public void Library_state_does_not_survive_between_calls()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("FUNCTION", "LOAD", "#!lua name=x\nlocal n = 0 server.register_function('count', function() n = n + 1 return n end)");
 
         Assert.Equal((":1", ":1"), (store.Run("FCALL", "count", "0"), store.Run("FCALL", "count", "0")));
     }
 
     [Fact]
-    public void Libraries_are_restored_all_or_none()
+    public void FUNCTION_RESTORE_is_atomic()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('one', function() return 1 end)");
         store.Run("FUNCTION", "LOAD", "#!lua name=b\nredis.register_function('two', function() return 2 end)");
         var dump = store.Execute("FUNCTION", "DUMP").Text.ToArray();
@@ -113,9 +113,9 @@ public sealed class FunctionTests
     }
 
     [Fact]
-    public void A_dump_without_libraries_is_one_too()
+    public void An_empty_dump_is_accepted_by_FUNCTION_RESTORE_but_not_by_RESTORE()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var dump = store.Execute("FUNCTION", "DUMP").Text.ToArray();
 
         Assert.Equal(Reply.Ok.Text, store.Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump).Text);

@@ -60,11 +60,11 @@ public sealed class GeoTests
     public void A_search_finds_what_is_in_its_area_wherever_that_is()
     {
         var random = new Random(1);
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var points = Enumerable.Range(0, 1_000)
             .Select(_ => new GeoPoint((random.NextDouble() * 360) - 180, (random.NextDouble() * 170) - 85)).ToList();
         store.Run(["GEOADD", "g", .. points.SelectMany((point, i) => new[] { Text(point.Longitude), Text(point.Latitude), $"{i}" })]);
-        var stored = points.ConvertAll(point => GeoPoint.Of(point.Score));
+        var stored = points.ConvertAll(point => GeoPoint.FromScore(point.Score));
         for (var i = 0; i < 300; i++)
         {
             var (center, size, isRound) = (points[i], Math.Pow(10, 3 + (random.NextDouble() * 4.5)), i % 2 == 0);

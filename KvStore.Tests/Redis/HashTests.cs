@@ -8,7 +8,7 @@ public sealed class HashTests
     [Fact]
     public void Fields_are_set_read_counted_and_deleted()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         Assert.Equal(":2", store.Run("HSET", "h", "a", "1", "b", "2"));
         Assert.Equal(":1", store.Run("HSET", "h", "a", "3", "c", "4"));
@@ -26,7 +26,7 @@ public sealed class HashTests
     [Fact]
     public void A_change_costs_what_it_changes()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         for (var i = 0; i < 1_000; i++)
         {
             store.Run("HSET", "h", $"f{i}", "v");
@@ -46,7 +46,7 @@ public sealed class HashTests
     {
         foreach (var fields in new[] { 3, 500 })
         {
-            using var store = new CommandStore();
+            using var store = new CommandHarness();
             store.Run("SET", "other", "v");
             store.Run(["HSET", "h", .. Enumerable.Range(0, fields).SelectMany(i => new[] { $"f{i}", "v" })]);
 
@@ -62,7 +62,7 @@ public sealed class HashTests
     [Fact]
     public void A_hash_that_has_ended_is_none_and_another_one_begins_empty()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("HSET", "h", "a", "1");
         store.Run("PEXPIRE", "h", "1000");
         store.Run("HSET", "h", "b", "2"); // It keeps its end.
@@ -78,7 +78,7 @@ public sealed class HashTests
     [Fact]
     public void It_moves_and_copies_with_its_fields()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("HSET", "h", "a", "1", "b", "2");
         store.Run("RENAME", "h", "i");
         store.Run("COPY", "i", "j");
@@ -94,7 +94,7 @@ public sealed class HashTests
     [Fact]
     public void Other_kinds_of_values_are_refused()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("SET", "s", "v");
         store.Run("HSET", "h", "a", "1");
 
@@ -108,7 +108,7 @@ public sealed class HashTests
     [Fact]
     public void A_scan_finds_every_field_once_whatever_it_is_told_to_count()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var fields = Enumerable.Range(0, 100).Select(i => $"f{i:00}").ToList();
         fields.ForEach(field => store.Run("HSET", "h", field, "v"));
         var (found, cursor) = (new List<string>(), "0");

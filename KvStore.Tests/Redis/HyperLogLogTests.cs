@@ -5,8 +5,8 @@ namespace KvStore.Tests.Redis;
 /// <summary>How many different elements there were, more or less.</summary>
 public sealed class HyperLogLogTests
 {
-    /// <inheritdoc cref="CommandTests.Subjects"/>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "estimates", """
@@ -39,8 +39,8 @@ public sealed class HyperLogLogTests
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
+    [MemberData(nameof(ReplyTables))]
+    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void An_estimate_is_near_at_any_number_of_elements_also_when_stored()
@@ -55,7 +55,7 @@ public sealed class HyperLogLogTests
 
             stored = all.ToBytes();
             all = new HyperLogLog();
-            Assert.True(all.TryAddAll(stored));
+            Assert.True(all.TryMerge(stored));
             Assert.InRange(all.Estimate(), count * 0.97, count * 1.03); // Nearly four times the standard error.
             Assert.InRange(stored.Length, 1, 18 + Math.Min(3 * count, 12_288));
         }
@@ -69,7 +69,7 @@ public sealed class HyperLogLogTests
         var stored = one.ToBytes();
 
         Assert.All(Enumerable.Range(0, stored.Length).Except([5]), // An empty one of version 1.0 has so many bytes.
-            length => Assert.False(new HyperLogLog().TryAddAll(stored.AsSpan(0, length))));
+            length => Assert.False(new HyperLogLog().TryMerge(stored.AsSpan(0, length))));
     }
 
     [Fact]
@@ -79,10 +79,10 @@ public sealed class HyperLogLogTests
         byte[] stored = Convert.FromHexString("48594C4C0101BB010660010A0D021973021993011CC9032D590337B60138A2023EE502");
         var all = new HyperLogLog();
 
-        Assert.True(all.TryAddAll(stored));
+        Assert.True(all.TryMerge(stored));
         Assert.Equal(10, all.Estimate());
         Assert.False(all.Add("7"u8));
-        Assert.True(all.TryAddAll(all.ToBytes()));
+        Assert.True(all.TryMerge(all.ToBytes()));
         Assert.False(all.Add("7"u8));
         Assert.True(all.Add("x"u8));
         Assert.Equal(11, all.Estimate());
@@ -91,15 +91,15 @@ public sealed class HyperLogLogTests
     [Fact]
     public void One_that_nodes_of_version_1_0_must_read_is_stored_as_theirs()
     {
-        var all = new HyperLogLog(isOld: true);
+        var all = new HyperLogLog(useLegacyFormat: true);
         for (var count = 1; count <= 100_000; count++)
         {
             all.Add(BitConverter.GetBytes(count));
             if (count is 10 or 100_000)
             {
                 var (stored, again) = (all.ToBytes(), new HyperLogLog());
-                Assert.True(OldHyperLogLog.IsOne(stored));
-                Assert.True(again.TryAddAll(stored));
+                Assert.True(LegacyHyperLogLog.Matches(stored));
+                Assert.True(again.TryMerge(stored));
                 Assert.Equal(all.Estimate(), again.Estimate());
             }
         }

@@ -8,11 +8,11 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     private static readonly string[] Ids = ["leader", "follower1", "follower2", "follower3"];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-channel-tests-");
-    private readonly Dictionary<string, string> _urls = Ids.ToDictionary(id => id, _ => $"http://127.0.0.1:{FreePort.Take()}");
+    private readonly Dictionary<string, string> _urls = Ids.ToDictionary(id => id, _ => $"http://127.0.0.1:{FreePort.Next()}");
     private readonly List<TestNode> _nodes = [];
 
     /// <summary>Where the two serve Redis clients.</summary>
-    public int[] Ports { get; } = [FreePort.Take(), FreePort.Take()];
+    public int[] Ports { get; } = [FreePort.Next(), FreePort.Next()];
 
     /// <inheritdoc />
     public async Task InitializeAsync()
@@ -26,11 +26,11 @@ public sealed class LeaderlessNodes : IAsyncLifetime
 
         using var publisher = await RedisClient.ConnectAsync(Ports[0]);
         using var subscriber = await RedisClient.ConnectAsync(Ports[1]);
-        await subscriber.AskAsync("SUBSCRIBE start");
-        var heard = subscriber.ReadAsync();
-        await Eventually.HoldsAsync("the nodes hear one another", async () =>
+        await subscriber.ExecuteAsync("SUBSCRIBE start");
+        var heard = subscriber.ReadReplyAsync();
+        await Eventually.IsTrueAsync("the nodes hear one another", async () =>
         {
-            await publisher.AskAsync("PUBLISH start 1");
+            await publisher.ExecuteAsync("PUBLISH start 1");
             return heard.IsCompleted;
         });
     }

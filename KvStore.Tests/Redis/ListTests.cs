@@ -6,7 +6,7 @@ public sealed class ListTests
     [Fact]
     public void A_push_or_a_pop_changes_one_element_and_the_last_one_takes_the_key_along()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run(["RPUSH", "l", .. Enumerable.Range(0, 1_000).Select(i => $"{i}")]);
 
         Assert.Equal(":1001", store.Run("LPUSH", "l", "first"));
@@ -27,7 +27,7 @@ public sealed class ListTests
     {
         foreach (var (pivot, where) in new[] { ("b", "BEFORE"), ("b", "AFTER"), ("y", "BEFORE"), ("y", "AFTER") })
         {
-            using var store = new CommandStore();
+            using var store = new CommandHarness();
             var expected = new List<string> { "a", "b", "c", "x", "y", "z" };
             store.Run(["RPUSH", "l", .. expected]);
             for (var i = 0; i < 100; i++)
@@ -44,7 +44,7 @@ public sealed class ListTests
     [Fact]
     public void Whatever_is_done_to_it_a_list_is_what_a_plain_one_would_be()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var (random, plain) = (new Random(7), new List<string>());
         for (var round = 0; round < 3_000; round++)
         {
@@ -102,7 +102,7 @@ public sealed class ListTests
     [Fact]
     public void A_list_keeps_its_end_whatever_becomes_of_its_elements()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run(["RPUSH", "l", .. Enumerable.Range(0, 300).Select(i => $"{i}")]);
         store.Run("PEXPIRE", "l", "1000");
 
@@ -116,7 +116,7 @@ public sealed class ListTests
     [Fact]
     public void A_pop_whose_reply_would_be_too_long_takes_nothing()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var value = new string('x', 1 << 20);
         for (var i = 0; i < 65; i++)
         {

@@ -1,5 +1,4 @@
 using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
@@ -8,20 +7,20 @@ using Microsoft.Extensions.DependencyInjection;
 namespace KvStore.Tests.Redis;
 
 /// <summary>What dashboards, and people who look for the cause of something, ask a server.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class MonitoringTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class MonitoringTests(FlushableCluster cluster)
 {
     [Fact]
     public async Task The_numbers_of_INFO_are_those_of_what_was_done()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         foreach (var command in (string[])[
             "FLUSHALL", "CONFIG RESETSTAT", "SET a 1", "SET b 1 EX 1000", "GET a", "GET a", "GET none", "INCR a x", "LPUSH a 1"])
         {
-            await client.AskAsync(command);
+            await client.ExecuteAsync(command);
         }
 
-        var info = (await client.AskAsync("INFO all")).Split("\r\n").Where(line => line.Contains(':', StringComparison.Ordinal))
+        var info = (await client.ExecuteAsync("INFO all")).Split("\r\n").Where(line => line.Contains(':', StringComparison.Ordinal))
             .Select(line => line.Split(':', 2)).ToDictionary(line => line[0], line => line[1]);
 
         Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000|99[0-9]{4})$", info["db0"]);
@@ -35,9 +34,9 @@ public sealed class MonitoringTests(FlushedCluster cluster)
     [Fact]
     public async Task A_script_can_read_INFO()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
-        var info = await client.AskAsync("EVAL \"return redis.call('INFO', 'replication')\" 0");
+        var info = await client.ExecuteAsync("EVAL \"return redis.call('INFO', 'replication')\" 0");
 
         Assert.Contains("role:master", info, StringComparison.Ordinal);
     }
@@ -47,14 +46,14 @@ public sealed class MonitoringTests(FlushedCluster cluster)
     {
         const int Keys = 30_000;
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var keys = new Transaction(store.Newest);
+        var keys = new Transaction(store.LogTail);
         for (var i = 0; i < Keys; i++)
         {
             keys.Put(Encoding.UTF8.GetBytes($"{i}"), "v"u8.ToArray());
         }
 
         keys.Steps = 0;
-        var info = new InfoText(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
+        var info = new InfoReport(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
 
         Assert.Contains($"keys={Keys},", info.DescribeKeys(keys), StringComparison.Ordinal);
         Assert.InRange(keys.Steps, 1, Keys / 2);
@@ -63,7 +62,7 @@ public sealed class MonitoringTests(FlushedCluster cluster)
     [Fact]
     public void A_script_can_wait_until_the_time_moves_on()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         Assert.Equal(
             ":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
@@ -72,28 +71,28 @@ public sealed class MonitoringTests(FlushedCluster cluster)
     [Fact]
     public async Task Who_monitors_sees_what_others_do_and_no_passwords()
     {
-        using var monitor = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        Assert.Equal("+OK", await monitor.AskAsync("MONITOR"));
+        using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("+OK", await monitor.ExecuteAsync("MONITOR"));
 
-        await client.AskAsync("AUTH default secret");
-        await client.AskAsync("SET a \"two words\"");
+        await client.ExecuteAsync("AUTH default secret");
+        await client.ExecuteAsync("SET a \"two words\"");
 
-        Assert.Matches("^\\+[0-9]+\\.[0-9]{6} \\[0 127\\.0\\.0\\.1:[0-9]+\\] \"SET\" \"a\" \"two words\"$", await monitor.ReadAsync());
+        Assert.Matches("^\\+[0-9]+\\.[0-9]{6} \\[0 127\\.0\\.0\\.1:[0-9]+\\] \"SET\" \"a\" \"two words\"$", await monitor.ReadReplyAsync());
     }
 
     [Fact]
     public async Task What_takes_long_is_in_the_slow_log()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("CONFIG SET slowlog-log-slower-than 0");
-        await client.AskAsync("SLOWLOG RESET");
-        await client.AskAsync("GET slow");
-        await client.AskAsync("CONFIG SET slowlog-log-slower-than -1");
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0");
+        await client.ExecuteAsync("SLOWLOG RESET");
+        await client.ExecuteAsync("GET slow");
+        await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than -1");
 
-        Assert.Matches("\\*2 \\$3 GET \\$4 slow \\$[0-9]+ 127\\.0\\.0\\.1:[0-9]+ \\$0", await client.AskAsync("SLOWLOG GET"));
-        await client.AskAsync("SLOWLOG RESET");
-        await client.AskAsync("GET slow");
-        Assert.Equal(":0", await client.AskAsync("SLOWLOG LEN"));
+        Assert.Matches("\\*2 \\$3 GET \\$4 slow \\$[0-9]+ 127\\.0\\.0\\.1:[0-9]+ \\$0", await client.ExecuteAsync("SLOWLOG GET"));
+        await client.ExecuteAsync("SLOWLOG RESET");
+        await client.ExecuteAsync("GET slow");
+        Assert.Equal(":0", await client.ExecuteAsync("SLOWLOG LEN"));
     }
 }

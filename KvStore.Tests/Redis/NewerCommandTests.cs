@@ -3,8 +3,8 @@ namespace KvStore.Tests.Redis;
 /// <summary>What Redis has had since 7.4 does the same here.</summary>
 public sealed class NewerCommandTests
 {
-    /// <summary>As in <see cref="CommandTests.Subjects"/>.</summary>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    /// <summary>As in <see cref="CommandTests.ReplyTables"/>.</summary>
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "ends of fields", """
@@ -402,6 +402,6 @@ public sealed class NewerCommandTests
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
+    [MemberData(nameof(ReplyTables))]
+    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
 }

@@ -12,25 +12,25 @@ public sealed class OutcomeTests
     public async Task A_node_alone_reads_refuses_writes_and_wants_its_password()
     {
         using var folder = new TemporaryFolder();
-        var port = FreePort.Take();
+        var port = FreePort.Next();
         await using var node = await StartAloneAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
         using var client = await RedisClient.ConnectAsync(port);
 
-        Assert.Equal("-NOAUTH Authentication required.", await client.AskAsync("GET a"));
+        Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
         using (var greedy = await RedisClient.ConnectAsync(port))
         {
-            Assert.Equal("-ERR Protocol error: unauthenticated bulk length", await greedy.AskAsync($"SET a {new string('x', 20_000)}"));
+            Assert.Equal("-ERR Protocol error: unauthenticated bulk length", await greedy.ExecuteAsync($"SET a {new string('x', 20_000)}"));
         }
 
-        Assert.StartsWith("-NOAUTH HELLO must be called", await client.AskAsync("HELLO 3"), StringComparison.Ordinal);
-        Assert.StartsWith("-WRONGPASS", await client.AskAsync("AUTH wrong"), StringComparison.Ordinal);
-        Assert.StartsWith("%7", await client.AskAsync("HELLO 3 AUTH default secret"), StringComparison.Ordinal);
-        Assert.Equal("_", await client.AskAsync("GET a"));
-        Assert.StartsWith("-LOADING Nobody leads", await client.AskAsync("SET a 1"), StringComparison.Ordinal);
-        Assert.StartsWith("-ERR FLUSHALL deletes every key on every node", await client.AskAsync("FLUSHALL"), StringComparison.Ordinal);
-        Assert.Equal("+RESET", await client.AskAsync("RESET"));
-        Assert.Equal("-NOAUTH Authentication required.", await client.AskAsync("GET a"));
-        Assert.Equal("+OK", await client.AskAsync("AUTH secret"));
+        Assert.StartsWith("-NOAUTH HELLO must be called", await client.ExecuteAsync("HELLO 3"), StringComparison.Ordinal);
+        Assert.StartsWith("-WRONGPASS", await client.ExecuteAsync("AUTH wrong"), StringComparison.Ordinal);
+        Assert.StartsWith("%7", await client.ExecuteAsync("HELLO 3 AUTH default secret"), StringComparison.Ordinal);
+        Assert.Equal("_", await client.ExecuteAsync("GET a"));
+        Assert.StartsWith("-LOADING Nobody leads", await client.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
+        Assert.StartsWith("-ERR FLUSHALL deletes every key on every node", await client.ExecuteAsync("FLUSHALL"), StringComparison.Ordinal);
+        Assert.Equal("+RESET", await client.ExecuteAsync("RESET"));
+        Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
+        Assert.Equal("+OK", await client.ExecuteAsync("AUTH secret"));
     }
 
     [Fact]
@@ -49,7 +49,7 @@ public sealed class OutcomeTests
     [Fact]
     public async Task A_write_without_its_quorum_is_unknown()
     {
-        var guarded = new GuardedCluster();
+        var guarded = new SecuredCluster();
         await guarded.InitializeAsync();
         try
         {
@@ -58,11 +58,11 @@ public sealed class OutcomeTests
                 await guarded.PauseAsync(follower);
             }
 
-            using var client = await RedisClient.ConnectAsync(guarded.Cluster.RedisPortOf("leader"));
+            using var client = await RedisClient.ConnectAsync(guarded.Cluster.GetRedisPort("leader"));
 
             Assert.StartsWith("-UNKNOWN 2 of 3 followers have confirmed the write, which may stay or vanish.",
-                await client.AskAsync("INCR n"), StringComparison.Ordinal);
-            Assert.Equal(":2", await client.AskAsync("WAIT 3 1"));
+                await client.ExecuteAsync("INCR n"), StringComparison.Ordinal);
+            Assert.Equal(":2", await client.ExecuteAsync("WAIT 3 1"));
         }
         finally
         {
@@ -75,34 +75,34 @@ public sealed class OutcomeTests
     {
         await using var cluster = await TestCluster.StartAsync(
             new TestCluster { Settings = new() { ["MIN_DELAY_MS"] = "500", ["MAX_DELAY_MS"] = "500" } });
-        using var leader = await RedisClient.ConnectAsync(cluster.RedisPortOf("leader"));
-        using var follower = await RedisClient.ConnectAsync(cluster.RedisPortOf("follower1"));
-        using var subscriber = await RedisClient.ConnectAsync(cluster.RedisPortOf("follower2"));
-        Assert.Equal("*3 $9 subscribe $1 a :1", await subscriber.AskAsync("SUBSCRIBE a"));
-        Assert.Equal("+OK", await leader.AskAsync("SET a 1"));
-        Assert.StartsWith("-READONLY", await follower.AskAsync("SET a 1"), StringComparison.Ordinal);
+        using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower2"));
+        Assert.Equal("*3 $9 subscribe $1 a :1", await subscriber.ExecuteAsync("SUBSCRIBE a"));
+        Assert.Equal("+OK", await leader.ExecuteAsync("SET a 1"));
+        Assert.StartsWith("-READONLY", await follower.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
 
-        using var waiting = await RedisClient.ConnectAsync(cluster.RedisPortOf("leader"));
+        using var waiting = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await waiting.SendAsync(RedisClient.Encode("BLPOP l 0"));
-        await Eventually.HoldsAsync(
-            "it waits", async () => (await leader.AskAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await Eventually.IsTrueAsync(
+            "it waits", async () => (await leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         await leader.SendAsync(RedisClient.Encode("INCR a"));
-        await Eventually.HoldsAsync("the write is under way", async () => await cluster.LastIndexAsync() > 2);
-        await cluster.StopAsync("leader");
+        await Eventually.IsTrueAsync("the write is under way", async () => await cluster.GetLastIndexAsync() > 2);
+        await cluster.StopNodeAsync("leader");
 
-        Assert.Equal(":2", await leader.ReadAsync());
-        Assert.Null(await leader.ReadAsync());
-        Assert.Matches("^-(READONLY|LOADING|TRYAGAIN)", await waiting.ReadAsync());
-        Assert.Null(await waiting.ReadAsync());
-        Assert.Null(await follower.ReadAsync());
-        var acting = (await cluster.SomebodyLeadsAsync())!;
-        using var next = await RedisClient.ConnectAsync(cluster.RedisPortOf(acting.Id));
-        Assert.Equal(":3", await next.AskAsync("INCR a"));
-        await next.AskAsync("PUBLISH a 3");
-        Assert.Equal("*3 $7 message $1 a $1 3", await subscriber.ReadAsync()); // To who only listens, all nodes are equal.
+        Assert.Equal(":2", await leader.ReadReplyAsync());
+        Assert.Null(await leader.ReadReplyAsync());
+        Assert.Matches("^-(READONLY|LOADING|TRYAGAIN)", await waiting.ReadReplyAsync());
+        Assert.Null(await waiting.ReadReplyAsync());
+        Assert.Null(await follower.ReadReplyAsync());
+        var acting = (await cluster.WaitForLeaderAsync())!;
+        using var next = await RedisClient.ConnectAsync(cluster.GetRedisPort(acting.Id));
+        Assert.Equal(":3", await next.ExecuteAsync("INCR a"));
+        await next.ExecuteAsync("PUBLISH a 3");
+        Assert.Equal("*3 $7 message $1 a $1 3", await subscriber.ReadReplyAsync()); // To who only listens, all nodes are equal.
 
-        await cluster.StartAsync("leader");
-        Assert.Null(await next.ReadAsync());
+        await cluster.StartNodeAsync("leader");
+        Assert.Null(await next.ReadReplyAsync());
     }
 
     // Else StackExchange.Redis knows two leaders and reaches neither, and hands every other write to the dead one.
@@ -116,17 +116,17 @@ public sealed class OutcomeTests
         for (var round = 0; told == 0; round++)
         {
             var next = cluster.Followers[round % 2];
-            await Eventually.HoldsAsync("it knows who leads", async () =>
-                (await next.Client.FetchAsync("/replication")).Json is var says && says.Has("leader") && says.Text("leader") == leader.Id);
-            var clients = await Task.WhenAll(Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.RedisPortOf(next.Id))));
-            Assert.All(await Task.WhenAll(clients.Select(client => client.AskAsync("PING"))), Pong);
+            await Eventually.IsTrueAsync("it knows who leads", async () =>
+                (await next.Client.FetchAsync("/replication")).Json is var says && says.HasProperty("leader") && says.GetString("leader") == leader.Id);
+            var clients = await Task.WhenAll(Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.GetRedisPort(next.Id))));
+            Assert.All(await Task.WhenAll(clients.Select(client => client.ExecuteAsync("PING"))), Pong);
             var (silent, curious) = (clients[0], clients[1..]);
             var learning = Task.WhenAll(curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
 
-            (await leader.Client.AdministerAsync($"/admin/handover/{next.Id}")).Is(HttpStatusCode.OK);
+            (await leader.Client.PostAdminAsync($"/admin/handover/{next.Id}")).AssertJson(HttpStatusCode.OK);
 
-            Assert.Null(await silent.ReadAsync());
-            var replies = await Task.WhenAll(curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.AskAsync("PING")));
+            Assert.Null(await silent.ReadReplyAsync());
+            var replies = await Task.WhenAll(curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.ExecuteAsync("PING")));
             Assert.All(replies, Pong);
             Array.ForEach(clients, client => client.Dispose());
             (leader, told) = (next, replies.Length);
@@ -140,7 +140,7 @@ public sealed class OutcomeTests
             string reply;
             do
             {
-                reply = await client.AskAsync(question);
+                reply = await client.ExecuteAsync(question);
             }
             while (reply.Contains("slave_read_only", StringComparison.Ordinal) || reply.StartsWith("*5 $5 slave", StringComparison.Ordinal));
 
@@ -151,7 +151,7 @@ public sealed class OutcomeTests
     private static Task<TestNode> StartAloneAsync(
         TemporaryFolder folder, int redisPort, params IEnumerable<KeyValuePair<string, string>> settings)
     {
-        var url = $"http://127.0.0.1:{FreePort.Take()}";
+        var url = $"http://127.0.0.1:{FreePort.Next()}";
         return TestNode.StartAsync("leader", url, [new("NODES", $"leader={url},follower1=http://127.0.0.1:1"),
             new("DATA_DIR", folder.Path), new("REDIS_PORT", $"{redisPort}"), .. settings]);
     }

@@ -34,16 +34,16 @@ internal sealed class RedisClient : IDisposable
     }
 
     /// <summary>Sends a command, whose words are separated by spaces; quotes hold words together.</summary>
-    public async Task<string> AskAsync(string command)
+    public async Task<string> ExecuteAsync(string command)
     {
         await SendAsync(Encode(command));
-        return await ReadAsync() ?? "the end";
+        return await ReadReplyAsync() ?? "the end";
     }
 
     public async Task SendAsync(ReadOnlyMemory<byte> bytes) => await Connection.WriteAsync(bytes, _deadline.Token);
 
     /// <summary>The next reply; null when the connection has ended.</summary>
-    public async Task<string?> ReadAsync()
+    public async Task<string?> ReadReplyAsync()
     {
         if (await ReadLineAsync() is not { Length: > 0 } line)
         {
@@ -61,7 +61,7 @@ internal sealed class RedisClient : IDisposable
             case '*' or '~' or '%' or '>':
                 for (var left = line[0] == '%' ? 2 * count : count; left > 0; left--)
                 {
-                    line += $" {await ReadAsync()}";
+                    line += $" {await ReadReplyAsync()}";
                 }
 
                 return line;
@@ -78,13 +78,13 @@ internal sealed class RedisClient : IDisposable
     }
 
     /// <summary>The words of a command, which spaces separate and quotes hold together.</summary>
-    public static string[] Split(string command) =>
+    public static string[] SplitArguments(string command) =>
         [.. command.Split('"').SelectMany((part, i) => i % 2 == 1 ? [part] : part.Split(' ', StringSplitOptions.RemoveEmptyEntries))];
 
     /// <summary>A command as an array of bulk strings.</summary>
     public static byte[] Encode(string command)
     {
-        var words = Split(command).ToList();
+        var words = SplitArguments(command).ToList();
         return Encoding.UTF8.GetBytes(
             $"*{words.Count}\r\n{string.Concat(words.Select(word => $"${Encoding.UTF8.GetByteCount(word)}\r\n{word}\r\n"))}");
     }

@@ -12,7 +12,7 @@ public sealed class RedisClientTests
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
         using var client = await RedisClient.ConnectAsync(((IPEndPoint)server.LocalEndpoint).Port);
-        var reply = client.AskAsync("PING");
+        var reply = client.ExecuteAsync("PING");
         using (var accepted = await server.AcceptSocketAsync())
         {
             await accepted.ReceiveAsync(new byte[1]);
@@ -20,6 +20,6 @@ public sealed class RedisClientTests
         }
 
         Assert.Equal("the end", await reply);
-        Assert.True(NoAnswer.Is(await Assert.ThrowsAnyAsync<Exception>(() => client.AskAsync("PING"))));
+        Assert.True(NetworkFailure.Matches(await Assert.ThrowsAnyAsync<Exception>(() => client.ExecuteAsync("PING"))));
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
@@ -65,8 +66,8 @@ public sealed class RequestReaderTests
         // On the leader's loop an exception would end the node.
         var seed = Random.Shared.Next();
         var random = new Random(seed);
-        var commands = Command.All.OfType<KeysCommand>().ToList();
-        using var store = new CommandStore(seed);
+        var commands = Command.All.OfType<DataCommand>().ToList();
+        using var store = new CommandHarness(seed);
         for (var round = 0; round < Rounds; round++)
         {
             var arguments = Enumerable.Range(0, random.Next(7)).Select(_ => Words[random.Next(Words.Length)]);
@@ -105,7 +106,7 @@ public sealed class RequestReaderTests
             var input = Cut(sent, cuts).Slice(taken, end - taken);
             while (reader.TryRead(ref input, out var request))
             {
-                requests.Add(string.Join('|', Enumerable.Range(0, request.Count).Select(request.Text)));
+                requests.Add(string.Join('|', Enumerable.Range(0, request.Count).Select(request.GetString)));
             }
 
             taken = end - input.Length;

@@ -131,7 +131,7 @@ public sealed class ScriptTests
     };
 
     /// <summary>Scripts that would take all time or memory, or end the process.</summary>
-    public static TheoryData<string, string> Endless { get; } = new()
+    public static TheoryData<string, string> RunawayScripts { get; } = new()
     {
         { "while true do end", "takes longer" },
         { "while true do pcall(function() while true do end end) end", "takes longer" },
@@ -152,25 +152,25 @@ public sealed class ScriptTests
 
     [Theory]
     [MemberData(nameof(Replies))]
-    public void A_script_returns_what_it_does_in_Redis(string script, string reply)
+    public void Replies_match_Redis(string script, string reply)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         Assert.Equal(reply, store.Run("EVAL", script, "2", "k1", "k2", "a", "2"));
     }
 
     [Theory]
     [MemberData(nameof(Errors))]
-    public void An_error_says_what_is_wrong(string script, string error)
+    public void A_failing_script_reports_its_error(string script, string error)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         Assert.StartsWith($"-{error}", store.Run("EVAL", script, "0"), StringComparison.Ordinal);
     }
 
     [Theory]
-    [MemberData(nameof(Endless))]
-    public void No_script_takes_all_time_or_memory(string script, string error)
+    [MemberData(nameof(RunawayScripts))]
+    public void A_runaway_script_is_stopped(string script, string error)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         var reply = store.Run("EVAL", $"redis.call('set', 'before', 1) {script}", "0");
 
@@ -182,9 +182,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void A_lock_is_released_and_extended_by_its_owner_alone()
+    public void Only_the_owner_can_release_or_extend_a_lock()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("SET", "lock", "me", "NX", "PX", "10000");
 
         Assert.Equal(":0", store.Run("EVAL", Extend, "1", "lock", "you", "5000"));
@@ -196,9 +196,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void A_bucket_of_tokens_fills_with_the_time_of_the_cluster()
+    public void A_token_bucket_refills_with_cluster_time()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
 
         Assert.Equal("*2 :1 :1", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
         Assert.Equal("*2 :1 :0", store.Run("EVAL", TakeToken, "1", "bucket", "2", "2"));
@@ -208,9 +208,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void A_job_moves_from_one_queue_to_another_in_one_entry_of_the_log()
+    public void A_job_moves_between_queues_in_one_log_entry()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("HSET", "waiting", "7", """{"tags":["a","b"]}""");
         store.Run("SCRIPT", "LOAD", MoveJob);
 
@@ -223,18 +223,18 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void An_error_ends_a_script_and_what_it_wrote_before_stays()
+    public void An_error_aborts_a_script_but_keeps_its_earlier_writes()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var reply = store.Run("EVAL", "redis.call('set', 'x', 1) error('why') redis.call('set', 'y', 1)", "0");
         Assert.StartsWith("-ERR user_script:1: why", reply, StringComparison.Ordinal);
         Assert.Equal("*2 $1 1 $-1", store.Run("MGET", "x", "y"));
     }
 
     [Fact]
-    public void Scripts_that_were_loaded_or_run_are_known_by_their_name_until_they_are_flushed()
+    public void Loaded_and_evaluated_scripts_are_cached_by_SHA1_until_flushed()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var name = store.Run("SCRIPT", "LOAD", "return 'loaded'").Split(' ')[1];
         Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
 
@@ -249,9 +249,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void When_too_many_scripts_are_kept_the_older_ones_go()
+    public void Older_scripts_are_evicted_when_the_cache_is_full()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         for (var i = 0; i <= 1_024; i++)
         {
             store.Run("SCRIPT", "LOAD", $"return {i}");
@@ -263,9 +263,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void A_read_only_script_writes_nothing()
+    public void A_read_only_script_cannot_write()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var reply = store.Run("EVAL_RO", "redis.call('set', 'x', 1)", "0");
         Assert.StartsWith("-ERR Write commands are not allowed from read-only scripts.", reply, StringComparison.Ordinal);
         Assert.Equal("$-1", store.Run("EVAL_RO", "return redis.call('get', 'x')", "0"));
@@ -273,9 +273,9 @@ public sealed class ScriptTests
     }
 
     [Fact]
-    public void Nothing_is_left_for_the_next_script()
+    public void No_state_leaks_into_the_next_script()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("EVAL", "KEYS = {'x'} cjson.encode_sparse_array(true) math.randomseed(5) redis.setresp(3) return 1", "0");
 
         Assert.Equal("*0", store.Run("EVAL", "return KEYS", "0"));

@@ -1,8 +1,8 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>What clients and tools ask a server when they connect.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class ServerTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class ServerTests(FlushableCluster cluster)
 {
     [Theory]
     [InlineData("CONFIG GET maxmemory SAVE none", "*4 $9 maxmemory $1 0 $4 save $0")]
@@ -52,46 +52,46 @@ public sealed class ServerTests(FlushedCluster cluster)
     [InlineData("COMMAND LIST FILTERBY PATTERN xrevr*", "*1 $9 xrevrange")]
     public async Task A_question_has_an_answer(string command, string reply)
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
-        Assert.Equal(reply, (await client.AskAsync(command)).TrimEnd());
+        Assert.Equal(reply, (await client.ExecuteAsync(command)).TrimEnd());
     }
 
     [Fact]
     public async Task Who_wants_no_replies_gets_none()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
         await client.SendAsync(
             ((string[])["CLIENT REPLY SKIP", "SET silent 1", "INCR silent", "CLIENT REPLY OFF", "INCR silent", "PING", "GET silent", "FOO",
                 "CLIENT REPLY ON", "GET silent"]).SelectMany(RedisClient.Encode).ToArray());
 
-        Assert.Equal((":2", "+OK", "$1 3"), (await client.ReadAsync(), await client.ReadAsync(), await client.ReadAsync()));
+        Assert.Equal((":2", "+OK", "$1 3"), (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
     }
 
     [Fact]
     public async Task What_changes_nothing_can_be_set_and_is_shown()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
-        Assert.Equal("+OK", await client.AskAsync("CONFIG SET hash-max-listpack-entries 7 activedefrag yes"));
-        Assert.Equal("*4 $12 activedefrag $3 yes $25 hash-max-listpack-entries $1 7", await client.AskAsync("CONFIG GET activedefrag HASH-max-listpack-e*"));
+        Assert.Equal("+OK", await client.ExecuteAsync("CONFIG SET hash-max-listpack-entries 7 activedefrag yes"));
+        Assert.Equal("*4 $12 activedefrag $3 yes $25 hash-max-listpack-entries $1 7", await client.ExecuteAsync("CONFIG GET activedefrag HASH-max-listpack-e*"));
     }
 
     [Fact]
     public async Task A_client_ends_another_one_and_not_itself()
     {
-        var port = cluster.PortOf("leader");
+        var port = cluster.GetRedisPort("leader");
         using var client = await RedisClient.ConnectAsync(port);
         using var other = await RedisClient.ConnectAsync(port);
-        var id = (await other.AskAsync("CLIENT ID"))[1..];
-        var own = (await client.AskAsync("CLIENT ID"))[1..];
+        var id = (await other.ExecuteAsync("CLIENT ID"))[1..];
+        var own = (await client.ExecuteAsync("CLIENT ID"))[1..];
 
-        Assert.Contains($"id={id} ", await client.AskAsync($"CLIENT LIST ID {id} {own}"));
-        Assert.Equal(":1", await client.AskAsync($"CLIENT KILL ID {id}"));
-        Assert.Null(await other.ReadAsync());
-        Assert.Equal(":0", await client.AskAsync($"CLIENT KILL ID {own}"));
-        Assert.Equal(":1", await client.AskAsync($"CLIENT KILL ID {own} SKIPME no"));
-        Assert.Null(await client.ReadAsync());
+        Assert.Contains($"id={id} ", await client.ExecuteAsync($"CLIENT LIST ID {id} {own}"));
+        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL ID {id}"));
+        Assert.Null(await other.ReadReplyAsync());
+        Assert.Equal(":0", await client.ExecuteAsync($"CLIENT KILL ID {own}"));
+        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL ID {own} SKIPME no"));
+        Assert.Null(await client.ReadReplyAsync());
     }
 }

@@ -77,7 +77,7 @@ public sealed class SetTests
     [Fact]
     public void Members_are_picked_fairly()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var members = Enumerable.Range(0, 100).Select(i => $"{i}").ToArray();
         store.Run(["SADD", "s", .. members]);
         store.Run(["SREM", "s", .. members[..10]]); // The last ones take their places.
@@ -93,7 +93,7 @@ public sealed class SetTests
     [Fact]
     public void A_member_that_is_taken_is_gone_and_the_log_says_which()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run(["SADD", "s", .. Enumerable.Range(0, 1_000).Select(i => $"{i}")]);
 
         var taken = HashTests.TextOf(store.Execute("SPOP", "s"));
@@ -108,7 +108,7 @@ public sealed class SetTests
     [Fact]
     public void Whatever_happens_it_has_the_members_that_it_should_have()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var (random, expected) = (new Random(1), new HashSet<string>());
         for (var i = 0; i < 2_000; i++)
         {

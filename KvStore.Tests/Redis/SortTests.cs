@@ -3,8 +3,8 @@ namespace KvStore.Tests.Redis;
 /// <summary><c>SORT</c>, and what tools ask about a value.</summary>
 public sealed class SortTests
 {
-    /// <inheritdoc cref="CommandTests.Subjects"/>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "sorted", """
@@ -74,13 +74,13 @@ public sealed class SortTests
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
+    [MemberData(nameof(ReplyTables))]
+    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void A_large_value_takes_up_more_memory()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("SET", "short", "v");
         store.Run("SET", "long", new string('v', 10_000));
         store.Run(["HSET", "hash", .. Enumerable.Range(0, 100).SelectMany(i => new[] { $"f{i}", new string('v', 1_000) })]);

@@ -228,8 +228,8 @@ public sealed class SortedSetTests
             double.MaxValue, double.PositiveInfinity,
         ];
 
-        Assert.Equal(scores, scores.Reverse().OrderBy(Score.OrderOf));
-        Assert.Equal(Score.OrderOf(0), Score.OrderOf(-0.0));
+        Assert.Equal(scores, scores.Reverse().OrderBy(Score.ToSortable));
+        Assert.Equal(Score.ToSortable(0), Score.ToSortable(-0.0));
         foreach (var score in scores)
         {
             Assert.True(Score.TryParse(System.Text.Encoding.UTF8.GetBytes(Score.Format(score)), out var read));
@@ -242,24 +242,24 @@ public sealed class SortedSetTests
     [InlineData("ZPOPMAX", -1)]
     public void A_queue_does_not_pass_over_what_it_has_deleted(string pop, int step)
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("ZADD", "queue", "0", "first");
         for (var i = 1; i < 100; i++)
         {
             store.Run("ZADD", "queue", $"{i * step}", new string('m', i));
             store.Run(pop, "queue");
 
-            var head = CollectionHead.Parser.ParseFrom(store.Changes.Single(change => change.Kind == ValueKind.SortedSet).Value);
-            var deleted = store.Changes.Where(change => change.IsDelete).Select(change => ElementRow.ElementOf(change.Key.Memory).ToArray());
+            var head = CollectionMetadata.Parser.ParseFrom(store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
+            var deleted = store.Changes.Where(change => change.IsDelete).Select(change => ElementRow.GetElement(change.Key.Memory).ToArray());
             var byScore = Assert.Single(deleted, row => row[0] != 0);
-            Assert.False(byScore.AsSpan().SequenceCompareTo(head.From.Span) >= 0 && byScore.AsSpan().SequenceCompareTo(head.End.Span) < 0);
+            Assert.False(byScore.AsSpan().SequenceCompareTo(head.ScoreLowerBound.Span) >= 0 && byScore.AsSpan().SequenceCompareTo(head.ScoreUpperBound.Span) < 0);
         }
     }
 
     [Fact]
     public void Whatever_happens_its_members_are_there_and_in_their_order()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         var (random, expected) = (new Random(1), new Dictionary<string, int>());
         for (var i = 0; i < 3_000; i++)
         {
@@ -304,6 +304,6 @@ public sealed class SortedSetTests
 
     private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
 
-    private static IEnumerable<string> Members(CommandStore store, params string[] command) =>
+    private static IEnumerable<string> Members(CommandHarness store, params string[] command) =>
         store.Execute(command).Items!.Select(HashTests.TextOf);
 }

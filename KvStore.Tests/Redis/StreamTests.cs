@@ -3,8 +3,8 @@ namespace KvStore.Tests.Redis;
 /// <summary>Streams, and groups of consumers who share them.</summary>
 public sealed class StreamTests
 {
-    /// <inheritdoc cref="CommandTests.Subjects"/>
-    public static TheoryData<string, string> Subjects { get; } = new()
+    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
             "ids", """
@@ -157,13 +157,13 @@ public sealed class StreamTests
     };
 
     [Theory]
-    [MemberData(nameof(Subjects))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandStore.Holds(subject, table);
+    [MemberData(nameof(ReplyTables))]
+    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void The_cluster_time_makes_ids_that_never_go_back()
     {
-        using var store = new CommandStore { NowMs = 5_000 };
+        using var store = new CommandHarness { NowMs = 5_000 };
 
         Assert.Equal("$6 5000-0", store.Run("XADD", "s", "*", "a", "1"));
         Assert.Equal("$6 5000-1", store.Run("XADD", "s", "*", "a", "1"));
@@ -176,7 +176,7 @@ public sealed class StreamTests
     [Fact]
     public void A_rough_limit_is_kept_in_hundreds()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         for (var i = 1; i <= 1_000; i++)
         {
             store.Run("XADD", "s", "MAXLEN", "~", "555", $"{i}", "a", "1");
@@ -190,7 +190,7 @@ public sealed class StreamTests
     [Fact]
     public void A_consumer_takes_over_what_others_have_left_idle_before_it_gets_what_is_new()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         foreach (var id in new[] { "1", "2", "3", "4" })
         {
             store.Run("XADD", "s", id, "a", id);
@@ -214,7 +214,7 @@ public sealed class StreamTests
     [Fact]
     public void What_producers_call_their_entries_is_forgotten_after_a_while_also_if_they_never_come_again()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("XADD", "s", "IDMP", "gone", "1", "*", "a", "1");
         var first = store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
         store.NowMs += 100_000;
@@ -228,7 +228,7 @@ public sealed class StreamTests
     [Fact]
     public void What_was_given_says_for_how_long_and_how_often()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("XADD", "s", "1", "a", "1");
         store.Run("XGROUP", "CREATE", "s", "g", "0");
         store.Run("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">");
@@ -251,7 +251,7 @@ public sealed class StreamTests
     [Fact]
     public void Who_finds_nothing_new_writes_nothing()
     {
-        using var store = new CommandStore();
+        using var store = new CommandHarness();
         store.Run("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM");
 
         store.Run("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"); // The consumer is new.

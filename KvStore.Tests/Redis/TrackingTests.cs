@@ -1,11 +1,11 @@
 namespace KvStore.Tests.Redis;
 
 /// <summary>Clients that keep in their own memory what they have read hear when that has changed.</summary>
-[Collection(FlushedCluster.Name)]
-public sealed class TrackingTests(FlushedCluster cluster)
+[Collection(FlushableCluster.Name)]
+public sealed class TrackingTests(FlushableCluster cluster)
 {
     /// <summary>What two clients ask, and what comes to them by itself: that begins with a &lt;.</summary>
-    public static TheoryData<string, string> Talks { get; } = new()
+    public static TheoryData<string, string> Scenarios { get; } = new()
     {
         {
             "what was read", """
@@ -142,21 +142,21 @@ public sealed class TrackingTests(FlushedCluster cluster)
     };
 
     [Theory]
-    [MemberData(nameof(Talks))]
-    public async Task A_client_is_told_as_by_Redis(string subject, string talk) => await HoldsAsync(cluster.PortOf("leader"), subject, talk);
+    [MemberData(nameof(Scenarios))]
+    public async Task A_client_is_told_as_by_Redis(string subject, string talk) => await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, talk);
 
     // Redis tells a client while it waits; here it keeps nothing then.
     [Fact]
     public async Task Who_waits_for_a_key_forgets_what_it_has_read()
     {
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        await client.AskAsync("HELLO 3");
-        await client.AskAsync("CLIENT TRACKING ON");
-        await client.AskAsync("GET k");
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("HELLO 3");
+        await client.ExecuteAsync("CLIENT TRACKING ON");
+        await client.ExecuteAsync("GET k");
 
-        Assert.Equal(">2 $10 invalidate _", await client.AskAsync("BLPOP nobody-pushes 0.01"));
-        Assert.Equal("_", await client.ReadAsync());
-        Assert.Equal("_", await client.AskAsync("BLPOP nobody-pushes 0.01"));
+        Assert.Equal(">2 $10 invalidate _", await client.ExecuteAsync("BLPOP nobody-pushes 0.01"));
+        Assert.Equal("_", await client.ReadReplyAsync());
+        Assert.Equal("_", await client.ExecuteAsync("BLPOP nobody-pushes 0.01"));
     }
 
     [Theory]
@@ -166,19 +166,19 @@ public sealed class TrackingTests(FlushedCluster cluster)
     {
         const int Keys = 5;
         var (random, kept) = (new Random(seed), new Dictionary<string, string>());
-        using var writer = await RedisClient.ConnectAsync(cluster.PortOf("leader"));
-        using var client = await RedisClient.ConnectAsync(cluster.PortOf(node));
-        Assert.Equal("+OK", await writer.AskAsync("FLUSHALL"));
-        await cluster.Nodes.AllShowEverythingAsync();
-        await client.AskAsync("HELLO 3");
-        await client.AskAsync("CLIENT TRACKING ON");
-        Assert.Equal("_", await client.AskAsync("GET end"));
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
+        Assert.Equal("+OK", await writer.ExecuteAsync("FLUSHALL"));
+        await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
+        await client.ExecuteAsync("HELLO 3");
+        await client.ExecuteAsync("CLIENT TRACKING ON");
+        Assert.Equal("_", await client.ExecuteAsync("GET end"));
 
         var writing = Task.Run(async () =>
         {
             for (var i = 0; i < 300; i++)
             {
-                await writer.AskAsync($"MSET{string.Concat(Enumerable.Range(0, Keys).Select(key => $" k{key} {i}"))}");
+                await writer.ExecuteAsync($"MSET{string.Concat(Enumerable.Range(0, Keys).Select(key => $" k{key} {i}"))}");
             }
         });
         while (!writing.IsCompleted)
@@ -195,18 +195,18 @@ public sealed class TrackingTests(FlushedCluster cluster)
         }
 
         await writing;
-        await cluster.Nodes.AllShowEverythingAsync();
-        await writer.AskAsync("SET end 1");
+        await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
+        await writer.ExecuteAsync("SET end 1");
         while (!kept.ContainsKey("end"))
         {
             await client.SendAsync(RedisClient.Encode("PING"));
             await NextAsync();
         }
 
-        using var other = await RedisClient.ConnectAsync(cluster.PortOf(node));
+        using var other = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
         foreach (var (key, value) in kept.Where(pair => pair.Key != "end"))
         {
-            Assert.Equal((seed, key, await other.AskAsync($"GET {key}")), (seed, key, value));
+            Assert.Equal((seed, key, await other.ExecuteAsync($"GET {key}")), (seed, key, value));
         }
 
         // The next reply; what comes before it is to be forgotten.
@@ -214,7 +214,7 @@ public sealed class TrackingTests(FlushedCluster cluster)
         {
             while (true)
             {
-                var reply = await client.ReadAsync();
+                var reply = await client.ReadReplyAsync();
                 if (reply?.StartsWith('>') != true)
                 {
                     return reply ?? "the end";
@@ -230,16 +230,16 @@ public sealed class TrackingTests(FlushedCluster cluster)
         }
     }
 
-    internal static async Task HoldsAsync(int port, string subject, string talk)
+    internal static async Task AssertScenarioAsync(int port, string subject, string talk)
     {
         using var a = await RedisClient.ConnectAsync(port);
         using var b = await RedisClient.ConnectAsync(port);
-        var id = (await b.AskAsync("CLIENT ID"))[1..];
-        Assert.Equal("+OK", await a.AskAsync("FLUSHALL"));
+        var id = (await b.ExecuteAsync("CLIENT ID"))[1..];
+        Assert.Equal("+OK", await a.ExecuteAsync("FLUSHALL"));
         foreach (var (words, expected) in talk.Replace("{b}", id, StringComparison.Ordinal).Split('\n').Select(Parse))
         {
             var client = words[0] == 'a' ? a : b;
-            var reply = words[2..] == "<" ? await client.ReadAsync() : await client.AskAsync(words[2..]);
+            var reply = words[2..] == "<" ? await client.ReadReplyAsync() : await client.ExecuteAsync(words[2..]);
             Assert.Equal($"{subject}: {words} → {expected}", $"{subject}: {words} → {(expected == "*" ? "*" : reply?.TrimEnd())}");
         }
 

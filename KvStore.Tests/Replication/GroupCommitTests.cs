@@ -14,7 +14,7 @@ public sealed class GroupCommitTests
         for (var i = 0; i < 100; i++)
         {
             Assert.True(Next(open: 1, afterMs: 5).Writes <= 1);
-            _groupCommit.Taken(1, _now);
+            _groupCommit.RecordBatch(1, _now);
         }
     }
 
@@ -25,7 +25,7 @@ public sealed class GroupCommitTests
         for (var i = 0; i < 20; i++)
         {
             goal = Next(open: 50, afterMs: 8);
-            _groupCommit.Taken(50, _now);
+            _groupCommit.RecordBatch(50, _now);
         }
 
         Assert.Equal(45, goal.Writes);
@@ -37,11 +37,11 @@ public sealed class GroupCommitTests
         for (var i = 0; i < 100; i++)
         {
             Next(open: 200, afterMs: 8);
-            _groupCommit.Taken(200, _now);
+            _groupCommit.RecordBatch(200, _now);
         }
 
         Assert.True(Next(open: 50, afterMs: 8).Writes > 50);
-        _groupCommit.Taken(50, _now);
+        _groupCommit.RecordBatch(50, _now);
 
         Assert.Equal(45, Next(open: 50, afterMs: 8).Writes);
     }
@@ -54,7 +54,7 @@ public sealed class GroupCommitTests
         for (var i = 0; i < 1_000; i++)
         {
             asked += Next(open: 50, afterMs: 10).Writes > 1 ? 1 : 0;
-            _groupCommit.Taken(1, _now);
+            _groupCommit.RecordBatch(1, _now);
         }
 
         Assert.InRange(asked, 10, 40);
@@ -62,7 +62,7 @@ public sealed class GroupCommitTests
         for (var i = 0; i < 100; i++)
         {
             Next(open: 50, afterMs: 10);
-            _groupCommit.Taken(50, _now);
+            _groupCommit.RecordBatch(50, _now);
         }
 
         Assert.Equal(45, Next(open: 50, afterMs: 10).Writes);
@@ -71,6 +71,6 @@ public sealed class GroupCommitTests
     private (int Writes, TimeSpan Limit) Next(int open, double afterMs)
     {
         _now += TimeSpan.FromMilliseconds(afterMs);
-        return _groupCommit.Next(open, _now);
+        return _groupCommit.PlanBatch(open, _now);
     }
 }

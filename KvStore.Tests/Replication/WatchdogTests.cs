@@ -16,7 +16,7 @@ public sealed class WatchdogTests
     {
         var (disk, time, signal) = (new MemoryDisk(), new FakeTimeProvider(), new LoopSignal());
         using var store = NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1));
-        using var threads = new SocketThreads(isUsed: false);
+        using var threads = new SocketThreads(isEnabled: false);
         using var output = new LoopOutput([], signal, threads);
         var options = new ReplicaOptions { NodeId = "leader", Nodes = ["leader"] };
         var replica = new Replica(options, store, output, time, new Random(1), NullLogger.Instance);
@@ -24,13 +24,13 @@ public sealed class WatchdogTests
         using var loop = new LoopThread("leader", replica, signal, [], time);
         const TaskCreationOptions Elsewhere = TaskCreationOptions.RunContinuationsAsynchronously; // The loop cannot wait for its own end.
         var (asked, goesOn) = (new TaskCompletionSource(Elsewhere), new TaskCompletionSource(Elsewhere));
-        disk.Reading = () =>
+        disk.OnRead = () =>
         {
             asked.TrySetResult();
             answer.Wait();
         };
 
-        replica.Post(_ => store.Shown.Read("key"u8));
+        replica.Post(_ => store.Visible.Read("key"u8));
         await asked.Task.WaitAsync(TimeSpan.FromSeconds(60));
         var before = loop.Problem;
         time.Advance(TimeSpan.FromSeconds(5));

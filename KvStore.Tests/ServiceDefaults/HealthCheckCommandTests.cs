@@ -50,7 +50,7 @@ public sealed class HealthCheckCommandTests
     [Fact]
     public void A_port_that_nobody_listens_on_is_named()
     {
-        var port = FreePort.Take();
+        var port = FreePort.Next();
         var error = new StringWriter();
 
         Assert.Equal(1, HealthCheckCommand.Run(port, error));

@@ -23,7 +23,7 @@ public sealed class TraceSamplerTests
     {
         var configuration = new ConfigurationBuilder().AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", name)]).Build();
 
-        Assert.Equal(isLimited, TraceSampler.Read(new Variables(configuration)) is not null);
+        Assert.Equal(isLimited, TraceSampler.FromEnvironment(new SettingsReader(configuration)) is not null);
     }
 
     [Theory]
@@ -86,6 +86,6 @@ public sealed class TraceSamplerTests
         }
 
         request.Start();
-        return sampler.Admits();
+        return sampler.ShouldSampleCurrentRequest();
     }
 }

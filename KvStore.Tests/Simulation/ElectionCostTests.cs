@@ -12,8 +12,8 @@ public sealed class ElectionCostTests
     [Fact]
     public void An_election_after_two_hundred_costs_what_it_did_after_ten()
     {
-        var it = new Script();
-        it.World.Network.Passes = (_, _, message) =>
+        var it = new Scenario();
+        it.World.Network.Filter = (_, _, message) =>
         {
             var buffer = new ArrayBufferWriter<byte>();
             MessageCodec.Write(message, buffer);
@@ -22,8 +22,8 @@ public sealed class ElectionCostTests
         };
         foreach (var machine in it.World.Machines)
         {
-            var check = machine.Disk.BatchSafe;
-            machine.Disk.BatchSafe = batch =>
+            var check = machine.Disk.OnBatchDurable;
+            machine.Disk.OnBatchDurable = batch =>
             {
                 check(batch);
                 _bytesStored += batch.Sum(change => change.Key.Length + change.Value.Length);
@@ -35,7 +35,7 @@ public sealed class ElectionCostTests
         {
             var term = it.World.Leader!.Replica!.Raft.Term;
             (_bytesSent, _bytesStored) = (0, 0);
-            it.World.Leader.Do(replica => replica.Raft.TransferAway());
+            it.World.Leader.Post(replica => replica.Raft.TransferLeadership());
             while (it.World.Leader?.Replica!.Raft is not { } raft || raft.Term == term || raft.CommitIndex < raft.LastIndex)
             {
                 it.Wait(0.1);

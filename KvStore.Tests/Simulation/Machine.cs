@@ -27,24 +27,24 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     public bool IsRunning => Replica is not null;
 
     /// <summary>Counts the processes.</summary>
-    public int Life { get; private set; }
+    public int Incarnation { get; private set; }
 
     /// <summary>Whether the disk was empty once and does not vote yet.</summary>
     public bool HasNewDisk { get; set; } = true;
 
     /// <summary>The newest format that its program can read.</summary>
-    public int Format { get; set; } = Formats.Newest;
+    public int Format { get; set; } = FormatVersions.Latest;
 
     /// <summary>How long its fsyncs take; null for as long as all others'.</summary>
     public TimeSpan? SyncTime { get; set; }
 
     /// <summary>How far its wall clock is from the truth.</summary>
-    public TimeSpan WallError { get => _time.WallError; set => _time.WallError = value; }
+    public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
     /// <summary>How many clients wait for an answer.</summary>
     public int WaitingClients => _clients.Count;
 
-    public bool IsLeading => Replica?.Raft.Role == Role.Leader;
+    public bool IsLeader => Replica?.Raft.Role == Role.Leader;
 
     public void Start()
     {
@@ -53,39 +53,39 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
             return;
         }
 
-        Life++;
+        Incarnation++;
         (_wakeAt, _busyUntil) = (null, world.Time.Now);
-        Disk.BatchSafe = batch =>
+        Disk.OnBatchDurable = batch =>
         {
-            _time.Ahead = _syncTime;
-            world.Oracle.BatchSafe(this, batch);
+            _time.SyncDelay = _syncTime;
+            world.Oracle.OnBatchDurable(this, batch);
         };
         try
         {
             Store = NodeStore.Open(new MemoryEngine(Disk), Name, new Random(world.Random.Next()));
-            Store.SortedFrom = 3;
-            var options = world.OptionsOf(Name) with { Format = Format };
+            Store.MinIngestRows = 3;
+            var options = world.GetOptions(Name) with { Format = Format };
             Replica = new Replica(options, Store, this, _time, new Random(world.Random.Next()), this);
         }
         catch (Exception e) when (IsPlanned(e))
         {
             Crash();
-            world.Time.After(TimeSpan.FromSeconds(1), Start);
+            world.Time.Schedule(TimeSpan.FromSeconds(1), Start);
             return;
         }
 
-        world.Note($"{Name} starts with a log up to {Replica.Raft.LastIndex}");
+        world.Trace($"{Name} starts with a log up to {Replica.Raft.LastIndex}");
         WakeAt(world.Time.Now);
-        EndValues(Life);
+        EndValues(Incarnation);
         world.Network.Connect(this);
     }
 
     /// <summary>The process and the machine's memory are gone, and what was not synced perhaps too.</summary>
     public void Crash()
     {
-        world.Note($"{Name} crashes");
+        world.Trace($"{Name} crashes");
         world.Count("crash");
-        (Replica, _time.Ahead) = (null, TimeSpan.Zero);
+        (Replica, _time.SyncDelay) = (null, TimeSpan.Zero);
         _clients.Clear();
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
@@ -93,7 +93,7 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
 
     /// <summary>Goes on with another version of the program.</summary>
     /// <param name="format">The newest that it can read.</param>
-    public void Upgrade(int format = Formats.Newest)
+    public void Upgrade(int format = FormatVersions.Latest)
     {
         Crash();
         Format = format;
@@ -105,22 +105,22 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     {
         Crash();
         var others = world.Machines.Where(other => other != this && other.HasNewDisk).Select(other => other.Name);
-        world.Note($"{Name} gets an empty disk, as {string.Join(", ", others)} had");
+        world.Trace($"{Name} gets an empty disk, as {string.Join(", ", others)} had");
         world.Count("wipe");
-        world.Oracle.Wiped(this);
+        world.Oracle.OnWiped(this);
         (Disk, HasNewDisk) = (new MemoryDisk(), true);
     }
 
     /// <summary>The process stands still, as a stopped machine does; what comes waits.</summary>
-    public void Freeze(TimeSpan time)
+    public void Pause(TimeSpan time)
     {
-        world.Note($"{Name} stands still for {time.TotalSeconds:0.0} s");
+        world.Trace($"{Name} stands still for {time.TotalSeconds:0.0} s");
         world.Count("freeze");
         _busyUntil = world.Time.Now + time;
     }
 
     /// <summary>Hands something to the loop.</summary>
-    public void Do(Action<Replica> action) => Replica?.Post(action);
+    public void Post(Action<Replica> action) => Replica?.Post(action);
 
     /// <summary>A client writes.</summary>
     /// <param name="complete">Gets the answer, if there is one.</param>
@@ -129,26 +129,26 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         if (Replica is { } replica)
         {
             _clients.Add((command, complete));
-            _ = replica.Commands.AddAsync(command);
+            _ = replica.Commands.SubmitAsync(command);
             TellClients();
         }
     }
 
     /// <inheritdoc />
-    public void Answer(AnswerBatch answers)
+    public void DispatchCompletions(CompletionBatch answers)
     {
         answers.Execute();
         TellClients();
     }
 
     /// <inheritdoc />
-    public Task RunAsync(Action work, bool isLong)
+    public Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        world.Count(isLong ? "decided elsewhere" : "read from disk");
-        var (life, done) = (Life, new TaskCompletionSource());
-        world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(world.ReadMaxMs)), () =>
+        world.Count(isLongRunning ? "decided elsewhere" : "read from disk");
+        var (life, done) = (Incarnation, new TaskCompletionSource());
+        world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxBackgroundWorkMs)), () =>
         {
-            if (life == Life && IsRunning)
+            if (life == Incarnation && IsRunning)
             {
                 work();
                 TellClients();
@@ -162,7 +162,7 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     public void Wake() => WakeAt(world.Time.Now);
 
     /// <inheritdoc />
-    public string? RefusalOf(string peer) => null;
+    public string? GetRefusal(string peer) => null;
 
     /// <inheritdoc />
     public void Flush()
@@ -173,8 +173,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     /// <inheritdoc />
     public void Send(string to, Message message)
     {
-        world.Oracle.Sent(this, message);
-        world.Network.Send(Name, to, message, Disk.Syncs > _syncsBefore ? _syncTime : TimeSpan.Zero);
+        world.Oracle.OnMessageSent(this, message);
+        world.Network.Send(Name, to, message, Disk.SyncCount > _syncsBefore ? _syncTime : TimeSpan.Zero);
     }
 
     /// <inheritdoc />
@@ -191,7 +191,7 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         world.Count(eventId.Name!);
         if (eventId.Name == "CommittedLost")
         {
-            world.Oracle.Broken($"COMMITTED STAYS: {formatter(state, exception)} ({Name})");
+            world.Oracle.Fail($"COMMITTED STAYS: {formatter(state, exception)} ({Name})");
         }
 
         if (eventId.Name == "Founded")
@@ -201,20 +201,20 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
             world.Machines.ForEach(machine => machine.HasNewDisk = true);
         }
 
-        if (world.IsNoting)
+        if (world.IsTracing)
         {
-            world.Note($"{Name}: {formatter(state, exception)}");
+            world.Trace($"{Name}: {formatter(state, exception)}");
         }
     }
 
     // As another thread does it.
-    private void EndValues(int life) => world.Time.After(TimeSpan.FromMilliseconds(500), () =>
+    private void EndValues(int life) => world.Time.Schedule(TimeSpan.FromMilliseconds(500), () =>
     {
-        if (life == Life && Replica is { } replica)
+        if (life == Incarnation && Replica is { } replica)
         {
             if (world.Time.Now >= _busyUntil)
             {
-                replica.Proposals.EndValues(replica.Status.IsLeader);
+                replica.Proposer.SweepExpiredKeys(replica.Status.IsLeader);
             }
 
             EndValues(life);
@@ -223,9 +223,9 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
 
     private void TellClients()
     {
-        var answered = _clients.FindAll(client => client.Command.Done.IsCompleted);
+        var answered = _clients.FindAll(client => client.Command.Completion.IsCompleted);
         _clients.RemoveAll(answered.Contains);
-        answered.ForEach(client => client.Complete(client.Command.Done.Result));
+        answered.ForEach(client => client.Complete(client.Command.Completion.Result));
     }
 
     private static bool IsPlanned(Exception e) => e is SimulatedCrashException or SimulatedDiskErrorException;
@@ -236,10 +236,10 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         if (_wakeAt is null || time < _wakeAt)
         {
             _wakeAt = time;
-            var life = Life;
-            world.Time.After(time - world.Time.Now, () =>
+            var life = Incarnation;
+            world.Time.Schedule(time - world.Time.Now, () =>
             {
-                if (life == Life && _wakeAt == time)
+                if (life == Incarnation && _wakeAt == time)
                 {
                     _wakeAt = null;
                     TakeTurn();
@@ -261,27 +261,27 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
             return;
         }
 
-        (_syncTime, _syncsBefore) = (SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.SyncMaxMs), Disk.Syncs);
+        (_syncTime, _syncsBefore) = (SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs), Disk.SyncCount);
         try
         {
-            var pause = replica.Turn();
-            _time.Ahead = TimeSpan.Zero;
+            var pause = replica.RunIteration();
+            _time.SyncDelay = TimeSpan.Zero;
             world.Count("step");
-            world.Oracle.Check(this);
-            HasNewDisk &= !replica.Raft.IsVoter || replica.Raft.IsUnsaved || replica.Raft.ClusterId != world.ClusterId;
-            _busyUntil = world.Time.Now + (Disk.Syncs > _syncsBefore ? _syncTime : TimeSpan.Zero);
+            world.Oracle.CheckAfterStep(this);
+            HasNewDisk &= !replica.Raft.IsVoter || replica.Raft.IsHardStateDirty || replica.Raft.ClusterId != world.ClusterId;
+            _busyUntil = world.Time.Now + (Disk.SyncCount > _syncsBefore ? _syncTime : TimeSpan.Zero);
             WakeAt(world.Time.Now + pause);
         }
-        catch (BrokenInvariantException e)
+        catch (InvariantViolationException e)
         {
-            world.Oracle.Broken($"{e.Message} ({Name})");
+            world.Oracle.Fail($"{e.Message} ({Name})");
         }
         catch (Exception e) when (IsPlanned(e))
         {
             world.Count("died in an fsync");
-            world.Oracle.Check(this); // What it has said before.
+            world.Oracle.CheckAfterStep(this); // What it has said before.
             Crash();
-            world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(5_000)), Start);
+            world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(5_000)), Start);
         }
     }
 }

@@ -11,22 +11,22 @@ internal sealed class SimulatedDiskErrorException() : StorageException("a simula
 /// <summary>What becomes of one fsync.</summary>
 internal enum SyncOutcome
 {
-    Done,
+    Succeeds,
 
     /// <summary>An error; whether the batch is on disk shows at the next start.</summary>
     Fails,
 
     /// <summary>The process dies before the batch is safe.</summary>
-    Crashes,
+    CrashesBeforeSync,
 
     /// <summary>The process dies when the batch is safe and before anybody knows.</summary>
-    CrashesAfterwards,
+    CrashesAfterSync,
 }
 
 /// <summary>A row of a family.</summary>
-internal readonly record struct Row(byte[] Key, byte[] Value);
+internal readonly record struct DiskRow(byte[] Key, byte[] Value);
 
-internal enum ChangeKind
+internal enum DiskChangeKind
 {
     Put,
     Delete,
@@ -34,7 +34,7 @@ internal enum ChangeKind
 }
 
 /// <summary>One change of a batch; of a range, the value is its end.</summary>
-internal readonly record struct Change(ChangeKind Kind, StorageFamily Family, byte[] Key, byte[] Value);
+internal readonly record struct DiskChange(DiskChangeKind Kind, ColumnFamily Family, byte[] Key, byte[] Value);
 
 /// <summary>
 /// A disk that forgets what was not synced: at a crash some of the batches since the last fsync are lost, always from the
@@ -42,35 +42,35 @@ internal readonly record struct Change(ChangeKind Kind, StorageFamily Family, by
 /// </summary>
 internal sealed class MemoryDisk
 {
-    private SortedRows[] _families = [.. Enum.GetValues<StorageFamily>().Select(_ => new SortedRows())];
-    private readonly List<(List<Change> Batch, List<Action> Undo)> _unsynced = [];
+    private SortedRows[] _families = [.. Enum.GetValues<ColumnFamily>().Select(_ => new SortedRows())];
+    private readonly List<(List<DiskChange> Batch, List<Action> Undo)> _unsynced = [];
 
     /// <summary>Decides on each fsync.</summary>
-    public Func<SyncOutcome> NextSync { get; set; } = () => SyncOutcome.Done;
+    public Func<SyncOutcome> NextSync { get; set; } = () => SyncOutcome.Succeeds;
 
     /// <summary>Called for each batch that has become safe.</summary>
-    public Action<List<Change>> BatchSafe { get; set; } = _ => { };
+    public Action<List<DiskChange>> OnBatchDurable { get; set; } = _ => { };
 
     /// <summary>Called before a key is looked for.</summary>
-    public Action Reading { get; set; } = () => { };
+    public Action OnRead { get; set; } = () => { };
 
     /// <summary>How many fsyncs there were.</summary>
-    public long Syncs { get; private set; }
+    public long SyncCount { get; private set; }
 
     /// <summary>How often a key was looked for on it.</summary>
-    public int Reads { get; set; }
+    public int ReadCount { get; set; }
 
     /// <summary>How many views of it nobody has closed.</summary>
-    public int OpenViews { get; set; }
+    public int OpenViewCount { get; set; }
 
     /// <summary>Another disk with what is on this one.</summary>
     public MemoryDisk Copy() => new() { _families = [.. _families.Select(rows => rows.Copy())] };
 
     /// <summary>The rows of a family, synced or not.</summary>
-    public SortedRows this[StorageFamily family] => _families[(int)family];
+    public SortedRows this[ColumnFamily family] => _families[(int)family];
 
     /// <summary>Applies a batch without syncing it.</summary>
-    public void Apply(List<Change> batch)
+    public void Apply(List<DiskChange> batch)
     {
         var undo = new List<Action>();
         foreach (var change in batch)
@@ -82,21 +82,21 @@ internal sealed class MemoryDisk
     }
 
     /// <summary>Applies a batch, and syncs it with all that came before.</summary>
-    public void ApplyAndSync(List<Change> batch)
+    public void ApplyAndSync(List<DiskChange> batch)
     {
         var outcome = NextSync();
-        Syncs++;
+        SyncCount++;
         Apply(batch);
         switch (outcome)
         {
             case SyncOutcome.Fails:
                 throw new SimulatedDiskErrorException();
-            case SyncOutcome.Crashes:
+            case SyncOutcome.CrashesBeforeSync:
                 throw new SimulatedCrashException();
         }
 
         Harden();
-        if (outcome == SyncOutcome.CrashesAfterwards)
+        if (outcome == SyncOutcome.CrashesAfterSync)
         {
             throw new SimulatedCrashException();
         }
@@ -119,7 +119,7 @@ internal sealed class MemoryDisk
 
     private void Harden()
     {
-        _unsynced.ForEach(unsynced => BatchSafe(unsynced.Batch));
+        _unsynced.ForEach(unsynced => OnBatchDurable(unsynced.Batch));
         _unsynced.Clear();
     }
 }
@@ -127,25 +127,25 @@ internal sealed class MemoryDisk
 /// <summary>Rows in the order of their keys.</summary>
 internal sealed class SortedRows
 {
-    private static readonly IComparer<Row> ByKey = Comparer<Row>.Create((a, b) => a.Key.AsSpan().SequenceCompareTo(b.Key));
+    private static readonly IComparer<DiskRow> ByKey = Comparer<DiskRow>.Create((a, b) => a.Key.AsSpan().SequenceCompareTo(b.Key));
 
-    private readonly List<Row> _rows = [];
+    private readonly List<DiskRow> _rows = [];
 
     public int Count => _rows.Count;
 
-    public Row this[int at] => _rows[at];
+    public DiskRow this[int at] => _rows[at];
 
     /// <summary>Where the first row at or after a key is.</summary>
-    public int Find(ReadOnlySpan<byte> key)
+    public int LowerBound(ReadOnlySpan<byte> key)
     {
-        var at = _rows.BinarySearch(new Row(key.ToArray(), []), ByKey);
+        var at = _rows.BinarySearch(new DiskRow(key.ToArray(), []), ByKey);
         return at < 0 ? ~at : at;
     }
 
     /// <summary>The value under a key; null when there is none.</summary>
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
-        var at = Find(key);
+        var at = LowerBound(key);
         return at < Count && key.SequenceEqual(_rows[at].Key) ? _rows[at].Value : null;
     }
 
@@ -161,30 +161,30 @@ internal sealed class SortedRows
     public void DeleteBefore(ReadOnlySpan<byte> end)
     {
         var first = Count % 2;
-        _rows.RemoveRange(first, Math.Max(0, Find(end) - first));
+        _rows.RemoveRange(first, Math.Max(0, LowerBound(end) - first));
     }
 
     /// <summary>Makes a change, and notes how to take it back.</summary>
-    public void Apply(Change change, List<Action> undo)
+    public void Apply(DiskChange change, List<Action> undo)
     {
-        var at = Find(change.Key);
+        var at = LowerBound(change.Key);
         var isThere = at < Count && change.Key.AsSpan().SequenceEqual(_rows[at].Key);
-        var end = change.Kind == ChangeKind.DeleteRange ? Math.Max(at, Find(change.Value)) : isThere ? at + 1 : at;
+        var end = change.Kind == DiskChangeKind.DeleteRange ? Math.Max(at, LowerBound(change.Value)) : isThere ? at + 1 : at;
         var before = _rows.GetRange(at, end - at);
         _rows.RemoveRange(at, end - at);
-        if (change.Kind == ChangeKind.Put)
+        if (change.Kind == DiskChangeKind.Put)
         {
-            _rows.Insert(at, new Row(change.Key, change.Value));
+            _rows.Insert(at, new DiskRow(change.Key, change.Value));
         }
 
         undo.Add(() =>
         {
-            if (change.Kind == ChangeKind.Put)
+            if (change.Kind == DiskChangeKind.Put)
             {
-                _rows.RemoveAt(Find(change.Key));
+                _rows.RemoveAt(LowerBound(change.Key));
             }
 
-            _rows.InsertRange(Find(change.Key), before);
+            _rows.InsertRange(LowerBound(change.Key), before);
         });
     }
 }

@@ -6,15 +6,15 @@ namespace KvStore.Tests.Simulation;
 internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 {
     /// <inheritdoc />
-    public byte[]? Get(StorageFamily family, ReadOnlySpan<byte> key)
+    public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
-        disk.Reading();
-        disk.Reads++;
+        disk.OnRead();
+        disk.ReadCount++;
         return disk[family].Get(key);
     }
 
     /// <inheritdoc />
-    public bool TryGet(StorageFamily family, ReadOnlySpan<byte> key, out byte[]? value)
+    public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
         value = disk[family].Get(key);
         return key.Length % 2 != 0; // Half of all keys are not in memory.
@@ -24,12 +24,12 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public IStorageBatch CreateBatch() => new Batch();
 
     /// <inheritdoc />
-    public IStorageBatch CreateSortedBatch(StorageFamily family) => new Batch { IsSorted = true };
+    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new Batch { IsSorted = true };
 
     /// <inheritdoc />
-    public void Commit(IStorageBatch batch, bool isSynced)
+    public void Commit(IStorageBatch batch, bool sync)
     {
-        if (isSynced || ((Batch)batch).IsSorted)
+        if (sync || ((Batch)batch).IsSorted)
         {
             disk.ApplyAndSync(((Batch)batch).Changes);
         }
@@ -40,12 +40,12 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     }
 
     /// <inheritdoc />
-    public void DeleteFiles(StorageFamily family, ReadOnlySpan<byte> end) => disk[family].DeleteBefore(end);
+    public void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end) => disk[family].DeleteBefore(end);
 
     /// <inheritdoc />
-    public IStorageView OpenView(StorageFamily family, bool isKept, bool isInMemory)
+    public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
     {
-        disk.OpenViews++;
+        disk.OpenViewCount++;
         return new View(disk[family].Copy(), disk);
     }
 
@@ -56,24 +56,24 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
     private sealed class Batch : IStorageBatch
     {
-        public List<Change> Changes { get; } = [];
+        public List<DiskChange> Changes { get; } = [];
 
         public bool IsSorted { get; init; }
 
-        public void Put(StorageFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
-            Add(new Change(ChangeKind.Put, family, key.ToArray(), value.ToArray()));
+        public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+            Add(new DiskChange(DiskChangeKind.Put, family, key.ToArray(), value.ToArray()));
 
-        public void Delete(StorageFamily family, ReadOnlySpan<byte> key) =>
-            Add(new Change(ChangeKind.Delete, family, key.ToArray(), []));
+        public void Delete(ColumnFamily family, ReadOnlySpan<byte> key) =>
+            Add(new DiskChange(DiskChangeKind.Delete, family, key.ToArray(), []));
 
-        public void DeleteRange(StorageFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
-            Changes.Add(new Change(ChangeKind.DeleteRange, family, from.ToArray(), end.ToArray()));
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
+            Changes.Add(new DiskChange(DiskChangeKind.DeleteRange, family, from.ToArray(), end.ToArray()));
 
         public void Dispose()
         {
         }
 
-        private void Add(Change change)
+        private void Add(DiskChange change)
         {
             if (IsSorted && Changes is [.., var last] && last.Key.AsSpan().SequenceCompareTo(change.Key) >= 0)
             {
@@ -86,9 +86,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
     private sealed class View(SortedRows rows, MemoryDisk disk) : IStorageView
     {
-        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int valueBytesMax)
+        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
         {
-            for (var at = rows.Find(from.Span); at < rows.Count; at++)
+            for (var at = rows.LowerBound(from.Span); at < rows.Count; at++)
             {
                 yield return (rows[at].Key, rows[at].Value);
             }
@@ -99,12 +99,12 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
         public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
         {
-            for (var at = rows.Find(end.Span) - 1; at >= 0; at--)
+            for (var at = rows.LowerBound(end.Span) - 1; at >= 0; at--)
             {
                 yield return (rows[at].Key, rows[at].Value);
             }
         }
 
-        public void Dispose() => disk.OpenViews--;
+        public void Dispose() => disk.OpenViewCount--;
     }
 }

@@ -5,12 +5,12 @@ using KvStore.Storage;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>A promise is broken. The message begins with its name.</summary>
-internal sealed class BrokenPromiseException(string message) : Exception(message);
+internal sealed class GuaranteeViolationException(string message) : Exception(message);
 
 /// <summary>What clients know at one moment.</summary>
-/// <param name="Newest">The highest committed version that anybody was told of.</param>
-/// <param name="NewestOf">The same of some keys.</param>
-internal sealed record Known(long Newest, IReadOnlyDictionary<string, long> NewestOf);
+/// <param name="HighestIndex">The highest committed version that anybody was told of.</param>
+/// <param name="HighestIndexByKey">The same of some keys.</param>
+internal sealed record ClientKnowledge(long HighestIndex, IReadOnlyDictionary<string, long> HighestIndexByKey);
 
 /// <summary>
 /// Sees all disks, messages and answers at once, which no node does, and holds what happens against the invariants after
@@ -41,11 +41,11 @@ internal sealed class Oracle(World world)
     public long NewestSuccess { get; private set; }
 
     /// <summary>What clients know when something about these keys begins: whatever is answered to it must not be older.</summary>
-    public Known Before(params IEnumerable<string> keys) =>
+    public ClientKnowledge CaptureClientKnowledge(params IEnumerable<string> keys) =>
         new(NewestSuccess, keys.ToDictionary(key => key, key => _newestOf.GetValueOrDefault(key)));
 
     /// <summary>What the state holds when everything that is committed is applied.</summary>
-    public SortedDictionary<string, (long Version, string Value)> StateAtEnd()
+    public SortedDictionary<string, (long Version, string Value)> ExpectedState()
     {
         var state = new SortedDictionary<string, (long, string)>(_restored.State, StringComparer.Ordinal);
         for (var index = (int)_restored.Index + 1; index < _committed.Count; index++)
@@ -67,7 +67,7 @@ internal sealed class Oracle(World world)
     }
 
     /// <summary>A machine begins on a restored snapshot, which ends at an index: that is where this cluster begins.</summary>
-    public void Restored(Machine machine, long index, LogTerms terms, IEnumerable<StateRow> state)
+    public void OnRestored(Machine machine, long index, LogTerms terms, IEnumerable<StateRow> state)
     {
         for (var at = 1L; at <= index; at++)
         {
@@ -78,34 +78,34 @@ internal sealed class Oracle(World world)
 
         TermsOf(machine).AddRange(_committed.Skip(1));
         _restored = (index, state.ToDictionary(
-            row => Encoding.UTF8.GetString(row.Key.Span), row => (row.Version, Encoding.UTF8.GetString(row.Value.Span))));
+            row => Encoding.UTF8.GetString(row.Key.Span), row => (row.Index, Encoding.UTF8.GetString(row.Value.Span))));
     }
 
     /// <summary>Stops the simulation.</summary>
-    public void Broken(string message)
+    public void Fail(string message)
     {
-        world.Note(message);
-        throw new BrokenPromiseException(message);
+        world.Trace(message);
+        throw new GuaranteeViolationException(message);
     }
 
     /// <summary>SAME LOG, over whatever has become safe on some disk.</summary>
-    public void BatchSafe(Machine machine, List<Change> batch)
+    public void OnBatchDurable(Machine machine, List<DiskChange> batch)
     {
         var terms = TermsOf(machine);
         foreach (var change in batch)
         {
-            if (change is { Family: StorageFamily.Log, Kind: ChangeKind.DeleteRange })
+            if (change is { Family: ColumnFamily.Log, Kind: DiskChangeKind.DeleteRange })
             {
                 // All of it, when a snapshot comes.
                 var from = change.Key.Length == 0 ? 1 : BinaryPrimitives.ReadInt64BigEndian(change.Key);
                 Cut(terms, from == 0 ? terms.Count : from - 1); // From 0 on, it is the beginning that goes.
             }
-            else if (change is { Family: StorageFamily.Log, Kind: ChangeKind.Put })
+            else if (change is { Family: ColumnFamily.Log, Kind: DiskChangeKind.Put })
             {
-                var entries = Batch.Parser.ParseFrom(change.Value).Entries;
+                var entries = EntryBatch.Parser.ParseFrom(change.Value).Entries;
                 if (entries[0].Index > terms.Count)
                 {
-                    Broken($"SAME LOG: {machine.Name} has entry {entries[0].Index} after {terms.Count - 1}.");
+                    Fail($"SAME LOG: {machine.Name} has entry {entries[0].Index} after {terms.Count - 1}.");
                 }
 
                 Cut(terms, entries[0].Index - 1);
@@ -115,7 +115,7 @@ internal sealed class Oracle(World world)
                     terms.Add(entry.Term);
                 }
             }
-            else if (change is { Family: StorageFamily.Meta, Kind: ChangeKind.Put } && change.Key.AsSpan().SequenceEqual("applied"u8))
+            else if (change is { Family: ColumnFamily.Meta, Kind: DiskChangeKind.Put } && change.Key.AsSpan().SequenceEqual("applied"u8))
             {
                 // With a snapshot come entries that the log never had here.
                 for (var index = terms.Count; index <= BinaryPrimitives.ReadInt64BigEndian(change.Value); index++)
@@ -128,23 +128,23 @@ internal sealed class Oracle(World world)
     }
 
     /// <summary>DURABLE: a node says that it has an entry only when that is safe.</summary>
-    public void Sent(Machine machine, Message message)
+    public void OnMessageSent(Machine machine, Message message)
     {
         var said = (message as AppendResponse)?.MatchIndex ?? 0;
         if (said >= TermsOf(machine).Count)
         {
-            Broken($"DURABLE: {machine.Name} says that it has entry {said}, and its disk ends at {TermsOf(machine).Count - 1}.");
+            Fail($"DURABLE: {machine.Name} says that it has entry {said}, and its disk ends at {TermsOf(machine).Count - 1}.");
         }
     }
 
     /// <summary>A disk is gone.</summary>
-    public void Wiped(Machine machine) => _terms.Remove(machine);
+    public void OnWiped(Machine machine) => _terms.Remove(machine);
 
     /// <summary>ONE LEADER and COMMITTED STAYS, after each step of a node.</summary>
-    public void Check(Machine machine)
+    public void CheckAfterStep(Machine machine)
     {
         var core = machine.Replica!.Raft;
-        var me = $"{machine.Name}, process {machine.Life}";
+        var me = $"{machine.Name}, process {machine.Incarnation}";
         if (core.Role == Role.Leader && !_elections.ContainsKey(core.Term))
         {
             _elections[core.Term] = (me, core.Terms, core.LastIndex);
@@ -159,21 +159,21 @@ internal sealed class Oracle(World world)
         }
         else if (core.Role == Role.Leader && _elections[core.Term].Leader != me)
         {
-            Broken($"ONE LEADER: term {core.Term} is led by {_elections[core.Term].Leader}, and by {me}.");
+            Fail($"ONE LEADER: term {core.Term} is led by {_elections[core.Term].Leader}, and by {me}.");
         }
 
         if (core.Format > machine.Format)
         {
-            Broken($"FORMAT: {me} reads up to {machine.Format}, and was given {core.Format}.");
+            Fail($"FORMAT: {me} reads up to {machine.Format}, and was given {core.Format}.");
         }
 
-        var before = _checked.TryGetValue(machine, out var at) && at.Life == machine.Life ? at.Commit : 0;
+        var before = _checked.TryGetValue(machine, out var at) && at.Life == machine.Incarnation ? at.Commit : 0;
         for (var index = before + 1; index <= core.CommitIndex; index++)
         {
             var term = core.Terms.TermAt(index);
             if (index < _committed.Count && _committed[(int)index] != term)
             {
-                Broken($"COMMITTED STAYS: entry {index} is committed with term {_committed[(int)index]}, and on {me} with term {term}.");
+                Fail($"COMMITTED STAYS: entry {index} is committed with term {_committed[(int)index]}, and on {me} with term {term}.");
             }
 
             if (index == _committed.Count)
@@ -182,7 +182,7 @@ internal sealed class Oracle(World world)
                 _committedIn.Add(core.Term);
                 if (_lost.Contains(new LogPosition(term, index)))
                 {
-                    Broken($"SESSION: entry {index} of term {term} was said to be lost, and is committed now.");
+                    Fail($"SESSION: entry {index} of term {term} was said to be lost, and is committed now.");
                 }
 
                 foreach (var later in _elections.Keys.Where(later => later > core.Term))
@@ -192,7 +192,7 @@ internal sealed class Oracle(World world)
             }
         }
 
-        _checked[machine] = (machine.Life, core.CommitIndex);
+        _checked[machine] = (machine.Incarnation, core.CommitIndex);
         CheckClock(machine);
         while (_answers.TryDequeue(out var check))
         {
@@ -205,16 +205,16 @@ internal sealed class Oracle(World world)
     /// <param name="command">The write.</param>
     /// <param name="before">What clients knew of its keys when it began.</param>
     /// <param name="result">The answer.</param>
-    public void Answered(Machine leader, Command command, Known before, WriteResult result) =>
+    public void OnWriteResult(Machine leader, SimulatedCommand command, ClientKnowledge before, WriteResult result) =>
         _answers.Enqueue(() => CheckAnswer(leader, command, before, result));
 
     /// <summary>HONEST: settings that a client is told to be in force survive every failover.</summary>
-    public void Configured(WriteResult result) => _answers.Enqueue(() =>
+    public void OnSettingsResult(WriteResult result) => _answers.Enqueue(() =>
     {
         if (result is WriteResult.Success success
             && (success.Version >= _committed.Count || _committed[(int)success.Version] != success.Term))
         {
-            Broken($"HONEST: new settings are said to be in force, and entry {success.Version} of term {success.Term} is not committed.");
+            Fail($"HONEST: new settings are said to be in force, and entry {success.Version} of term {success.Term} is not committed.");
         }
     });
 
@@ -224,12 +224,12 @@ internal sealed class Oracle(World world)
     /// <param name="atMs">When, in the cluster's time.</param>
     /// <param name="outcome">Whether it was answered.</param>
     /// <param name="read">The answer.</param>
-    public void ReadLatest(Known before, string key, long atMs, ReadOutcome outcome, ReadResult read) => _answers.Enqueue(() =>
+    public void OnLatestRead(ClientKnowledge before, string key, long atMs, ReadOutcome outcome, ReadResult read) => _answers.Enqueue(() =>
     {
         world.Count($"latest read {outcome}");
         if (outcome == ReadOutcome.Ready)
         {
-            CheckLatest(before, key, atMs, read, read.At);
+            CheckLatest(before, key, atMs, read, read.Position);
         }
     });
 
@@ -242,12 +242,12 @@ internal sealed class Oracle(World world)
     /// <param name="atMs">When, in the cluster's time.</param>
     /// <param name="read">The answer.</param>
     /// <returns>The session's token from now on.</returns>
-    public LogPosition ReadInSession(LogPosition after, string key, long atMs, ReadResult read)
+    public LogPosition OnSessionRead(LogPosition after, string key, long atMs, ReadResult read)
     {
-        var token = after.Or(read.At);
+        var token = after.Max(read.Position);
         if (!Contains(token, after))
         {
-            Broken($"SESSION: {token} is no later place in the log that had {after}.");
+            Fail($"SESSION: {token} is no later place in the log that had {after}.");
         }
 
         CheckValue(key, token, atMs, read, "SESSION");
@@ -255,12 +255,12 @@ internal sealed class Oracle(World world)
     }
 
     /// <summary>A session was told that what it has seen was lost.</summary>
-    public void Lost(LogPosition seen)
+    public void OnSessionLost(LogPosition seen)
     {
         _lost.Add(seen);
         if (seen.Index < _committed.Count && _committed[(int)seen.Index] == seen.Term)
         {
-            Broken($"SESSION: {seen} is said to be lost, and is committed.");
+            Fail($"SESSION: {seen} is said to be lost, and is committed.");
         }
     }
 
@@ -269,24 +269,24 @@ internal sealed class Oracle(World world)
     private void CheckClock(Machine machine)
     {
         var errorMs = machine.Replica!.NowMs - world.Time.NowMs;
-        var isOff = errorMs > ClockErrorMaxMs || (machine.IsLeading && errorMs < -ClockErrorMaxMs);
-        if (isOff && machine.Replica.Raft.Clock.IsKnown && _restored.Index == 0)
+        var isOff = errorMs > ClockErrorMaxMs || (machine.IsLeader && errorMs < -ClockErrorMaxMs);
+        if (isOff && machine.Replica.Raft.Clock.IsSynchronized && _restored.Index == 0)
         {
-            Broken($"TIME: the clock of {machine.Name} is off by {errorMs} ms.");
+            Fail($"TIME: the clock of {machine.Name} is off by {errorMs} ms.");
         }
     }
 
-    private void CheckLatest(Known before, string key, long atMs, ReadResult read, LogPosition at)
+    private void CheckLatest(ClientKnowledge before, string key, long atMs, ReadResult read, LogPosition at)
     {
         if (at.Index >= _committed.Count || _committed[(int)at.Index] != at.Term)
         {
-            Broken($"LATEST: {key} was read at {at}, which is not committed.");
+            Fail($"LATEST: {key} was read at {at}, which is not committed.");
         }
 
         var version = CheckValue(key, at, atMs, read, "LATEST");
-        if (version < before.NewestOf[key])
+        if (version < before.HighestIndexByKey[key])
         {
-            Broken($"LATEST: {key} has version {version} in a read that began when version {before.NewestOf[key]} was known.");
+            Fail($"LATEST: {key} has version {version} in a read that began when version {before.HighestIndexByKey[key]} was known.");
         }
 
         Learn(key, version);
@@ -309,10 +309,10 @@ internal sealed class Oracle(World world)
 
         var isRight = newest is null or { IsDelete: true } || hasEnded
             ? read.Value is null
-            : read.Value is { } value && newest.Index == read.At.Index && newest.Value.Span.SequenceEqual(value.Span);
+            : read.Value is { } value && newest.Index == read.Position.Index && newest.Value.Span.SequenceEqual(value.Span);
         if (!isRight)
         {
-            Broken($"{promise}: {key} was read as {read}, and up to there the log has {newest}.");
+            Fail($"{promise}: {key} was read as {read}, and up to there the log has {newest}.");
         }
 
         return newest?.Index ?? 0;
@@ -336,7 +336,7 @@ internal sealed class Oracle(World world)
         NewestSuccess = Math.Max(NewestSuccess, version);
     }
 
-    private void CheckAnswer(Machine leader, Command command, Known before, WriteResult result)
+    private void CheckAnswer(Machine leader, SimulatedCommand command, ClientKnowledge before, WriteResult result)
     {
         world.Count($"write {result.GetType().Name}");
         var (id, mayRepeat) = (command.Id, command.IsIdempotent);
@@ -344,17 +344,17 @@ internal sealed class Oracle(World world)
         {
             foreach (var (key, read) in command.Reads!)
             {
-                CheckLatest(before, key, command.DecidedAtMs, read, unchanged.At);
+                CheckLatest(before, key, command.ExecutedAtMs, read, unchanged.At);
             }
         }
 
-        if (result is WriteResult.Rejected or WriteResult.NotLeader or WriteResult.Unchanged or WriteResult.OtherWrite
+        if (result is WriteResult.Rejected or WriteResult.NotLeader or WriteResult.Unchanged or WriteResult.IdempotencyConflict
             or WriteResult.SessionLost && !mayRepeat)
         {
             _rejected.Add(id);
             if (_logged.Contains(id))
             {
-                Broken($"HONEST: {id} was rejected, and is in a log.");
+                Fail($"HONEST: {id} was rejected, and is in a log.");
             }
         }
 
@@ -366,37 +366,37 @@ internal sealed class Oracle(World world)
         var holders = _holders.GetValueOrDefault((success.Version, success.Term)) ?? [];
         if (!holders.Contains(leader.Name))
         {
-            Broken($"DURABLE: {success}, and it is not on the disk of {leader.Name}, which says so.");
+            Fail($"DURABLE: {success}, and it is not on the disk of {leader.Name}, which says so.");
         }
 
         // A node that was started anew, or has cut the entry since, had confirmed what was true.
-        var showing = holders.Where(holder => !(world.MachineOf(holder).Replica?.Raft is { } core
+        var showing = holders.Where(holder => !(world.GetMachine(holder).Replica?.Raft is { } core
             && core.PersistedIndex >= success.Version && core.Terms.TermAt(success.Version) == success.Term
             && !core.IsVisible(success.Version)));
         if (showing.Count() - 1 < success.WriteQuorum || success.ReplicatedTo < success.WriteQuorum)
         {
-            Broken($"QUORUM: {success}, and only {string.Join(", ", showing)} have had it on disk and show it.");
+            Fail($"QUORUM: {success}, and only {string.Join(", ", showing)} have had it on disk and show it.");
         }
 
         if (_entries[(success.Version, success.Term)].Entry.Fingerprint != id)
         {
-            Broken($"HONEST: {success} for {id}, and that entry is {_entries[(success.Version, success.Term)].Entry}.");
+            Fail($"HONEST: {success} for {id}, and that entry is {_entries[(success.Version, success.Term)].Entry}.");
         }
 
         // ISOLATED: nothing came between what a command read and what it wrote. A repetition is answered without being decided.
-        if (!success.IsRepetition && command.Reads is { } reads)
+        if (!success.IsDuplicate && command.Reads is { } reads)
         {
             var (entry, termBefore) = _entries[(success.Version, success.Term)];
             foreach (var (key, read) in reads)
             {
-                CheckValue(key, new LogPosition(termBefore, success.Version - 1), command.DecidedAtMs, read, "ISOLATED");
+                CheckValue(key, new LogPosition(termBefore, success.Version - 1), command.ExecutedAtMs, read, "ISOLATED");
             }
 
             var written = WritesOf(entry).ToDictionary(
                 write => write.Key.ToStringUtf8(), write => write.IsDelete ? null : write.Value.ToStringUtf8());
             if (!written.ToHashSet().SetEquals(command.Changes))
             {
-                Broken($"ISOLATED: {command} was decided to change {string.Join(", ", command.Changes)}, and the entry is {entry}.");
+                Fail($"ISOLATED: {command} was decided to change {string.Join(", ", command.Changes)}, and the entry is {entry}.");
             }
         }
 
@@ -404,7 +404,7 @@ internal sealed class Oracle(World world)
         {
             if (command.MustCommit)
             {
-                Broken($"HONEST: {success} for a client to whom success means committed.");
+                Fail($"HONEST: {success} for a client to whom success means committed.");
             }
 
             world.Count("success without commit");
@@ -413,12 +413,12 @@ internal sealed class Oracle(World world)
 
         if (success.Version >= _committed.Count || _committed[(int)success.Version] != success.Term)
         {
-            Broken($"HONEST: {success}, and it is not committed.");
+            Fail($"HONEST: {success}, and it is not committed.");
         }
 
-        if (!mayRepeat && success.Version <= before.Newest)
+        if (!mayRepeat && success.Version <= before.HighestIndex)
         {
-            Broken($"COMMITTED STAYS: {success} for a write that began when version {before.Newest} was already answered.");
+            Fail($"COMMITTED STAYS: {success} for a write that began when version {before.HighestIndex} was already answered.");
         }
 
         foreach (var write in WritesOf(_entries[(success.Version, success.Term)].Entry))
@@ -437,7 +437,7 @@ internal sealed class Oracle(World world)
             _logged.Add(entry.Fingerprint);
             if (_rejected.Contains(entry.Fingerprint))
             {
-                Broken($"HONEST: {entry} was rejected, and is in the log of {machine.Name}.");
+                Fail($"HONEST: {entry} was rejected, and is in the log of {machine.Name}.");
             }
 
             if (entry.Fingerprint == 0)
@@ -447,7 +447,7 @@ internal sealed class Oracle(World world)
         }
         else if (known.TermBefore != termBefore || !known.Entry.Equals(entry))
         {
-            Broken($"SAME LOG: entry {entry.Index} of term {entry.Term} on {machine.Name} is {entry} after term {termBefore}; "
+            Fail($"SAME LOG: entry {entry.Index} of term {entry.Term} on {machine.Name} is {entry} after term {termBefore}; "
                 + $"elsewhere it is {known.Entry} after term {known.TermBefore}.");
         }
 
@@ -459,7 +459,7 @@ internal sealed class Oracle(World world)
         var (leader, terms, lastIndex) = _elections[term];
         if (index > lastIndex || terms.TermAt(index) != entryTerm)
         {
-            Broken($"COMMITTED STAYS: {leader} leads term {term} and lacks entry {index} of term {entryTerm}, which is committed.");
+            Fail($"COMMITTED STAYS: {leader} leads term {term} and lacks entry {index} of term {entryTerm}, which is committed.");
         }
     }
 
@@ -485,7 +485,7 @@ internal sealed class Oracle(World world)
 
     // Elements of collections change with what stands under their keys.
     private static IEnumerable<Entry> WritesOf(Entry entry) =>
-        entry.Writes.Where(write => !ElementRow.IsOne(write.Key.Span));
+        entry.Writes.Where(write => !ElementRow.IsElementKey(write.Key.Span));
 
     private static void Cut(List<long> terms, long lastIndex)
     {

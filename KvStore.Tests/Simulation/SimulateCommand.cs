@@ -6,15 +6,15 @@ internal static class SimulateCommand
     public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--mistake NAME] [--verbose]";
 
     /// <summary>The command that shows one seed in full.</summary>
-    public static string ReplayOf(int seed, Mistake mistake = Mistake.None) =>
+    public static string FormatReplayCommand(int seed, InjectedBug mistake = InjectedBug.None) =>
         $"dotnet run --project KvStore.Tests -- simulate --seed {seed} --seeds 1"
-            + $"{(mistake == Mistake.None ? "" : $" --mistake {mistake}")} --verbose";
+            + $"{(mistake == InjectedBug.None ? "" : $" --mistake {mistake}")} --verbose";
 
     /// <summary>Runs the command.</summary>
     /// <returns>0 when every promise was kept.</returns>
     public static int Run(string[] args)
     {
-        var (minutes, seeds, first, mistake, isVerbose) = (0.0, 0, Random.Shared.Next(1 << 30), Mistake.None, false);
+        var (minutes, seeds, first, mistake, isVerbose) = (0.0, 0, Random.Shared.Next(1 << 30), InjectedBug.None, false);
         for (var i = 0; i < args.Length; i++)
         {
             var value = i + 1 < args.Length ? args[i + 1] : "";
@@ -30,7 +30,7 @@ internal static class SimulateCommand
             if (!isRight)
             {
                 Console.Error.WriteLine($"'{args[i]} {value}' is not understood. simulate takes: {Arguments}; "
-                    + $"mistakes: {string.Join(", ", Enum.GetNames<Mistake>())}");
+                    + $"mistakes: {string.Join(", ", Enum.GetNames<InjectedBug>())}");
                 return 1;
             }
 
@@ -40,7 +40,7 @@ internal static class SimulateCommand
         return Run(first, seeds == 0 && minutes == 0 ? 1000 : seeds, minutes, mistake, isVerbose);
     }
 
-    private static int Run(int first, int seeds, double minutes, Mistake mistake, bool isVerbose)
+    private static int Run(int first, int seeds, double minutes, InjectedBug mistake, bool isVerbose)
     {
         var watch = Stopwatch.StartNew();
         long done = 0, entries = 0, broken = 0, reported = 0;
@@ -63,7 +63,7 @@ internal static class SimulateCommand
         {
             var result = Simulation.Run(seed, mistake, isVerbose);
             Interlocked.Increment(ref done);
-            Interlocked.Add(ref entries, result.Entries);
+            Interlocked.Add(ref entries, result.CommittedEntries);
             lock (sums)
             {
                 sums.Add(result.Counts);
@@ -73,15 +73,15 @@ internal static class SimulateCommand
                     Console.WriteLine($"{done} seeds, {broken} broken, {reported} s");
                 }
 
-                foreach (var note in isVerbose ? result.Notes : [])
+                foreach (var note in isVerbose ? result.Trace : [])
                 {
                     Console.WriteLine(note);
                 }
 
-                if (result.Fault is not null)
+                if (result.Failure is not null)
                 {
                     broken++;
-                    Console.WriteLine($"Seed {result.Seed}: {result.Fault}{Environment.NewLine}  {ReplayOf(result.Seed, mistake)}");
+                    Console.WriteLine($"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {FormatReplayCommand(result.Seed, mistake)}");
                 }
             }
         }

@@ -4,11 +4,11 @@ namespace KvStore.Tests.Simulation;
 
 /// <summary>What came of one seed.</summary>
 /// <param name="Seed">The seed.</param>
-/// <param name="Fault">The promise that was broken, in words; null when all were kept.</param>
-/// <param name="Entries">How many entries were committed.</param>
+/// <param name="Failure">The promise that was broken, in words; null when all were kept.</param>
+/// <param name="CommittedEntries">How many entries were committed.</param>
 /// <param name="Counts">How often what happened.</param>
-/// <param name="Notes">What happened, when it was noted.</param>
-internal sealed record SimulationResult(int Seed, string? Fault, long Entries, SimulationCounts Counts, IReadOnlyList<string> Notes);
+/// <param name="Trace">What happened, when it was noted.</param>
+internal sealed record SimulationResult(int Seed, string? Failure, long CommittedEntries, SimulationCounts Counts, IReadOnlyList<string> Trace);
 
 /// <summary>Runs a cluster under faults, ends the faults, and requires that all is as promised.</summary>
 internal static class Simulation
@@ -20,17 +20,17 @@ internal static class Simulation
     /// <summary>Runs one seed. The same seed does the same again.</summary>
     /// <param name="seed">The seed.</param>
     /// <param name="mistake">A mistake that the product is to make.</param>
-    /// <param name="isNoting">Whether to note what happens.</param>
-    public static SimulationResult Run(int seed, Mistake mistake = Mistake.None, bool isNoting = false)
+    /// <param name="isTracing">Whether to note what happens.</param>
+    public static SimulationResult Run(int seed, InjectedBug mistake = InjectedBug.None, bool isTracing = false)
     {
-        var world = new World(seed, isNoting);
-        var fault = FaultOf(mistake, () => Run(world, hasShortLog: seed % 5 == 0));
-        return new SimulationResult(seed, fault, world.Oracle.CommitIndex, world.Counts, world.Notes);
+        var world = new World(seed, isTracing);
+        var fault = CaptureFailure(mistake, () => Run(world, hasShortLog: seed % 5 == 0));
+        return new SimulationResult(seed, fault, world.Oracle.CommitIndex, world.Counts, world.TraceLines);
     }
 
     /// <summary>Does something while the product makes a mistake.</summary>
     /// <returns>The promise that was broken, in words; null when all were kept.</returns>
-    public static string? FaultOf(Mistake mistake, Action run)
+    public static string? CaptureFailure(InjectedBug mistake, Action run)
     {
         Make(mistake);
         try
@@ -38,7 +38,7 @@ internal static class Simulation
             run();
             return null;
         }
-        catch (BrokenPromiseException e)
+        catch (GuaranteeViolationException e)
         {
             return e.Message;
         }
@@ -48,19 +48,19 @@ internal static class Simulation
         }
         finally
         {
-            Make(Mistake.None);
+            Make(InjectedBug.None);
         }
     }
 
     /// <summary>SAME END: nodes that hear one leader become equal.</summary>
-    public static void RequireSameEnd(World world)
+    public static void AssertConvergence(World world)
     {
         var deadline = world.Time.Now + StuckAfter;
         while (Difference(world) is { } difference)
         {
             if (world.Time.Now >= deadline)
             {
-                world.Oracle.Broken($"SAME END: after {StuckAfter.TotalSeconds} s without faults {difference}.");
+                world.Oracle.Fail($"SAME END: after {StuckAfter.TotalSeconds} s without faults {difference}.");
             }
 
             var until = world.Time.Now + TimeSpan.FromMilliseconds(500);
@@ -71,12 +71,12 @@ internal static class Simulation
         }
     }
 
-    private static void Make(Mistake mistake)
+    private static void Make(InjectedBug mistake)
     {
 #if FAULT_POINTS
-        Mistakes.Make(mistake);
+        BugInjection.Inject(mistake);
 #else
-        Assert.Equal(Mistake.None, mistake);
+        Assert.Equal(InjectedBug.None, mistake);
 #endif
     }
 
@@ -86,31 +86,31 @@ internal static class Simulation
         {
             WriteQuorum = world.Random.Next(1, 6),
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
-            Limits = world.Options.Limits with { OpenEntries = world.Pick(5, 60, 60) },
+            Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
-        (world.Keys, world.ThinkTimeMaxMs, world.SyncMaxMs) = (world.Pick(1, 5, 30), world.Pick(40, 200, 1000), world.Pick(1, 5, 100));
-        world.Network.Loss = world.Pick(0, 0, 0.01, 0.1);
-        world.Network.Duplication = world.Pick(0, 0.01, 0.1);
-        world.Network.DelayMaxMs = world.Pick(1, 10, 300);
+        (world.KeyCount, world.MaxThinkTimeMs, world.MaxSyncMs) = (world.Pick(1, 5, 30), world.Pick(40, 200, 1000), world.Pick(1, 5, 100));
+        world.Network.LossRate = world.Pick(0, 0, 0.01, 0.1);
+        world.Network.DuplicationRate = world.Pick(0, 0.01, 0.1);
+        world.Network.MaxDelayMs = world.Pick(1, 10, 300);
         if (hasShortLog)
         {
             // Whoever was away needs a snapshot: one part, so that several come at once, or so many that faults come between them.
-            var limits = world.Options.Limits with { LogBytes = 200, MessageBytes = world.Pick(30, 400, 1_500) };
-            (world.Options, world.ReadMaxMs) = (world.Options with { Limits = limits }, world.Pick(20, 200));
+            var limits = world.Options.Limits with { RetainedLogBytes = 200, MaxMessageBytes = world.Pick(30, 400, 1_500) };
+            (world.Options, world.MaxBackgroundWorkMs) = (world.Options with { Limits = limits }, world.Pick(20, 200));
         }
 
-        world.Machines.ForEach(machine => machine.Format = world.Pick(0, Formats.Newest)); // An upgrade has begun.
-        world.Machines.ForEach(machine => world.Time.After(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
+        world.Machines.ForEach(machine => machine.Format = world.Pick(0, FormatVersions.Latest)); // An upgrade has begun.
+        world.Machines.ForEach(machine => world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
         for (var client = 1; client <= world.Pick(1, 3, 8); client++)
         {
-            new Client(world, client).Go();
+            new SimulatedClient(world, client).Start();
         }
 
-        var faults = new FaultSchedule(world);
-        faults.Go();
+        var faults = new FaultInjector(world);
+        faults.Start();
         if (hasShortLog)
         {
-            faults.AimAtSnapshots();
+            faults.TargetSnapshotTransfers();
         }
 
         while (world.Time.Step(FaultsUntil))
@@ -118,20 +118,20 @@ internal static class Simulation
             // Faults, and the invariants that hold at every moment.
         }
 
-        world.IsEnding = true;
-        (world.Network.Loss, world.Network.Duplication, world.Network.DelayMaxMs) = (0, 0, 1);
+        world.IsStopping = true;
+        (world.Network.LossRate, world.Network.DuplicationRate, world.Network.MaxDelayMs) = (0, 0, 1);
         world.Machines.ForEach(machine => machine.Start());
         world.Network.Heal();
         world.Machines.ForEach(
-            machine => machine.Do(replica => world.Machines.ForEach(other => replica.Raft.Pause(other.Name, isPaused: false))));
-        RequireSameEnd(world);
+            machine => machine.Post(replica => world.Machines.ForEach(other => replica.Raft.SetReplicationPaused(other.Name, isPaused: false))));
+        AssertConvergence(world);
 
         // What is only in memory does not count.
         world.Machines.ForEach(machine => machine.Upgrade());
-        RequireSameEnd(world);
-        if (world.Counts.Of("DiskRenewed") > 0)
+        AssertConvergence(world);
+        if (world.Counts.Get("DiskRenewed") > 0)
         {
-            world.Oracle.Broken("AVAILABLE: a disk was taken for an old copy, and lost its vote.");
+            world.Oracle.Fail("AVAILABLE: a disk was taken for an old copy, and lost its vote.");
         }
     }
 
@@ -169,27 +169,27 @@ internal static class Simulation
         }
 
         string? elements = null;
-        var expected = string.Join(' ', world.Oracle.StateAtEnd().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Version}"));
+        var expected = string.Join(' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Version}"));
         foreach (var machine in world.Machines)
         {
             using var view = machine.Replica!.OpenAppliedView();
             var state = string.Join(' ', view.Rows().Select(row =>
-                $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Version}"));
+                $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}"));
             if (state != expected)
             {
                 return $"{machine.Name} holds {state} in place of {expected}";
             }
 
-            var own = string.Join(' ', view.AllRows().Where(row => ElementRow.IsOne(row.Key.Span)).Select(row =>
-                $"{Convert.ToHexString(row.Key.Span)}={Convert.ToHexString(row.Value.Span)}@{row.Version}"));
+            var own = string.Join(' ', view.AllRows().Where(row => ElementRow.IsElementKey(row.Key.Span)).Select(row =>
+                $"{Convert.ToHexString(row.Key.Span)}={Convert.ToHexString(row.Value.Span)}@{row.Index}"));
             if (own != (elements ??= own))
             {
                 return $"{machine.Name} holds the elements {own} in place of {elements}";
             }
 
-            var count = view.Rows().Where(row => row.Kind != ValueKind.String)
-                .Sum(row => CollectionHead.Parser.ParseFrom(row.Value.Span).Count);
-            if (count != view.AllRows().Count(row => ElementRow.IsOne(row.Key.Span)))
+            var count = view.Rows().Where(row => row.Type != DataType.String)
+                .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count);
+            if (count != view.AllRows().Count(row => ElementRow.IsElementKey(row.Key.Span)))
             {
                 return $"{machine.Name} counts {count} elements, and holds {own}";
             }

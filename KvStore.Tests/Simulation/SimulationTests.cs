@@ -20,11 +20,11 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     public void A_leader_elected_by_a_late_vote_may_lack_what_a_newer_term_has_committed() =>
-        Assert.Null(Simulation.Run(464606582).Fault);
+        Assert.Null(Simulation.Run(464606582).Failure);
 
     [Fact]
     public void A_node_that_stands_still_right_after_its_start_does_not_believe_the_time_that_has_waited_for_it() =>
-        Assert.Null(Simulation.Run(864010904).Fault);
+        Assert.Null(Simulation.Run(864010904).Failure);
 
     [Fact]
     public void Every_invariant_holds_under_every_seed()
@@ -38,13 +38,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
         SeedRunner.Run(() => IsEnough() ? null : first + begun++, Run, Environment.ProcessorCount);
         output.WriteLine($"{counts}");
         Assert.True(faults.Count == 0, string.Join(Environment.NewLine, faults.Take(10)));
-        Assert.All(MustHappen, what => Assert.True(counts.Of(what) > 0, $"No {what} in {begun} seeds: they prove nothing about it."));
+        Assert.All(MustHappen, what => Assert.True(counts.Get(what) > 0, $"No {what} in {begun} seeds: they prove nothing about it."));
 
         bool IsEnough()
         {
             lock (counts)
             {
-                return faults.Count > 0 || begun >= SeedsMax || (begun >= SeedsMin && MustHappen.All(what => counts.Of(what) > 0));
+                return faults.Count > 0 || begun >= SeedsMax || (begun >= SeedsMin && MustHappen.All(what => counts.Get(what) > 0));
             }
         }
 
@@ -54,9 +54,9 @@ public sealed class SimulationTests(ITestOutputHelper output)
             lock (counts)
             {
                 counts.Add(result.Counts);
-                if (result.Fault is not null)
+                if (result.Failure is not null)
                 {
-                    faults.Add($"Seed {result.Seed}: {result.Fault}{Environment.NewLine}  {SimulateCommand.ReplayOf(result.Seed)}");
+                    faults.Add($"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {SimulateCommand.FormatReplayCommand(result.Seed)}");
                 }
             }
         }
@@ -65,10 +65,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     public void The_same_seed_does_the_same_again()
     {
-        var first = Simulation.Run(7, isNoting: true);
-        var second = Simulation.Run(7, isNoting: true);
+        var first = Simulation.Run(7, isTracing: true);
+        var second = Simulation.Run(7, isTracing: true);
 
-        Assert.Equal(first.Notes, second.Notes);
-        Assert.NotEmpty(first.Notes);
+        Assert.Equal(first.Trace, second.Trace);
+        Assert.NotEmpty(first.Trace);
     }
 }

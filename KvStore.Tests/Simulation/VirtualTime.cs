@@ -25,7 +25,7 @@ internal sealed class VirtualTime : TimeProvider
     public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddYears(50) + Now;
 
     /// <summary>Does something after a pause.</summary>
-    public void After(TimeSpan pause, Action action) => _events.Enqueue(action, (Now + pause, _order++));
+    public void Schedule(TimeSpan pause, Action action) => _events.Enqueue(action, (Now + pause, _order++));
 
     /// <summary>Does what comes next.</summary>
     /// <returns>False when nothing is left before <paramref name="end"/>; the time is then <paramref name="end"/>.</returns>
@@ -54,16 +54,16 @@ internal sealed class VirtualTime : TimeProvider
 internal sealed class MachineTime(VirtualTime time) : TimeProvider
 {
     /// <summary>How long the fsync of the step has taken that is under way. The others come to that later.</summary>
-    public TimeSpan Ahead { get; set; }
+    public TimeSpan SyncDelay { get; set; }
 
-    public TimeSpan WallError { get; set; }
+    public TimeSpan WallClockSkew { get; set; }
 
     /// <inheritdoc />
     public override long TimestampFrequency => time.TimestampFrequency;
 
     /// <inheritdoc />
-    public override long GetTimestamp() => time.GetTimestamp() + Ahead.Ticks;
+    public override long GetTimestamp() => time.GetTimestamp() + SyncDelay.Ticks;
 
     /// <inheritdoc />
-    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallError;
+    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew;
 }

@@ -8,15 +8,15 @@ internal sealed class SimulationCounts
     private readonly SortedDictionary<string, long> _counts = new(StringComparer.Ordinal);
 
     /// <summary>How often something happened.</summary>
-    public long Of(string what) => _counts.GetValueOrDefault(what);
+    public long Get(string what) => _counts.GetValueOrDefault(what);
 
-    public void Count(string what, long times = 1) => _counts[what] = Of(what) + times;
+    public void Increment(string what, long times = 1) => _counts[what] = Get(what) + times;
 
     public void Add(SimulationCounts other)
     {
         foreach (var (what, times) in other._counts)
         {
-            Count(what, times);
+            Increment(what, times);
         }
     }
 
@@ -29,10 +29,10 @@ internal sealed class World
 {
     private static readonly string[] Names = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
-    public World(int seed, bool isNoting)
+    public World(int seed, bool isTracing)
     {
-        (Random, IsNoting) = (new Random(seed), isNoting);
-        (Network, Oracle) = (new Network(this), new Oracle(this));
+        (Random, IsTracing) = (new Random(seed), isTracing);
+        (Network, Oracle) = (new SimulatedNetwork(this), new Oracle(this));
         Machines = [.. Names.Select(name => new Machine(this, name))];
     }
 
@@ -40,7 +40,7 @@ internal sealed class World
 
     public VirtualTime Time { get; } = new();
 
-    public Network Network { get; }
+    public SimulatedNetwork Network { get; }
 
     public Oracle Oracle { get; }
 
@@ -49,15 +49,15 @@ internal sealed class World
     public SimulationCounts Counts { get; } = new();
 
     /// <summary>What happened, when it is noted.</summary>
-    public List<string> Notes { get; } = [];
+    public List<string> TraceLines { get; } = [];
 
-    public bool IsNoting { get; }
+    public bool IsTracing { get; }
 
     /// <summary>The cluster that was founded last.</summary>
     public string ClusterId { get; set; } = "";
 
     /// <summary>Clients and faults begin nothing new.</summary>
-    public bool IsEnding { get; set; }
+    public bool IsStopping { get; set; }
 
     /// <summary>What every node is started with.</summary>
     public ReplicaOptions Options { get; set; } = new()
@@ -66,35 +66,35 @@ internal sealed class World
         Nodes = Names,
         MaxDelayMs = 0,
         WriteTimeout = TimeSpan.FromSeconds(3),
-        ApplyEntries = 10,
-        Limits = new RaftLimits { OpenEntries = 60, OpenBytes = 20_000, SendBytes = 1_500, MessageBytes = 400, LogBytes = 4_000 },
+        MaxApplyEntries = 10,
+        Limits = new RaftLimits { MaxPendingEntries = 60, MaxPendingBytes = 20_000, MaxInflightBytes = 1_500, MaxMessageBytes = 400, RetainedLogBytes = 4_000 },
     };
 
-    public int Keys { get; set; } = 5;
+    public int KeyCount { get; set; } = 5;
 
-    public int ThinkTimeMaxMs { get; set; } = 100;
+    public int MaxThinkTimeMs { get; set; } = 100;
 
-    public double SyncMaxMs { get; set; } = 1;
+    public double MaxSyncMs { get; set; } = 1;
 
     /// <summary>How long work on another thread takes at most, such as to read a part of a snapshot.</summary>
-    public int ReadMaxMs { get; set; } = 20;
+    public int MaxBackgroundWorkMs { get; set; } = 20;
 
     /// <summary>Who leads the newest term, as far as a running node says so.</summary>
-    public Machine? Leader => Machines.Where(machine => machine.IsLeading).MaxBy(machine => machine.Replica!.Raft.Term);
+    public Machine? Leader => Machines.Where(machine => machine.IsLeader).MaxBy(machine => machine.Replica!.Raft.Term);
 
-    public ReplicaOptions OptionsOf(string name) => Options with { NodeId = name };
+    public ReplicaOptions GetOptions(string name) => Options with { NodeId = name };
 
-    public Machine MachineOf(string name) => Machines.Find(machine => machine.Name == name)!;
+    public Machine GetMachine(string name) => Machines.Find(machine => machine.Name == name)!;
 
     public T Pick<T>(params ReadOnlySpan<T> choices) => choices[Random.Next(choices.Length)];
 
-    public void Count(string what) => Counts.Count(what);
+    public void Count(string what) => Counts.Increment(what);
 
-    public void Note(string what)
+    public void Trace(string what)
     {
-        if (IsNoting)
+        if (IsTracing)
         {
-            Notes.Add($"{Time.Now.TotalSeconds,9:0.0000}  {what}");
+            TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {what}");
         }
     }
 }

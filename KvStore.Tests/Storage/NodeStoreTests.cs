@@ -20,9 +20,9 @@ public sealed class NodeStoreTests : IDisposable
             storeId = store.StoreId;
             Append(store, 1, 3);
             Append(store, 4, 2);
-            store.Apply(3, entriesMax: 100);
+            store.Apply(3, maxEntries: 100);
             Append(store, 6, 1);
-            store.Commit(new SavedState(Term: 7, VotedFor: "follower2"));
+            store.Commit(new HardState(Term: 7, VotedFor: "follower2"));
         }
 
         using var again = Open();
@@ -42,8 +42,8 @@ public sealed class NodeStoreTests : IDisposable
         using (var engine = new RocksDbEngine(Path.Combine(_folder.Path, "db")))
         using (var batch = engine.CreateBatch())
         {
-            batch.Put(StorageFamily.Meta, "raft"u8, """{"Terms":[{"Term":1,"FirstIndex":1},{"Term":2,"FirstIndex":5}],"Term":2}"""u8);
-            engine.Commit(batch, isSynced: true);
+            batch.Put(ColumnFamily.Meta, "raft"u8, """{"Terms":[{"Term":1,"FirstIndex":1},{"Term":2,"FirstIndex":5}],"Term":2}"""u8);
+            engine.Commit(batch, sync: true);
         }
 
         TermStart[][] saved = [[new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
@@ -85,7 +85,7 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Equal([4], IndexesOf(store.ReadLog(4, 4)));
         Assert.Equal([4, 5, 6, 7], IndexesOf(store.ReadLog(4, 7)));
-        Assert.Equal([8, 9, 10], store.FindEntries(8)()!.Select(entry => entry.Index));
+        Assert.Equal([8, 9, 10], store.PrepareEntryRead(8)()!.Select(entry => entry.Index));
     }
 
     [Fact]
@@ -129,26 +129,26 @@ public sealed class NodeStoreTests : IDisposable
 
     [Theory]
     [InlineData(0)]
-    [InlineData(Formats.Newest)]
+    [InlineData(FormatVersions.Latest)]
     public void A_snapshot_takes_the_place_of_log_and_state_at_once(int format)
     {
         using var other = new TemporaryFolder();
         using var leader = NodeStore.Open(other.Path, "leader");
-        leader.Commit(new SavedState(Format: format));
+        leader.Commit(new HardState(Format: format));
         Append(leader, 1, 50);
-        leader.Apply(40, entriesMax: 100);
+        leader.Apply(40, maxEntries: 100);
         using (var store = Open())
         {
             Append(store, 1, 2);
-            store.Apply(1, entriesMax: 100);
-            using var snapshot = leader.OpenSnapshot(partBytes: 10);
-            var part = new SnapshotPart();
+            store.Apply(1, maxEntries: 100);
+            using var snapshot = leader.OpenSnapshot(chunkBytes: 10);
+            var part = new SnapshotChunk();
             while (!part.IsLast)
             {
                 Assert.Equal(("v2", 2), Read(store, "k2")); // Readers see the old state until the new one is on disk.
-                part = snapshot.Read();
-                Assert.Equal(0, format == 0 ? part.Stored.Count : part.Rows.Count); // Older nodes would find nothing in the former.
-                store.TakeSnapshot(part);
+                part = snapshot.ReadChunk();
+                Assert.Equal(0, format == 0 ? part.RawBlocks.Count : part.Rows.Count); // Older nodes would find nothing in the former.
+                store.InstallSnapshot(part);
             }
 
             Assert.Equal(("v2", 2), Read(store, "k2"));
@@ -170,10 +170,10 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var other = new TemporaryFolder();
         using var leader = NodeStore.Open(other.Path, "leader");
-        leader.Commit(new SavedState(Format: Formats.Newest));
+        leader.Commit(new HardState(Format: FormatVersions.Latest));
         Append(leader, WriteOf(1, "ends", term: 1, expiresAtMs: 5));
-        Append(leader, new Entry(WriteOf(2, "set", term: 1, expiresAtMs: 0)) { Kind = ValueKind.Set });
-        leader.Apply(2, entriesMax: 100);
+        Append(leader, new Entry(WriteOf(2, "set", term: 1, expiresAtMs: 0)) { Type = DataType.Set });
+        leader.Apply(2, maxEntries: 100);
         using (var store = Open())
         {
             // Of these some are in the database already, and some are not yet.
@@ -181,15 +181,15 @@ public sealed class NodeStoreTests : IDisposable
             {
                 var row =
                     new SnapshotRow { Key = ByteString.CopyFromUtf8($"gone{number:00}"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
-                store.TakeSnapshot(new SnapshotPart { Index = 1, Number = number, Rows = { row } });
+                store.InstallSnapshot(new SnapshotChunk { Index = 1, Number = number, Rows = { row } });
             }
 
-            using var snapshot = leader.OpenSnapshot(partBytes: 1_000);
-            store.TakeSnapshot(snapshot.Read());
+            using var snapshot = leader.OpenSnapshot(chunkBytes: 1_000);
+            store.InstallSnapshot(snapshot.ReadChunk());
             store.Commit(null);
 
-            Assert.Equal("ends"u8.ToArray(), Assert.Single(store.FindExpired(nowMs: 5, countMax: 10)));
-            Assert.True(store.Changes.HaveCollections);
+            Assert.Equal("ends"u8.ToArray(), Assert.Single(store.FindExpired(nowMs: 5, maxCount: 10)));
+            Assert.True(store.Changes.HasCollections);
             Assert.Empty(Directory.GetFiles(Path.Combine(_folder.Path, "db", "incoming")));
         }
 
@@ -201,10 +201,10 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public void Thousands_of_keys_that_were_read_are_found_without_the_engine()
     {
-        var recent = new RecentRows(new KeyChanges());
+        var recent = new RowCache(new KeyChangeTracker());
         var keys = Enumerable.Range(0, 5_000).Select(number => Encoding.UTF8.GetBytes($"key{number}")).ToList();
 
-        keys.ForEach(key => recent.Keep(key, new ReadResult(key, default), since: 0));
+        keys.ForEach(key => recent.Add(key, new ReadResult(key, default), since: 0));
 
         Assert.Equal(keys.Count, keys.Count(key => recent.TryRead(key, out var found) && found.Value!.Value.Span.SequenceEqual(key)));
     }
@@ -219,9 +219,9 @@ public sealed class NodeStoreTests : IDisposable
                 Append(store, index, 1);
             }
 
-            store.Apply(90, entriesMax: 100);
+            store.Apply(90, maxEntries: 100);
             Assert.Equal(0, store.DurableIndex); // A crash could take the state back, and then the log is needed.
-            store.Commit(new SavedState());
+            store.Commit(new HardState());
             Assert.Equal(90, store.DurableIndex);
             store.Compact(91);
         }
@@ -243,10 +243,10 @@ public sealed class NodeStoreTests : IDisposable
                 Append(store, index, 1);
             }
 
-            store.Apply(applied, entriesMax: 100);
-            store.Commit(new SavedState());
+            store.Apply(applied, maxEntries: 100);
+            store.Commit(new HardState());
             store.Compact(applied + 1);
-            Assert.Equal(1 + last - applied, disk[StorageFamily.Log].Count);
+            Assert.Equal(1 + last - applied, disk[ColumnFamily.Log].Count);
         }
 
         using var again = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
@@ -259,20 +259,20 @@ public sealed class NodeStoreTests : IDisposable
         using var other = new TemporaryFolder();
         using var store = Open();
         Append(store, 1, 9);
-        store.Apply(4, entriesMax: 100);
-        store.Commit(new SavedState(Term: 3, ClusterId: "c") { Terms = [new TermStart(1, 1)] });
+        store.Apply(4, maxEntries: 100);
+        store.Commit(new HardState(Term: 3, ClusterId: "c") { Terms = [new TermStart(1, 1)] });
 
         using (var backup = store.OpenBackup(timeMs: 5))
         using (var restored = NodeStore.Open(other.Path, nodeId: null))
         {
-            restored.Restore([backup.Read()]);
+            restored.Restore([backup.ReadChunk()]);
         }
 
         using var copy = NodeStore.Open(other.Path, "leader");
 
         Assert.Equal((9L, 9L, 10L), (copy.AppliedIndex, copy.LastIndex, copy.Bounds.FirstIndex));
         Assert.Equal(StateOf(store), StateOf(copy));
-        Assert.Equal((1, "", 5), (copy.Saved.Term, copy.Saved.ClusterId, copy.Saved.ClockMs));
+        Assert.Equal((1, "", 5), (copy.Saved.Term, copy.Saved.ClusterId, copy.Saved.ClusterTimeMs));
         Assert.Equal([new TermStart(1, 1)], copy.Saved.Terms);
         Assert.Equal(9, copy.Idempotency.Find("id9")!.Index);
         Assert.NotEqual(store.StoreId, copy.StoreId);
@@ -317,9 +317,9 @@ public sealed class NodeStoreTests : IDisposable
         using (var store = Open())
         {
             Append(store, [.. "abcd".Select((key, i) => WriteOf(i + 1, $"{key}", 1, expiresAtMs: key == 'b' ? 200 : 100))]);
-            store.Apply(4, entriesMax: 100);
+            store.Apply(4, maxEntries: 100);
             Append(store, WriteOf(5, "c", 1, expiresAtMs: 0));
-            store.Apply(5, entriesMax: 100);
+            store.Apply(5, maxEntries: 100);
             Append(store, WriteOf(6, "d", 1, expiresAtMs: 0)); // Not applied yet.
         }
 
@@ -327,7 +327,7 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Equal(["a"], again.FindExpired(199, 10).Select(Encoding.UTF8.GetString));
         Assert.Equal(["a", "b"], again.FindExpired(200, 10).Select(Encoding.UTF8.GetString));
-        using (var view = again.OpenView(again.LastIndex, isPrefix: false, nowMs: 100))
+        using (var view = again.OpenView(again.LastIndex, prefixOnly: false, nowMs: 100))
         {
             Assert.Equal(["b", "c", "d"], view.Rows().Select(row => Encoding.UTF8.GetString(row.Key.Span)));
             Assert.Equal(3, view.Rows(new byte[] { 0 }).Count()); // Where the store notes when values end.
@@ -342,10 +342,10 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var store = Open();
         Append(store, [.. Enumerable.Range(1, 6).Select(i => WriteOf(i, $"k{i}", 1, expiresAtMs: 100 + i))]);
-        store.Apply(6, entriesMax: 100);
+        store.Apply(6, maxEntries: 100);
         Append(store, [.. Enumerable.Range(1, 3).Select(i => new Entry { Index = 6 + i, Term = 1, Key = ByteString.CopyFromUtf8($"k{i}"), IsDelete = true })]);
 
-        Assert.Equal(["k4", "k5"], store.FindExpired(nowMs: 200, countMax: 2).Select(Encoding.UTF8.GetString));
+        Assert.Equal(["k4", "k5"], store.FindExpired(nowMs: 200, maxCount: 2).Select(Encoding.UTF8.GetString));
     }
 
     [Fact]
@@ -353,7 +353,7 @@ public sealed class NodeStoreTests : IDisposable
     {
         var store = Open();
         Append(store, 1, 3);
-        store.Apply(3, entriesMax: 100);
+        store.Apply(3, maxEntries: 100);
         using (var view = store.OpenAppliedView())
         {
             using var rows = view.Rows().GetEnumerator();
@@ -363,7 +363,7 @@ public sealed class NodeStoreTests : IDisposable
             Assert.True(rows.MoveNext());
         }
 
-        Assert.Throws<StorageException>(() => store.Shown.Read("k0"u8));
+        Assert.Throws<StorageException>(() => store.Visible.Read("k0"u8));
         using var again = Open(); // So it was closed when the last read had ended.
     }
 
@@ -373,10 +373,10 @@ public sealed class NodeStoreTests : IDisposable
         const long EndsAtMs = 0x0000020101010101; // Such that its bytes are UTF-8.
         using var store = Open();
         Append(store, WriteOf(1, "a", 1, EndsAtMs));
-        store.Apply(1, entriesMax: 100);
+        store.Apply(1, maxEntries: 100);
 
-        Assert.Null(store.Shown.Read("\0\0\0\u0002\u0001\u0001\u0001\u0001\u0001a"u8).Value);
-        using var view = store.OpenView(1, isPrefix: false, nowMs: 0);
+        Assert.Null(store.Visible.Read("\0\0\0\u0002\u0001\u0001\u0001\u0001\u0001a"u8).Value);
+        using var view = store.OpenView(1, prefixOnly: false, nowMs: 0);
         Assert.Equal("a", Encoding.UTF8.GetString(Assert.Single(view.Rows(new byte[1])).Key.Span));
     }
 
@@ -385,16 +385,16 @@ public sealed class NodeStoreTests : IDisposable
     {
         using var store = Open();
         Append(store, 1, 2);
-        var entry = new Entry { Index = 3, Term = 1, Parts = { WriteOf(3, "k1", 1, 0), WriteOf(3, "k2", 1, 0) } };
+        var entry = new Entry { Index = 3, Term = 1, Mutations = { WriteOf(3, "k1", 1, 0), WriteOf(3, "k2", 1, 0) } };
         store.Add(entry);
-        store.AppendRow(new LogSlice(3, 1, new Batch { Entries = { entry } }.ToByteString()));
+        store.AppendRow(new LogSlice(3, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         Assert.Equal(["k1=v1@1", "k2=v2@2"], StateOf(store));
 
-        store.Show(3);
+        store.MakeVisible(3);
         Assert.Equal(["k1=v3@3", "k2=v3@3"], StateOf(store));
 
         store.Commit(null);
-        store.Apply(3, entriesMax: 100);
+        store.Apply(3, maxEntries: 100);
         Assert.Equal(["k1=v3@3", "k2=v3@3"], StateOf(store));
         Assert.Equal(("v3", 3), Read(store, "k2"));
     }
@@ -408,10 +408,10 @@ public sealed class NodeStoreTests : IDisposable
             Append(store, index, 1);
             Assert.Equal(($"v{index}", index), Read(store, $"k{index % 3}"));
 
-            store.Apply(index, entriesMax: 100);
+            store.Apply(index, maxEntries: 100);
 
             Assert.Equal(($"v{index}", index), Read(store, $"k{index % 3}"));
-            Assert.Equal(index, store.Newest.Read(Encoding.UTF8.GetBytes($"k{index % 3}")).At.Index);
+            Assert.Equal(index, store.LogTail.Read(Encoding.UTF8.GetBytes($"k{index % 3}")).Position.Index);
         }
     }
 
@@ -427,12 +427,12 @@ public sealed class NodeStoreTests : IDisposable
         {
             var element = $"{random.Next(200):d3}";
             var write = WriteOf(index, "", term: 1, expiresAtMs: 0);
-            (write.Key, write.IsDelete) = (ByteString.CopyFrom(ElementRow.KeyOf(id, Encoding.UTF8.GetBytes(element))), random.Next(3) == 0);
+            (write.Key, write.IsDelete) = (ByteString.CopyFrom(ElementRow.CreateKey(id, Encoding.UTF8.GetBytes(element))), random.Next(3) == 0);
             _ = write.IsDelete ? expected.Remove(element) : expected.Add(element);
             Append(store, write);
             if (index % 400 == 0)
             {
-                store.Apply(index - 50, entriesMax: 1000);
+                store.Apply(index - 50, maxEntries: 1000);
             }
 
             if (index % writesPerRead == 0)
@@ -443,31 +443,31 @@ public sealed class NodeStoreTests : IDisposable
         }
 
         IEnumerable<string> Elements(bool isReverse) =>
-            store.Newest.Scan(ElementRow.RangeOf(id) with { IsReverse = isReverse, Limit = 1000 })
-                .Select(row => Encoding.UTF8.GetString(ElementRow.ElementOf(row.Key).Span));
+            store.LogTail.Scan(ElementRow.GetRange(id) with { IsReverse = isReverse, Limit = 1000 })
+                .Select(row => Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span));
     }
 
     [Fact]
     public void What_only_the_disk_knows_is_told_from_what_is_absent()
     {
-        var (id, elements) = (new byte[ElementRow.IdBytes], ElementRow.RangeOf(new byte[ElementRow.IdBytes]));
+        var (id, elements) = (new byte[ElementRow.IdBytes], ElementRow.GetRange(new byte[ElementRow.IdBytes]));
         using (var store = Open())
         {
             var element = WriteOf(4, "", term: 1, expiresAtMs: 0);
-            element.Key = ByteString.CopyFrom(ElementRow.KeyOf(id, "element"u8));
+            element.Key = ByteString.CopyFrom(ElementRow.CreateKey(id, "element"u8));
             Append(store, 1, 3);
             Append(store, element);
-            store.Apply(4, entriesMax: 100);
+            store.Apply(4, maxEntries: 100);
         }
 
         using var again = Open();
 
-        Assert.True(again.Shown.Read("k1"u8, isInMemory: true).IsOnDisk);
-        Assert.Throws<TooLongException>(() => again.Shown.Scan(elements, isInMemory: true));
-        Assert.False(again.Shown.Read("absent"u8, isInMemory: true).IsOnDisk);
-        Assert.Single(again.Shown.Scan(elements));
-        Assert.Single(again.Shown.Scan(elements, isInMemory: true));
-        Assert.NotNull(again.Shown.Read("k1"u8, isInMemory: true).Value);
+        Assert.True(again.Visible.Read("k1"u8, cacheOnly: true).IsNotCached);
+        Assert.Throws<OffloadRequiredException>(() => again.Visible.Scan(elements, cacheOnly: true));
+        Assert.False(again.Visible.Read("absent"u8, cacheOnly: true).IsNotCached);
+        Assert.Single(again.Visible.Scan(elements));
+        Assert.Single(again.Visible.Scan(elements, cacheOnly: true));
+        Assert.NotNull(again.Visible.Read("k1"u8, cacheOnly: true).Value);
     }
 
     [Fact]
@@ -478,16 +478,16 @@ public sealed class NodeStoreTests : IDisposable
         Append(store, 1, Entries);
         var hidden = WriteOf(Entries + 1, "k0", term: 1, expiresAtMs: 0);
         store.Add(hidden);
-        store.AppendRow(new LogSlice(hidden.Index, 1, new Batch { Entries = { hidden } }.ToByteString()));
+        store.AppendRow(new LogSlice(hidden.Index, 1, new EntryBatch { Entries = { hidden } }.ToByteString()));
         store.Commit(null);
 
         var before = GC.GetAllocatedBytesForCurrentThread();
-        using var view = store.OpenView(Entries, isPrefix: false, nowMs: 0);
+        using var view = store.OpenView(Entries, prefixOnly: false, nowMs: 0);
         Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20 * Entries); // The loop has copied references, and no more.
-        store.Show(hidden.Index);
-        store.Apply(hidden.Index, entriesMax: 2 * Entries);
+        store.MakeVisible(hidden.Index);
+        store.Apply(hidden.Index, maxEntries: 2 * Entries);
 
-        Assert.Equal(["k0@999", "k1@1000", "k2@998"], view.Rows().Select(row => $"{Encoding.UTF8.GetString(row.Key.Span)}@{row.Version}"));
+        Assert.Equal(["k0@999", "k1@1000", "k2@998"], view.Rows().Select(row => $"{Encoding.UTF8.GetString(row.Key.Span)}@{row.Index}"));
     }
 
     private string Synced => Path.Combine(_folder.Path, "db", "synced");
@@ -512,23 +512,23 @@ public sealed class NodeStoreTests : IDisposable
     private static void Append(NodeStore store, params Entry[] entries)
     {
         Array.ForEach(entries, store.Add);
-        store.AppendRow(new LogSlice(entries[0].Index, entries.Length, new Batch { Entries = { entries } }.ToByteString()));
+        store.AppendRow(new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
         store.Commit(null);
-        Array.ForEach(entries, entry => store.Show(entry.Index));
+        Array.ForEach(entries, entry => store.MakeVisible(entry.Index));
     }
 
-    private static IEnumerable<long> IndexesOf(ByteString batch) => Batch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);
+    private static IEnumerable<long> IndexesOf(ByteString batch) => EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);
 
     private static (string, long) Read(NodeStore store, string key)
     {
-        var read = store.Shown.Read(Encoding.UTF8.GetBytes(key));
-        return (Encoding.UTF8.GetString(read.Value!.Value.Span), read.At.Index);
+        var read = store.Visible.Read(Encoding.UTF8.GetBytes(key));
+        return (Encoding.UTF8.GetString(read.Value!.Value.Span), read.Position.Index);
     }
 
     private static List<string> StateOf(NodeStore store)
     {
-        using var view = store.OpenView(store.LastIndex, isPrefix: false, nowMs: 0);
+        using var view = store.OpenView(store.LastIndex, prefixOnly: false, nowMs: 0);
         return [.. view.Rows().Select(row =>
-            $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Version}")];
+            $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}")];
     }
 }

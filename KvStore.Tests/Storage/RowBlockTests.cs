@@ -23,14 +23,14 @@ public sealed class RowBlockTests
         {
             var index = stores[0].LastIndex + 1;
             var writes = Enumerable.Range(0, random.Next(1, 9)).Select(_ => WriteOf(index, random)).DistinctBy(write => write.Key).ToList();
-            Append(stores[0], new Entry { Index = index, Term = 1, Parts = { writes } });
+            Append(stores[0], new Entry { Index = index, Term = 1, Mutations = { writes } });
             Append(stores[1], random.Next(3) == 0
-                ? new Entry { Index = index, Term = 1, Parts = { writes } }
-                : new Entry { Index = index, Term = 1, Rows = RowBlock.Pack(writes) });
+                ? new Entry { Index = index, Term = 1, Mutations = { writes } }
+                : new Entry { Index = index, Term = 1, PackedRows = RowBlock.Pack(writes) });
             for (var last = shown + (random.Next(2) * random.NextInt64(index - shown + 1)); shown < last;)
             {
                 shown++;
-                Array.ForEach(stores, store => store.Show(shown));
+                Array.ForEach(stores, store => store.MakeVisible(shown));
             }
 
             var what = random.Next(20);
@@ -63,23 +63,23 @@ public sealed class RowBlockTests
         var disk = new MemoryDisk();
         var store = Open(disk);
         Append(store, Block(1, ("a", "1"), ("b", "1"), ("c", "1")));
-        store.Show(1);
+        store.MakeVisible(1);
         store.Apply(1, int.MaxValue);
         Append(store, new Entry { Index = 2, Term = 1, Key = ByteString.CopyFromUtf8("b"), Value = ByteString.CopyFromUtf8("2") });
         Append(store, Block(3, ("a", "3"), ("b", "3"), ("d", "3")));
         Append(store, new Entry { Index = 4, Term = 1, Key = ByteString.CopyFromUtf8("d"), IsDelete = true });
-        Array.ForEach([2L, 3L, 4L], store.Show);
-        disk.NextSync = () => --sync > 0 ? SyncOutcome.Done : isSafe ? SyncOutcome.CrashesAfterwards : SyncOutcome.Crashes;
+        Array.ForEach([2L, 3L, 4L], store.MakeVisible);
+        disk.NextSync = () => --sync > 0 ? SyncOutcome.Succeeds : isSafe ? SyncOutcome.CrashesAfterSync : SyncOutcome.CrashesBeforeSync;
         Assert.Throws<SimulatedCrashException>(() => store.Apply(4, int.MaxValue));
         disk.Crash(new Random(1));
-        disk.NextSync = () => SyncOutcome.Done;
+        disk.NextSync = () => SyncOutcome.Succeeds;
 
         var again = Open(disk);
 
         Assert.Equal(again.AppliedIndex, again.Bounds.AppliedIndex);
         using var applied = again.OpenAppliedView();
-        Assert.All(applied.AllRows(), row => Assert.InRange(row.Version, 1, again.AppliedIndex));
-        using var view = again.OpenView(again.LastIndex, isPrefix: false, nowMs: 0);
+        Assert.All(applied.AllRows(), row => Assert.InRange(row.Index, 1, again.AppliedIndex));
+        using var view = again.OpenView(again.LastIndex, prefixOnly: false, nowMs: 0);
         Assert.Equal(["a=3@3", "b=3@3", "c=1@1"], view.AllRows().Select(Describe));
     }
 
@@ -89,29 +89,29 @@ public sealed class RowBlockTests
         using var folder = new TemporaryFolder();
         using (var store = NodeStore.Open(folder.Path, "node"))
         {
-            store.SortedFrom = 1;
+            store.MinIngestRows = 1;
             for (var index = 1; index <= 3; index++)
             {
                 Append(store, Block(index, [.. Enumerable.Range(0, 500).Select(i => ($"k{(index * 100) + i}", $"{index}"))]));
-                store.Show(index);
+                store.MakeVisible(index);
             }
 
             Assert.True(store.BlockBytes > 0);
             store.Apply(3, int.MaxValue);
-            Assert.Equal((0, 3L), (store.BlockBytes, store.Shown.Read("k777"u8).At.Index));
+            Assert.Equal((0, 3L), (store.BlockBytes, store.Visible.Read("k777"u8).Position.Index));
         }
 
         using var again = NodeStore.Open(folder.Path, "node");
         using var view = again.OpenAppliedView();
         Assert.Equal(700, view.Rows().Count());
-        Assert.Equal((1L, 2L, 3L), (again.Shown.Read("k100"u8).At.Index, again.Shown.Read("k299"u8).At.Index, again.Shown.Read("k300"u8).At.Index));
+        Assert.Equal((1L, 2L, 3L), (again.Visible.Read("k100"u8).Position.Index, again.Visible.Read("k299"u8).Position.Index, again.Visible.Read("k300"u8).Position.Index));
     }
 
     [Fact]
     public void A_command_decides_anew_when_a_block_has_changed_what_it_read_and_not_for_other_keys()
     {
         var store = Open(new MemoryDisk());
-        var (touched, other) = (new Transaction(store.Newest), new Transaction(store.Newest));
+        var (touched, other) = (new Transaction(store.LogTail), new Transaction(store.LogTail));
         touched.Begin(0);
         other.Begin(0);
         touched.Read("k5"u8);
@@ -119,26 +119,26 @@ public sealed class RowBlockTests
 
         Append(store, Block(1, [.. Enumerable.Range(0, 5_000).Select(i => ($"k{i}", "x"))]));
 
-        Assert.False(touched.IsCurrent(0));
-        Assert.True(other.IsCurrent(0));
+        Assert.False(touched.Validate(0));
+        Assert.True(other.Validate(0));
     }
 
     [Fact]
     public void A_block_that_is_not_whole_is_refused()
     {
-        var bytes = Block(1, ("a", "1"), ("b", "2")).Rows.ToByteArray();
+        var bytes = Block(1, ("a", "1"), ("b", "2")).PackedRows.ToByteArray();
         for (var length = 0; length < bytes.Length; length++)
         {
-            Assert.Throws<StorageException>(() => new RowBlock(bytes.AsMemory(0, length), version: 1));
+            Assert.Throws<StorageException>(() => new RowBlock(bytes.AsMemory(0, length), index: 1));
         }
 
-        Assert.Equal(2, new RowBlock(bytes, version: 1).Count);
+        Assert.Equal(2, new RowBlock(bytes, index: 1).Count);
     }
 
     private static NodeStore Open(MemoryDisk disk)
     {
         var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
-        store.SortedFrom = 3;
+        store.MinIngestRows = 3;
         return store;
     }
 
@@ -146,7 +146,7 @@ public sealed class RowBlockTests
     {
         Index = index,
         Term = 1,
-        Rows = RowBlock.Pack(writes.Select(write =>
+        PackedRows = RowBlock.Pack(writes.Select(write =>
             new Entry { Key = ByteString.CopyFromUtf8(write.Key), Value = ByteString.CopyFromUtf8(write.Value) })),
     };
 
@@ -158,7 +158,7 @@ public sealed class RowBlockTests
         {
             Index = index,
             Term = 1,
-            Key = ByteString.CopyFrom(random.Next(2) == 0 ? name : ElementRow.KeyOf(Id, name)),
+            Key = ByteString.CopyFrom(random.Next(2) == 0 ? name : ElementRow.CreateKey(Id, name)),
             Value = ByteString.CopyFromUtf8(isDelete ? "" : $"v{index}"),
             IsDelete = isDelete,
         };
@@ -167,37 +167,37 @@ public sealed class RowBlockTests
     private static void Append(NodeStore store, Entry entry)
     {
         store.Add(entry);
-        store.AppendRow(new LogSlice(entry.Index, 1, new Batch { Entries = { entry } }.ToByteString()));
+        store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         store.Commit(null);
     }
 
     // In every way in which there are readers.
     private static List<string> Read(NodeStore store)
     {
-        var (found, elements) = (new List<string>(), ElementRow.RangeOf(Id));
-        foreach (var (name, source) in new[] { ("shown", store.Shown), ("newest", store.Newest) })
+        var (found, elements) = (new List<string>(), ElementRow.GetRange(Id));
+        foreach (var (name, source) in new[] { ("shown", store.Visible), ("newest", store.LogTail) })
         {
             for (var i = 0; i < 30; i++)
             {
                 var key = Encoding.UTF8.GetBytes($"{i:d2}");
                 Add(name, key, source.Read(key));
-                Add(name, key, source.Read(ElementRow.KeyOf(Id, key)));
+                Add(name, key, source.Read(ElementRow.CreateKey(Id, key)));
             }
 
-            found.AddRange(source.Keys("07"u8.ToArray()).Select(row => $"{name} key {Describe(row)}"));
+            found.AddRange(source.ScanKeys("07"u8.ToArray()).Select(row => $"{name} key {Describe(row)}"));
             found.AddRange(source.Scan(elements with { Limit = 9 }).Select(row => $"{name} element {Describe(row)}"));
             found.AddRange(source.Scan(elements with { Limit = 9, IsReverse = true }).Select(row => $"{name} reverse {Describe(row)}"));
         }
 
-        using var view = store.OpenView(store.LastIndex, isPrefix: false, nowMs: 0);
+        using var view = store.OpenView(store.LastIndex, prefixOnly: false, nowMs: 0);
         found.AddRange(view.AllRows().Select(row => $"state {Describe(row)}"));
         return found;
 
         void Add(string name, byte[] key, ReadResult read) => found.Add(
-            $"{name} {Encoding.UTF8.GetString(key)} {(read.Value is { } value ? $"{Encoding.UTF8.GetString(value.Span)}@{read.At.Index}" : "-")}");
+            $"{name} {Encoding.UTF8.GetString(key)} {(read.Value is { } value ? $"{Encoding.UTF8.GetString(value.Span)}@{read.Position.Index}" : "-")}");
     }
 
     private static string Describe(StateRow row) =>
-        $"{Encoding.UTF8.GetString(row.Key.Span[(ElementRow.IsOne(row.Key.Span) ? 1 + ElementRow.IdBytes : 0)..])}="
-        + $"{Encoding.UTF8.GetString(row.Value.Span)}@{row.Version}";
+        $"{Encoding.UTF8.GetString(row.Key.Span[(ElementRow.IsElementKey(row.Key.Span) ? 1 + ElementRow.IdBytes : 0)..])}="
+        + $"{Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
 }

@@ -13,7 +13,7 @@ public sealed class AcceptTests
         var served = new List<string>();
         List<DefaultConnectionContext> clients = [new("first"), new("unknown"), new("broken"), new("last")];
 
-        await Clients.AcceptAsync(
+        await ClientConnections.AcceptAsync(
             new Listener(clients),
             client => served.Add(client.ConnectionId != "broken" ? client.ConnectionId : throw new InvalidOperationException("It is gone.")),
             NullLogger.Instance,

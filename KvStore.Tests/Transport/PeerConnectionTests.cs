@@ -18,7 +18,7 @@ public sealed class PeerConnectionTests
         Assert.Equal([[1]], stream.Writes);
 
         stream.Finish();
-        await Eventually.HoldsAsync("the second has left", async () => await Task.FromResult(stream.Writes.Count == 2));
+        await Eventually.IsTrueAsync("the second has left", async () => await Task.FromResult(stream.Writes.Count == 2));
         Assert.Equal([2], stream.Writes[1]);
     }
 

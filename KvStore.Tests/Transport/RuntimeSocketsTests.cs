@@ -10,9 +10,9 @@ public sealed class RuntimeSocketsTests
     public async Task A_cluster_works_the_same_with_them()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["SOCKETS"] = "runtime" } });
-        (await cluster.Client.PostAsync("/keys", new { key = "a", value = "1" })).Is(HttpStatusCode.OK);
-        using var client = await RedisClient.ConnectAsync(cluster.RedisPortOf("leader"));
-        Assert.Equal(":2", await client.AskAsync("INCR a"));
-        await cluster.AllBecomeEqualAsync();
+        (await cluster.Client.PostAsync("/keys", new { key = "a", value = "1" })).AssertJson(HttpStatusCode.OK);
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal(":2", await client.ExecuteAsync("INCR a"));
+        await cluster.WaitForConvergenceAsync();
     }
 }

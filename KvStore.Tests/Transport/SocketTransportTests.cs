@@ -11,7 +11,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 {
     private const int UnreadBytesMax = 10_000;
 
-    private readonly SocketThreads _threads = new(isUsed: OperatingSystem.IsLinux());
+    private readonly SocketThreads _threads = new(isEnabled: OperatingSystem.IsLinux());
     private readonly Socket _client = new(SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 10_000 };
     private ConnectionContext _connection = null!;
 
@@ -121,7 +121,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         _client.Close(timeout: 0); // A reset.
 
         await Assert.ThrowsAsync<ConnectionResetException>(async () => await read);
-        await Eventually.HoldsAsync("the connection is closed", async () => await Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
+        await Eventually.IsTrueAsync("the connection is closed", async () => await Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
     }
 
     private async Task EchoAsync(Random random)

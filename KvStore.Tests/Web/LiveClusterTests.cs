@@ -51,7 +51,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
             view.Leader is { Name: not "leader" } leader && view.FollowersOf(leader).Count() == 4
             && view.Nodes[0] is { Error: null, Leads: true });
         Assert.Empty(view.FollowersOf(view.Nodes[0]));
-        var trial = new WriteTrial(Client, view, "k", "v");
+        var trial = new WriteReadProbe(Client, view, "k", "v");
         await trial.RunAsync(() => { }, default);
         Assert.True(trial.Answer is { Term: > 1 }, trial.Error);
 
@@ -63,7 +63,7 @@ public sealed class LiveClusterTests : IAsyncLifetime
     [Fact]
     public async Task A_node_that_is_gone_holds_up_nobody_and_another_leads_in_its_place()
     {
-        await _cluster.StopAsync("leader");
+        await _cluster.StopNodeAsync("leader");
 
         // It hands over before it goes.
         var view = await _web.ShowsAsync("another leader, and one node that is gone", view =>
@@ -121,6 +121,6 @@ public sealed class LiveClusterTests : IAsyncLifetime
         Assert.Contains("CLUSTER_SECRET", refusal.Message, StringComparison.Ordinal);
     }
 
-    private async Task<WriteTrial> TrialAsync(string key, string? value) =>
+    private async Task<WriteReadProbe> TrialAsync(string key, string? value) =>
         new(Client, await _web.ShowsAsync("all", view => view.Leader is not null && view.Nodes.All(node => node.Error is null)), key, value);
 }

@@ -29,7 +29,7 @@ internal sealed class RunningWeb : IAsyncDisposable
     {
         var nodes = cluster?.Nodes.Select(node => $"{node.Id}={node.Url}") ?? ["leader=http://127.0.0.1:1", "follower1=http://127.0.0.1:2"];
         var app = WebApp.Build([
-            $"--urls=http://127.0.0.1:{FreePort.Take()}", $"--WEB_TOKEN={Token}", "--Logging:LogLevel:Default=None",
+            $"--urls=http://127.0.0.1:{FreePort.Next()}", $"--WEB_TOKEN={Token}", "--Logging:LogLevel:Default=None",
             "--ASPIRE_DASHBOARD_URL=http://aspire.example", $"--CLUSTER_SECRET={secret ?? cluster?.Secret}",
             $"--NODES={string.Join(',', nodes)}"]);
         await app.StartAsync();
@@ -42,7 +42,7 @@ internal sealed class RunningWeb : IAsyncDisposable
 
     /// <summary>Waits until the page shows something.</summary>
     public Task<ClusterView> ShowsAsync(string what, Func<ClusterView, bool> isShown) =>
-        Eventually.BecomesAsync(() => Task.FromResult(View), isShown, view => $"{view} {string.Join(' ', view.Nodes)}", what);
+        Eventually.WaitForAsync(() => Task.FromResult(View), isShown, view => $"{view} {string.Join(' ', view.Nodes)}", what);
 
     public ValueTask DisposeAsync() => _app.DisposeAsync();
 }

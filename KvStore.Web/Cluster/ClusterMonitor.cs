@@ -17,7 +17,7 @@ internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient c
     public ClusterView Current { get; private set; } = new(nodes);
 
     /// <summary>The newest failover.</summary>
-    public FailoverStory Story { get; } = new();
+    public FailoverTimeline Story { get; } = new();
 
     /// <summary>What each write quorum costs.</summary>
     public QuorumCosts Costs { get; } = new();

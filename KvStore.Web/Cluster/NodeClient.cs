@@ -44,8 +44,8 @@ internal sealed class NodeClient(IHttpClientFactory clients)
 
     /// <summary>Writes a key.</summary>
     /// <exception cref="NodeException">It had no success.</exception>
-    public Task<WriteAnswer> WriteAsync(Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
-        SendAsync<WriteAnswer>(HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
+    public Task<WriteResponse> WriteAsync(Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
+        SendAsync<WriteResponse>(HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
 
     /// <summary>Changes a setting, or does something to a node, as the person who runs the cluster. A setting waits as a write does.</summary>
     /// <exception cref="NodeException">The node does not answer, or says no.</exception>
@@ -72,7 +72,7 @@ internal sealed class NodeClient(IHttpClientFactory clients)
                 return (await response.Content.ReadFromJsonAsync<T>(Json, time.Token))!;
             }
 
-            var problem = (await response.Content.ReadFromJsonAsync<WriteAnswer>(Json, time.Token))!;
+            var problem = (await response.Content.ReadFromJsonAsync<WriteResponse>(Json, time.Token))!;
             throw new NodeException(response.StatusCode == HttpStatusCode.Unauthorized
                 ? "The nodes have another cluster secret. Start this page with their CLUSTER_SECRET or CLUSTER_SECRET_FILE."
                 : problem.Detail ?? $"It answered {response.StatusCode}.", response.StatusCode);
@@ -112,4 +112,4 @@ public sealed record KeyInfo(string Key, string? Value, long Version);
 
 /// <summary><c>POST /keys</c>, or any answer that says no: then there is a <see cref="Detail"/>.</summary>
 /// <param name="Token">What a session's next read brings, so that it sees this write.</param>
-public sealed record WriteAnswer(long? Version, long? Term, string? Token, string? Detail);
+public sealed record WriteResponse(long? Version, long? Term, string? Token, string? Detail);

@@ -17,9 +17,9 @@ public sealed class WriteTimeline
         Axis = new(followers.Max(part => part.ConfirmedAfterSeconds ?? part.LagSeconds + (part.StoredAfterSeconds ?? 0)));
         Summary = Last is null
             ? $"{_confirmed.Count} of {followers.Count} followers have confirmed it; success takes {quorum}. It goes on to the others."
-            : $"{quorum} of {followers.Count} followers had confirmed it after {Words.Duration(Last.ConfirmedAfterSeconds!.Value)}. "
-              + $"The last of these was {Last.Follower}: it had it on disk after {Words.Duration(Last.StoredAfterSeconds ?? 0)}, "
-              + $"and then came its simulated lag of {Words.Duration(Last.LagSeconds)}.";
+            : $"{quorum} of {followers.Count} followers had confirmed it after {DisplayFormat.Duration(Last.ConfirmedAfterSeconds!.Value)}. "
+              + $"The last of these was {Last.Follower}: it had it on disk after {DisplayFormat.Duration(Last.StoredAfterSeconds ?? 0)}, "
+              + $"and then came its simulated lag of {DisplayFormat.Duration(Last.LagSeconds)}.";
     }
 
     /// <summary>The follower whose confirmation completed the quorum; null before.</summary>
@@ -53,5 +53,5 @@ public sealed class Axis
     public IReadOnlyList<double> Marks { get; }
 
     /// <summary>A place on it, as CSS wants it.</summary>
-    public string At(double? seconds) => $"{Words.Css(Math.Clamp(100 * (seconds ?? 0) / _end, 0, 100))}%";
+    public string At(double? seconds) => $"{DisplayFormat.Css(Math.Clamp(100 * (seconds ?? 0) / _end, 0, 100))}%";
 }

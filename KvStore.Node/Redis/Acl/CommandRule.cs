@@ -1,4 +1,4 @@
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Acl;
@@ -8,12 +8,12 @@ namespace KvStore.Node.Redis.Acl;
 /// </summary>
 /// <param name="Name">Behind the sign, in small letters.</param>
 /// <param name="Categories">Of a command none.</param>
-internal sealed record CommandRule(bool IsAllowed, string Name, Categories Categories)
+internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Categories)
 {
     private const string Unknown = "Unknown command or category name in ACL";
 
     /// <summary>The categories that there are.</summary>
-    public static IReadOnlyList<Categories> AllCategories { get; } = Enum.GetValues<Categories>()[1..];
+    public static IReadOnlyList<AclCategories> AllCategories { get; } = Enum.GetValues<AclCategories>()[1..];
 
     /// <summary>Of <c>config|get</c> the first word.</summary>
     private ReadOnlySpan<char> CommandName =>
@@ -26,7 +26,7 @@ internal sealed record CommandRule(bool IsAllowed, string Name, Categories Categ
         if (name is ['@', ..])
         {
             var category = CategoryOf(name[1..]);
-            fault = category == Categories.None ? Unknown : null;
+            fault = category == AclCategories.None ? Unknown : null;
             return fault is null ? new(isAllowed, name, category) : null;
         }
 
@@ -35,22 +35,22 @@ internal sealed record CommandRule(bool IsAllowed, string Name, Categories Categ
         var isPart = command is { Subcommands: [_, ..] parts } ? words.Length == 1 || Array.Exists(parts, part => part.Name == words[1])
             : words.Length == 1 || isAllowed; // A first argument can be allowed, and not refused.
         fault = words.Length > 2 ? "Allowing first-arg of a subcommand is not supported"
-            : !isPart || (command is null && AbsentCommands.Find(words[0]) is null) ? Unknown
+            : !isPart || (command is null && UnsupportedCommands.Find(words[0]) is null) ? Unknown
             : null;
-        return fault is null ? new(isAllowed, name, Categories.None) : null;
+        return fault is null ? new(isAllowed, name, AclCategories.None) : null;
     }
 
     /// <summary>None for a name that nobody knows.</summary>
-    public static Categories CategoryOf(string name) =>
+    public static AclCategories CategoryOf(string name) =>
         AllCategories.FirstOrDefault(category => NameOf(category).Equals(name, StringComparison.OrdinalIgnoreCase));
 
-    public static string NameOf(Categories category) => category.ToString().ToLowerInvariant();
+    public static string NameOf(AclCategories category) => category.ToString().ToLowerInvariant();
 
     /// <summary>What a request calls, as rules name it.</summary>
     public static string NameOf(Command command, Arguments request) =>
         command.PartOf(request) is { } part ? $"{command.Name}|{part.Name}" : command.Name;
 
-    public bool IsAbout(Command command, Arguments request) => Categories != Categories.None
+    public bool IsAbout(Command command, Arguments request) => Categories != AclCategories.None
         ? ((command.PartOf(request)?.Categories ?? command.Categories) & Categories) != 0
         : CommandName.SequenceEqual(command.Name)
             && (CommandName.Length == Name.Length

@@ -1,5 +1,5 @@
 using System.Security.Cryptography;
-using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Acl;
@@ -9,7 +9,7 @@ namespace KvStore.Node.Redis.Acl;
 internal sealed class User(string name, ByteString id)
 {
     /// <summary>Who gives no name.</summary>
-    public const string Default = "default";
+    public const string DefaultName = "default";
 
     /// <summary>What is wrong with a rule that is none.</summary>
     public const string NoRule = "Syntax error";
@@ -17,7 +17,7 @@ internal sealed class User(string name, ByteString id)
     private const int HashLength = 2 * SHA256.HashSizeInBytes;
 
     private readonly List<string> _passwords = []; // Their hashes.
-    private readonly List<Permissions> _permissions = [new()]; // A request needs no more than one of them allows.
+    private readonly List<AclSelector> _permissions = [new()]; // A request needs no more than one of them allows.
 
     public string Name => name;
 
@@ -28,16 +28,16 @@ internal sealed class User(string name, ByteString id)
     /// <summary>Whether any password will do.</summary>
     public bool HasNoPassword { get; private set; }
 
-    /// <summary>Whether whoever gives no name and no password is this user, if it is <see cref="Default"/>.</summary>
-    public bool IsOpen => IsOn && HasNoPassword;
+    /// <summary>Whether whoever gives no name and no password is this user, if it is <see cref="DefaultName"/>.</summary>
+    public bool IsPasswordless => IsOn && HasNoPassword;
 
     /// <summary>Whether there is anything that the user may not do.</summary>
-    public bool IsLimited => !_permissions[0].AreUnlimited;
+    public bool IsRestricted => !_permissions[0].AreUnlimited;
 
     /// <summary>Whether there is no key that the user may not read.</summary>
     public bool CanReadAllKeys => _permissions.Exists(static permissions => permissions.CanReadAllKeys);
 
-    public IReadOnlyList<Permissions> Permissions => _permissions;
+    public IReadOnlyList<AclSelector> Permissions => _permissions;
 
     public IReadOnlyList<string> Passwords => _passwords;
 
@@ -121,9 +121,9 @@ internal sealed class User(string name, ByteString id)
     }
 
     /// <summary>Why the user may not have a command; null when it may.</summary>
-    public Denial? Deny(Command command, Arguments request)
+    public AclDenial? Check(Command command, Arguments request)
     {
-        if (!IsLimited)
+        if (!IsRestricted)
         {
             return null;
         }

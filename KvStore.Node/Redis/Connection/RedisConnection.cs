@@ -1,8 +1,7 @@
 using System.IO.Pipelines;
 using System.Net;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Commands.Server;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
@@ -19,7 +18,7 @@ namespace KvStore.Node.Redis.Connection;
 /// A client's connection. Its writes go to the loop in their order, without waiting for each other, and the replies leave in that order. It
 /// waits in one place: for what the client sends, and for its oldest open command, which wakes it there.
 /// </summary>
-internal sealed class RedisConnection(ConnectionContext transport, RedisListener listener, long id) : IAsyncDisposable, INodeDescription
+internal sealed class RedisConnection(ConnectionContext transport, RedisListener listener, long id) : IAsyncDisposable, ICommandCaller
 {
     private const int FlushBytes = 64 << 10;
     private const int StrangersBytesMax = 64 << 10; // Of all that they send, since they need not read what is replied.
@@ -29,7 +28,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly PipeWriter _output = transport.Transport.Output;
     private readonly RequestReader _requests = new();
-    private readonly Transaction _shown = new(listener.Loop.Shown, isOfOneKey: true) { StepsMax = CommandQueue.StepsMax };
+    private readonly Transaction _shown = new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandQueue.MaxShortSteps };
 
     private long _strangersBytes;
     private long _requestsInPool; // Each may read the disk, while other work waits for the thread.
@@ -46,7 +45,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     public long Id => id;
 
     /// <summary>When the client came; a timestamp.</summary>
-    public long Since { get; } = listener.Loop.Now;
+    public long Since { get; } = listener.Loop.Timestamp;
 
     public string Address => $"{transport.RemoteEndPoint}";
 
@@ -67,19 +66,19 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     public (string Name, string Version) Library { get; set; } = ("", "");
 
     /// <summary>What it has called.</summary>
-    public ClientCalls Calls => field ??= new(this);
+    public CallRecorder Calls => field ??= new(this);
 
     public ReplyQueue Replies { get; } = new(
         transport.Transport.Output, listener.Channels, listener.Statistics, transport.Transport.Input.CancelPendingRead);
 
     /// <summary>Whether the client has yet to show a password.</summary>
-    public bool IsStranger { get => _requests.IsOfStranger; set => _requests.IsOfStranger = value; }
+    public bool IsStranger { get => _requests.IsUnauthenticated; set => _requests.IsUnauthenticated = value; }
 
     /// <summary>Who the client is.</summary>
-    public Login Login => field ??= new(this);
+    public AclSession Login => field ??= new(this);
 
     /// <summary>What stands between <c>MULTI</c> and <c>EXEC</c>; null outside.</summary>
-    public Multi? Multi { get; set; }
+    public MultiState? Multi { get; set; }
 
     /// <summary>The keys under <c>WATCH</c>, the versions that they had (null for none), and since when they are watched.</summary>
     public List<(byte[] Key, LogPosition? Version, long Since)> Watched { get; set; } = [];
@@ -94,10 +93,10 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     public bool OnlyListens => Subscriber?.IsActive == true && (!Replies.IsResp3 || LastWrite.Version == 0);
 
     /// <summary>Which keys the client keeps in its own memory; null when it keeps none.</summary>
-    public Tracker? Tracker { get; set; }
+    public TrackingClient? Tracker { get; set; }
 
     /// <summary>Those that it has to forget.</summary>
-    public ForgottenKeys Forgotten { get; } = new(transport.Transport.Input.CancelPendingRead);
+    public InvalidationQueue Forgotten { get; } = new(transport.Transport.Input.CancelPendingRead);
 
     /// <summary>To how many channels or patterns it has subscribed.</summary>
     public int CountOf(ChannelKind kind) => Subscriber?.NamesOf(kind).Count ?? 0;
@@ -106,7 +105,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     public (long Version, int ReplicatedTo) LastWrite { get; set; }
 
     /// <summary>The command that waits for a key, perhaps; any thread.</summary>
-    public OpenCommand? Waiting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    public SubmittedCommand? Waiting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
     /// <summary>Takes no more requests, and ends the connection once the open ones have their replies; any thread.</summary>
     public void End()
@@ -135,32 +134,32 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     }
 
     /// <summary>Carries out a function on keys for this client.</summary>
-    /// <inheritdoc cref="KeysCommand.RunBounded"/>
-    public Reply Run(KeysFunction function, Transaction keys, Arguments request)
+    /// <inheritdoc cref="DataCommand.RunWithinLimits"/>
+    public Reply Run(DataHandler function, Transaction keys, Arguments request)
     {
-        keys.Node = this;
-        return KeysCommand.RunBounded(function, keys, request);
+        keys.Caller = this;
+        return DataCommand.RunWithinLimits(function, keys, request);
     }
 
     /// <inheritdoc />
-    public string Describe(Transaction keys, IReadOnlySet<string> sections) => listener.Info.Describe(keys, sections, this);
+    public string Describe(Transaction txn, IReadOnlySet<string> sections) => listener.Info.Describe(txn, sections, this);
 
     /// <summary>Reads on this thread what the node shows.</summary>
     /// <returns>False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.</returns>
-    public bool TryRead(KeysFunction read, Arguments request, out Reply reply)
+    public bool TryRead(DataHandler read, Arguments request, out Reply reply)
     {
         // Behind one read from disk a pipeline goes on in the pool: there the next ones cost neither a change of threads nor a packet each.
-        using var place = listener.Loop.TryTakeDiskPlace();
-        _shown.IsInMemory = !place.IsHeld;
+        using var place = listener.Loop.TryAcquireDiskReadPermit();
+        _shown.IsCacheOnly = !place.IsAcquired;
         try
         {
             _shown.Begin(listener.Loop.ClusterTimeMs);
             reply = Run(read, _shown, request);
-            var isCurrent = _shown.IsCurrent(_shown.NowMs);
+            var isCurrent = _shown.Validate(_shown.NowMs);
             Calls.Looked(isCurrent ? _shown.Lookups : default);
             return isCurrent;
         }
-        catch (TooLongException)
+        catch (OffloadRequiredException)
         {
             reply = default;
             return false;
@@ -169,7 +168,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
 
     /// <summary>Reads keys as of one moment.</summary>
     /// <param name="isInPlace">False for who has tried that on this thread, in vain.</param>
-    public async Task<Reply> ReadTogetherAsync(KeysFunction read, Arguments request, bool isInPlace = true)
+    public async Task<Reply> ReadConsistentAsync(DataHandler read, Arguments request, bool isInPlace = true)
     {
         try
         {
@@ -180,10 +179,10 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
                     listener.Statistics.Looked(keys.Lookups);
                     return reply;
                 },
-                isInPlace: isInPlace);
+                tryInline: isInPlace);
             return reply.Result;
         }
-        catch (TooLongException)
+        catch (OffloadRequiredException)
         {
             return Reply.Error("TRYAGAIN What the command reads changes faster than it can read.");
         }
@@ -213,7 +212,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
             var rest = received.Buffer;
             isLast = received.IsCompleted || _isToEnd;
             var isToKnowLeader = _isToKnowLeader && Interlocked.Exchange(ref _isToKnowLeader, false);
-            if (SocketThreads.IsLong(rest.Length) || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
+            if (SocketThreads.ExceedsInlineLimit(rest.Length) || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
             {
                 await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
             }
@@ -246,7 +245,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
                     Tracker.NextIsKept = null;
                 }
 
-                _strangersBytes = IsStranger ? _strangersBytes + request.Bytes : 0;
+                _strangersBytes = IsStranger ? _strangersBytes + request.ByteCount : 0;
                 _isEnding |= _strangersBytes > StrangersBytesMax;
                 if (Replies.AreFull || _output.UnflushedBytes > FlushBytes)
                 {
@@ -324,7 +323,7 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
         Calls.Newest = null; // Until the client can have it.
         if (Multi is { } multi && Command.Find(request[0].Span) is var queued && queued?.IsNeverQueued != true)
         {
-            Replies.Add(multi.Add(request, Login));
+            Replies.Add(multi.Enqueue(request, Login));
             Calls.Newest = queued;
             return ValueTask.CompletedTask;
         }

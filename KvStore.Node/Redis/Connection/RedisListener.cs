@@ -23,8 +23,8 @@ namespace KvStore.Node.Redis.Connection;
 /// programs that are told by a channel.
 /// </summary>
 internal sealed class RedisListener(
-    NodeOptions options, NodeLoop loop, SocketThreads threads, PeerLinks links, NodeMetrics metrics, Clients clients, Users users,
-    Channels channels, Statistics statistics, IMemoryPoolFactory<byte> pools, IConfiguration configuration,
+    NodeOptions options, ReplicationLoop loop, SocketThreads threads, PeerConnectionManager links, NodeMetrics metrics, ClientConnections clients, UserStore users,
+    PubSubBroker channels, ServerStatistics statistics, IMemoryPoolFactory<byte> pools, IConfiguration configuration,
     IHostApplicationLifetime lifetime, ILoggerFactory loggers, ILogger<RedisListener> logger) : IHostedService
 {
     // Some clients read nothing before they have sent everything. Their replies wait in memory: to wait for one would be for ever.
@@ -44,26 +44,26 @@ internal sealed class RedisListener(
 
     public NodeOptions Options => options;
 
-    public NodeLoop Loop => loop;
+    public ReplicationLoop Loop => loop;
 
     public NodeMetrics Metrics => metrics;
 
     /// <summary>How Redis clients reach this node.</summary>
     public Uri Url => new(links.RedisUrl);
 
-    public Users Users => users;
+    public UserStore Users => users;
 
-    public Channels Channels => channels;
+    public PubSubBroker Channels => channels;
 
-    public Statistics Statistics => statistics;
+    public ServerStatistics Statistics => statistics;
 
     public SlowLog SlowLog { get; } = new(loop);
 
     /// <summary>What <c>INFO</c> says.</summary>
-    public InfoText Info => field ??= new(this);
+    public InfoReport Info => field ??= new(this);
 
     /// <summary>Which clients keep which keys in their own memory.</summary>
-    public Tracking.Tracking Tracking { get; } = new(loop);
+    public Tracking.TrackingTable Tracking { get; } = new(loop);
 
     public ICollection<RedisConnection> Connections => _connections.Keys;
 
@@ -106,8 +106,8 @@ internal sealed class RedisListener(
             // They end when the node stops.
             var stopping = lifetime.ApplicationStopping;
             await Task.WhenAll(
-                    Clients.AcceptAsync(listener, Serve, logger, stopping), EndAtFailoversAsync(), EndWithoutRightsAsync(),
-                    channels.HearAsync(stopping), KeyEvents.TellAsync(loop, channels, stopping), Tracking.TellAsync(stopping))
+                    ClientConnections.AcceptAsync(listener, Serve, logger, stopping), EndAtFailoversAsync(), EndWithoutRightsAsync(),
+                    channels.HearAsync(stopping), KeyspaceNotifications.TellAsync(loop, channels, stopping), Tracking.TellAsync(stopping))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
             _connections.Keys.ToList().ForEach(connection => connection.End());
@@ -121,7 +121,7 @@ internal sealed class RedisListener(
 
     private void Serve(ConnectionContext client)
     {
-        if (options.Certificates?.Own is { } certificate)
+        if (options.Certificates?.LocalCertificate is { } certificate)
         {
             client = new TlsConnection(client, certificate, PlainText, UnreadBytesMax);
         }
@@ -147,7 +147,7 @@ internal sealed class RedisListener(
                 connection.Abort(); // As a rule the client is gone, or sends and does not read.
                 if (e is not (IOException or OperationCanceledException or TimeoutException))
                 {
-                    logger.RedisFailed(e); // It is this client's trouble alone.
+                    logger.RedisConnectionFailed(e); // It is this client's trouble alone.
                 }
             }
         }
@@ -158,7 +158,7 @@ internal sealed class RedisListener(
     private async Task RefuseAsync(RedisConnection connection, ConnectionContext client)
     {
         statistics.Add(Counter.RefusedConnections);
-        Reply.Error($"ERR max number of clients reached. {Clients.Refusal}").WriteTo(client.Transport.Output, isResp3: false);
+        Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}").WriteTo(client.Transport.Output, isResp3: false);
         await client.Transport.Output.FlushAsync();
         await client.DisposeAsync();
         _connections.TryRemove(connection, out _);
@@ -170,7 +170,7 @@ internal sealed class RedisListener(
         while (true)
         {
             var before = known;
-            (known, var since) = await loop.ReadWhenAsync(IsOther, Forever, replica => (LeaderOf(replica.Raft), replica.LedSince))
+            (known, var since) = await loop.ReadWhenAsync(IsOther, Forever, replica => (LeaderOf(replica.Raft), replica.LeaderKnownAt))
                 .WaitAsync(lifetime.ApplicationStopping);
 
             // Who has come since then knows the new leader. A program that is told asks all nodes, and waits for seconds for one that is
@@ -191,7 +191,7 @@ internal sealed class RedisListener(
         // While nobody leads, followers keep their clients: they can read.
         bool IsOther(RaftNode raft) => LeaderOf(raft) is var leader && leader != known && (leader is not null || known == options.NodeId);
 
-        static string? LeaderOf(RaftNode raft) => raft.IsAlone ? null : raft.LeaderHeard;
+        static string? LeaderOf(RaftNode raft) => raft.IsIsolated ? null : raft.ActiveLeaderId;
     }
 
     // Those of users who are gone, and those that hear channels which theirs may not hear any more. Redis does so too.
@@ -199,7 +199,7 @@ internal sealed class RedisListener(
     {
         while (true)
         {
-            var list = users.Newest;
+            var list = users.Current;
             ConnectionCommands.End(Connections.Where(connection => !connection.Login.HasRights(list)));
             await loop.ReadWhenAsync(_ => !users.AreUnchanged(list), Forever, static _ => true).WaitAsync(lifetime.ApplicationStopping);
         }
@@ -209,7 +209,7 @@ internal sealed class RedisListener(
     private void TellOfLeader(string? before)
     {
         channels.Hand(new Publication(PublicationKind.Plain, NewLeaderChannel, "*"u8.ToArray()));
-        var (from, to) = (loop.PeerOf(before)?.RedisUrl ?? Url, loop.PeerOf(loop.Status.LeaderId)?.RedisUrl ?? Url);
+        var (from, to) = (loop.FindPeer(before)?.RedisUrl ?? Url, loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? Url);
         channels.Hand(new Publication(
             PublicationKind.Plain, "+switch-master"u8.ToArray(),
             Encoding.UTF8.GetBytes($"{ReplicationCommands.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}")));

@@ -12,7 +12,7 @@ namespace KvStore.Node.Redis.Connection;
 /// <param name="channels">Take what replies tell others.</param>
 /// <param name="statistics">Count the errors.</param>
 /// <param name="wake">Has the connection look what is ready; any thread.</param>
-internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistics statistics, Action wake)
+internal sealed class ReplyQueue(PipeWriter output, PubSubBroker channels, ServerStatistics statistics, Action wake)
 {
     /// <summary>What a read counts for among what is open: its reply may be far longer than the request.</summary>
     public const int ReadBytes = 64 << 10;
@@ -22,7 +22,7 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
 
     private readonly Queue<OpenReply> _open = new();
     private Task? _watched;
-    private OpenCommand? _newest;
+    private SubmittedCommand? _newest;
     private long _bytes;
 
     public bool IsResp3 { get; set; }
@@ -48,7 +48,7 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
     public void Add(in Reply reply)
     {
         // What tells of subscriptions comes all the same.
-        var isSilent = SilentFor > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Several);
+        var isSilent = SilentFor > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
         if (_open.Count == 0)
         {
             Write(reply, isSilent);
@@ -61,10 +61,10 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
 
     /// <summary>Begins a command whose reply is yet to come.</summary>
     /// <returns>Ends when the client's next command may begin.</returns>
-    public ValueTask AddAsync(OpenCommand command)
+    public ValueTask AddAsync(SubmittedCommand command)
     {
         Enqueue(new OpenReply(_newest = command, default, SilentFor > 0, command.Bytes));
-        return new(command.BeginAsync());
+        return new(command.SubmitAsync());
     }
 
     /// <summary>Writes the oldest reply, once it can leave.</summary>
@@ -72,7 +72,7 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
     {
         var (command, reply, isSilent, bytes) = _open.Dequeue();
         _bytes -= bytes;
-        Write(command is null ? reply : await command.ReplyAsync(), isSilent);
+        Write(command is null ? reply : await command.GetReplyAsync(), isSilent);
     }
 
     /// <summary>Has the connection woken when the oldest reply can leave, if one is to come.</summary>
@@ -87,7 +87,7 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
 
     private void Write(in Reply reply, bool isSilent)
     {
-        var told = reply.Told is null ? reply : channels.Publish(reply);
+        var told = reply.Publications is null ? reply : channels.Publish(reply);
         if (told.Kind == ReplyKind.Error)
         {
             statistics.Failed(told);
@@ -105,5 +105,5 @@ internal sealed class ReplyQueue(PipeWriter output, Channels channels, Statistic
         _bytes += open.Bytes;
     }
 
-    private readonly record struct OpenReply(OpenCommand? Command, Reply Reply, bool IsSilent, long Bytes);
+    private readonly record struct OpenReply(SubmittedCommand? Command, Reply Reply, bool IsSilent, long Bytes);
 }

@@ -6,7 +6,7 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Monitoring;
 
 /// <summary>The newest commands that took long, without what they waited for: neither disks nor other nodes count.</summary>
-internal sealed class SlowLog(NodeLoop loop)
+internal sealed class SlowLog(ReplicationLoop loop)
 {
     /// <summary>The setting that says from how many microseconds on a command is slow; below 0 none is.</summary>
     public const string Setting = "slowlog-log-slower-than";
@@ -32,7 +32,7 @@ internal sealed class SlowLog(NodeLoop loop)
             : request[i].ToArray()));
         _slow.Enqueue(new Reply[]
         {
-            Interlocked.Increment(ref _lastId), loop.ClusterTimeMs / 1_000, (long)loop.TimeOf(ticks).TotalMicroseconds, shown.ToArray(),
+            Interlocked.Increment(ref _lastId), loop.ClusterTimeMs / 1_000, (long)loop.ToTimeSpan(ticks).TotalMicroseconds, shown.ToArray(),
             connection.Address, connection.Name,
         });
         while (_slow.Count > LengthMax && _slow.TryDequeue(out _))
@@ -44,10 +44,10 @@ internal sealed class SlowLog(NodeLoop loop)
     /// <summary>Carries out <c>SLOWLOG</c>.</summary>
     public Reply Answer(Arguments request)
     {
-        switch (request.Text(1).ToUpperInvariant(), request.Count)
+        switch (request.GetString(1).ToUpperInvariant(), request.Count)
         {
             case ("GET", 2 or 3):
-                var count = request.Count == 2 ? 10 : request.Integer(2, "ERR count should be greater than or equal to -1", min: -1);
+                var count = request.Count == 2 ? 10 : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
                 return _slow.Reverse().Take(count < 0 ? LengthMax : (int)Math.Min(count, LengthMax)).ToArray();
             case ("LEN", 2):
                 return _slow.Count;

@@ -1,5 +1,6 @@
 using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Commands.Strings;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
@@ -14,16 +15,16 @@ internal static class FieldExpiryCommands
     private const string NoFieldCount = "ERR invalid number of fields";
     private const string TwoConditions = "ERR Only one of FXX or FNX arguments can be specified";
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
-        new("httl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ValueEnd.Seconds)),
-        new("hpttl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ValueEnd.Milliseconds)),
-        new("hexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ValueEnd.SecondsSince1970)),
-        new("hpexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ValueEnd.MillisecondsSince1970)),
-        new("hexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ValueEnd.Seconds)),
-        new("hpexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ValueEnd.Milliseconds)),
-        new("hexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ValueEnd.SecondsSince1970)),
-        new("hpexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ValueEnd.MillisecondsSince1970)),
+        new("httl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Seconds)),
+        new("hpttl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Milliseconds)),
+        new("hexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.SecondsSince1970)),
+        new("hpexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.MillisecondsSince1970)),
+        new("hexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Seconds)),
+        new("hpexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Milliseconds)),
+        new("hexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.SecondsSince1970)),
+        new("hpexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
         new("hpersist", -5, "write fast", 1, Persist),
         new("hgetdel", -5, "write fast", 1, (keys, request) =>
             Find(keys, request) is var hash ? Take(hash, Fields(request), (field, _) => hash!.Remove(field.Span)) : default),
@@ -31,13 +32,13 @@ internal static class FieldExpiryCommands
         new("hgetex", -5, "write fast", 1, Get),
     ];
 
-    private static HashValue? Find(Transaction keys, Arguments request) => HashValue.Find(keys, request[1]);
+    private static RedisHash? Find(Transaction keys, Arguments request) => RedisHash.Find(keys, request[1]);
 
-    private static Reply Tell(Transaction keys, Arguments request, ValueEnd unit)
+    private static Reply Tell(Transaction keys, Arguments request, ExpiryFormat unit)
     {
         var hash = Find(keys, request);
         return Reply.Array(Fields(request).Select(field => (Reply)(hash?.Get(field.Span) is null ? -2
-            : hash.EndOf(field.Span) is > 0 and var endsAtMs ? (endsAtMs - (unit.IsFromNow ? keys.NowMs : 0) + unit.UnitMs - 1) / unit.UnitMs
+            : hash.GetExpiry(field.Span) is > 0 and var endsAtMs ? (endsAtMs - (unit.IsFromNow ? keys.NowMs : 0) + unit.UnitMs - 1) / unit.UnitMs
             : -1)));
     }
 
@@ -46,7 +47,7 @@ internal static class FieldExpiryCommands
         var hash = Find(keys, request);
         return Reply.Array(Fields(request).Select(field =>
         {
-            if (hash?.Get(field.Span) is not { } value || hash.EndOf(field.Span) == 0)
+            if (hash?.Get(field.Span) is not { } value || hash.GetExpiry(field.Span) == 0)
             {
                 return (Reply)(hash?.Get(field.Span) is null ? -2 : -1);
             }
@@ -56,12 +57,12 @@ internal static class FieldExpiryCommands
         }));
     }
 
-    private static Reply Expire(Transaction keys, Arguments request, ValueEnd unit)
+    private static Reply Expire(Transaction keys, Arguments request, ExpiryFormat unit)
     {
         var (hash, endsAtMs, condition) = (Find(keys, request), ReadEnd(keys, request, 2, unit), "");
         var fields = Fields(request, 3, fieldLength: 1, "ERR Parameter `numFields` should be greater than 0", i =>
         {
-            var word = request.Text(i).ToUpperInvariant();
+            var word = request.GetString(i).ToUpperInvariant();
             if (word is not ("NX" or "XX" or "GT" or "LT"))
             {
                 return 0;
@@ -72,7 +73,7 @@ internal static class FieldExpiryCommands
             return 1;
         });
         return Reply.Array(fields.Select(at => (Reply)(hash?.Get(request[at].Span) is not { } value ? -2
-            : !IsMet(hash.EndOf(request[at].Span)) ? 0
+            : !IsMet(hash.GetExpiry(request[at].Span)) ? 0
             : Put(keys, hash, request[at], value, endsAtMs) ? 1 : 2)));
 
         // No end is the latest of all.
@@ -96,7 +97,7 @@ internal static class FieldExpiryCommands
             (mustBeNew, mustExist) = (mustBeNew || isNew, mustExist || exists);
             return isNew || exists ? 1 : end.Read(i);
         });
-        var hash = HashValue.FindOrMake(keys, request[1]);
+        var hash = RedisHash.FindOrCreate(keys, request[1]);
         if ((mustBeNew || mustExist) && Array.Exists(fields, at => hash.Get(request[at].Span) is null == mustExist))
         {
             return 0;
@@ -104,7 +105,7 @@ internal static class FieldExpiryCommands
 
         foreach (var at in fields)
         {
-            Put(keys, hash, request[at], request[at + 1], end.IsOther ? hash.EndOf(request[at].Span) : end.AtMs);
+            Put(keys, hash, request[at], request[at + 1], end.IsOther ? hash.GetExpiry(request[at].Span) : end.AtMs);
         }
 
         return 1;
@@ -116,7 +117,7 @@ internal static class FieldExpiryCommands
         var fields = Fields(request, 2, fieldLength: 1, NoFieldCount, end.Read);
         return Take(hash, [.. fields.Select(at => request[at])], (field, value) =>
         {
-            if (end.AtMs > 0 || (end.IsOther && hash!.EndOf(field.Span) > 0))
+            if (end.AtMs > 0 || (end.IsOther && hash!.GetExpiry(field.Span) > 0))
             {
                 Put(keys, hash!, field, value, end.AtMs);
             }
@@ -124,7 +125,7 @@ internal static class FieldExpiryCommands
     }
 
     // Replies with the values of fields, and then changes each, unless the reply is an error. One may stand there twice, and be gone then.
-    private static Reply Take(HashValue? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> change)
+    private static Reply Take(RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> change)
     {
         var reply = Reply.Array(fields.Select(field => (Reply)hash?.Get(field.Span)));
         for (var i = 0; reply.Kind == ReplyKind.Array && i < fields.Length; i++)
@@ -143,7 +144,7 @@ internal static class FieldExpiryCommands
     }
 
     // An end that has passed deletes the field.
-    private static bool Put(Transaction keys, HashValue hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long endsAtMs)
+    private static bool Put(Transaction keys, RedisHash hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long endsAtMs)
     {
         if (endsAtMs > 0 && endsAtMs <= keys.NowMs)
         {
@@ -156,9 +157,9 @@ internal static class FieldExpiryCommands
     }
 
     // 1970 is long ago, and 0 stands for no end.
-    private static long ReadEnd(Transaction keys, Arguments request, int index, ValueEnd unit)
+    private static long ReadEnd(Transaction keys, Arguments request, int index, ExpiryFormat unit)
     {
-        CommandException.ThrowIf(request.Integer(index) < 0, "ERR invalid expire time, must be >= 0");
+        CommandException.ThrowIf(request.GetInteger(index) < 0, "ERR invalid expire time, must be >= 0");
         return Math.Max(1, unit.Read(keys, request, index, numberMin: 0, EndMsMax));
     }
 
@@ -166,7 +167,7 @@ internal static class FieldExpiryCommands
     private static ReadOnlyMemory<byte>[] Fields(Arguments request)
     {
         CommandException.ThrowIf(!request.Is(2, "FIELDS"u8), "ERR Mandatory argument FIELDS is missing or not at the right position");
-        var count = request.Integer(3, "ERR Number of fields must be a positive integer", min: 1);
+        var count = request.GetInteger(3, "ERR Number of fields must be a positive integer", min: 1);
         CommandException.ThrowIf(count != request.Count - 4, "ERR The `numfields` parameter must match the number of arguments");
         return [.. request.Rest.Skip(3)];
     }
@@ -184,7 +185,7 @@ internal static class FieldExpiryCommands
             {
                 CommandException.ThrowIf(fields is not null, "ERR FIELDS keyword specified multiple times");
                 CommandException.ThrowIf(i + 1 == request.Count, TooFew);
-                var count = request.Integer(i + 1, noCount, min: 1);
+                var count = request.GetInteger(i + 1, noCount, min: 1);
                 CommandException.ThrowIf(count > (request.Count - i - 2) / fieldLength, TooFew);
                 fields = [.. Enumerable.Range(0, (int)count).Select(field => i + 2 + (field * fieldLength))];
                 i += 2 + (fields.Length * fieldLength);
@@ -192,7 +193,7 @@ internal static class FieldExpiryCommands
             else
             {
                 var length = readOption(i);
-                CommandException.ThrowIf(length == 0, $"ERR unknown argument: {request.Text(i)}");
+                CommandException.ThrowIf(length == 0, $"ERR unknown argument: {request.GetString(i)}");
                 i += length;
             }
         }
@@ -213,7 +214,7 @@ internal static class FieldExpiryCommands
         /// <returns>How many arguments it has; 0 when there is none at this place.</returns>
         public int Read(int index)
         {
-            var (isOther, unit) = (request.Is(index, Encoding.ASCII.GetBytes(other)), ValueEnd.Of(request, index));
+            var (isOther, unit) = (request.Is(index, Encoding.ASCII.GetBytes(other)), ExpiryFormat.Of(request, index));
             CommandException.ThrowIf(
                 (isOther || unit is not null) && (IsOther || AtMs > 0),
                 $"ERR Only one of EX, PX, EXAT, PXAT or {other} arguments can be specified");

@@ -1,3 +1,4 @@
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
@@ -10,11 +11,11 @@ internal static class GeoCommands
     private static readonly string[] WordsBehindRadius =
         ["COUNT 1", "ANY", "ASC", "DESC", "WITHDIST", "WITHHASH", "WITHCOORD", "STORE 1", "STOREDIST 1"];
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("geoadd", -5, "write denyoom", 1, Add),
         new("geopos", -2, "readonly", 1, (keys, request) => Tell(keys, request, Reply.NullArray, ReplyOf)),
-        new("geohash", -2, "readonly", 1, (keys, request) => Tell(keys, request, Reply.Null, static point => point.ToHash())),
+        new("geohash", -2, "readonly", 1, (keys, request) => Tell(keys, request, Reply.Null, static point => point.ToGeohash())),
         new("geodist", -4, "readonly", 1, TellDistance),
         new("geosearch", -7, "readonly", 1, (keys, request) => Search(keys, request, keyAt: 1, mayStore: false)),
         new("geosearchstore", -8, "write denyoom", 2, (keys, request) => Search(keys, request, keyAt: 2)),
@@ -23,7 +24,7 @@ internal static class GeoCommands
     ];
 
     // The first of the two may store what it finds.
-    private static KeysCommand[] SearchInRadius(string name, int arity, int radiusAt) =>
+    private static DataCommand[] SearchInRadius(string name, int arity, int radiusAt) =>
     [
         new(name, arity, "write denyoom movablekeys", 1, (keys, request) => Search(keys, request, keyAt: 1, radiusAt))
         {
@@ -36,36 +37,36 @@ internal static class GeoCommands
     private static Reply Add(Transaction keys, Arguments request)
     {
         var options = new RequestOptions(request, 2, "NX", "XX", "CH");
-        var at = options.Next;
+        var at = options.NextIndex;
         CommandException.ThrowIf(at == request.Count || (request.Count - at) % 3 != 0 || (options.Has("NX") && options.Has("XX")));
         return SortedSetCommands.AddAll(
             keys, request[1], [.. Enumerable.Range(0, (request.Count - at) / 3).Select(i => MemberAt(at + (3 * i)))], options);
 
-        Scored MemberAt(int i) => new(request[i + 2], PointAt(request, i).Score);
+        ScoredMember MemberAt(int i) => new(request[i + 2], PointAt(request, i).Score);
     }
 
     private static Reply Tell(Transaction keys, Arguments request, Reply none, Func<GeoPoint, Reply> tell)
     {
-        var set = SortedSet.Find(keys, request[1]);
+        var set = RedisSortedSet.Find(keys, request[1]);
         return Reply.Array(request.Rest.Skip(1).Select(member =>
-            set?.ScoreOf(member.Span) is { } score ? tell(GeoPoint.Of(score)) : none));
+            set?.GetScore(member.Span) is { } score ? tell(GeoPoint.FromScore(score)) : none));
     }
 
     private static Reply TellDistance(Transaction keys, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 5);
-        var (unit, set) = (request.Count == 5 ? UnitAt(request, 4) : 1, SortedSet.Find(keys, request[1]));
-        return set?.ScoreOf(request[2].Span) is { } from && set.ScoreOf(request[3].Span) is { } to
-            ? ReplyOfDistance(GeoPoint.Of(from).DistanceTo(GeoPoint.Of(to)) / unit) : Reply.Null;
+        var (unit, set) = (request.Count == 5 ? UnitAt(request, 4) : 1, RedisSortedSet.Find(keys, request[1]));
+        return set?.GetScore(request[2].Span) is { } from && set.GetScore(request[3].Span) is { } to
+            ? ReplyOfDistance(GeoPoint.FromScore(from).DistanceTo(GeoPoint.FromScore(to)) / unit) : Reply.Null;
     }
 
     // The old commands have the radius at a place of its own, behind the center. The new ones have words for both.
     private static Reply Search(Transaction keys, Arguments request, int keyAt, int radiusAt = 0, bool mayStore = true)
     {
-        var (isOld, name, set) = (radiusAt > 0, request.Text(0), SortedSet.Find(keys, request[keyAt]));
+        var (isOld, name, set) = (radiusAt > 0, request.GetString(0), RedisSortedSet.Find(keys, request[keyAt]));
         var options = isOld
-            ? request.Options(radiusAt + 2, WordsBehindRadius)
-            : request.Options(
+            ? request.ParseOptions(radiusAt + 2, WordsBehindRadius)
+            : request.ParseOptions(
                 keyAt + 1, "COUNT 1", "ANY", "ASC", "DESC", "WITHDIST", "WITHHASH", "WITHCOORD", "STOREDIST",
                 "FROMMEMBER 1", "FROMLONLAT 2", "BYRADIUS 2", "BYBOX 3");
         CommandException.ThrowIf((options.Has("STORE") || options.Has("STOREDIST")) && !mayStore);
@@ -73,16 +74,16 @@ internal static class GeoCommands
         CommandException.ThrowIf(
             target is not null && (options.Has("WITHDIST") || options.Has("WITHHASH") || options.Has("WITHCOORD")),
             $"ERR {(isOld ? "STORE option in GEORADIUS" : name)} is not compatible with WITHDIST, WITHHASH and WITHCOORD options");
-        CommandException.ThrowIfNoKey((target ?? request[keyAt]).Span);
+        CommandException.ThrowIfInvalidKey((target ?? request[keyAt]).Span);
 
-        var centerAt = radiusAt == 4 ? 2 : options.At("FROMLONLAT");
+        var centerAt = radiusAt == 4 ? 2 : options.ArgumentIndex("FROMLONLAT");
         var center = centerAt > 0 ? PointAt(request, centerAt) : (GeoPoint?)null;
         var member = radiusAt == 3 ? request[2] : options["FROMMEMBER"];
         CommandException.ThrowIf(center is not null && member is not null);
         CommandException.ThrowIf(
             center is null && member is null, $"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}");
 
-        var (radius, box) = (isOld ? radiusAt : options.At("BYRADIUS"), options.At("BYBOX"));
+        var (radius, box) = (isOld ? radiusAt : options.ArgumentIndex("BYRADIUS"), options.ArgumentIndex("BYBOX"));
         CommandException.ThrowIf(radius > 0 && box > 0);
         CommandException.ThrowIf(radius + box == 0, $"ERR exactly one of BYRADIUS and BYBOX can be specified for {name}");
         var isNowhere = set is null && radiusAt == 3; // Then nobody asks how far that is.
@@ -90,29 +91,29 @@ internal static class GeoCommands
         var width = isNowhere ? 0 : unit * (box > 0 ? LengthAt(request, box, "width") : 2 * LengthAt(request, radius, "radius"));
         var height = box > 0 ? unit * LengthAt(request, box + 1, "height") : width;
 
-        var count = options.Integer("COUNT") ?? int.MaxValue;
+        var count = options.GetInteger("COUNT") ?? int.MaxValue;
         CommandException.ThrowIf(count < 1, "ERR COUNT must be > 0");
         CommandException.ThrowIf(options.Has("ANY") && !options.Has("COUNT"), "ERR the ANY argument requires COUNT argument");
 
         var found = set is null ? []
-            : Find(set, new GeoArea(center ?? PointOf(set, member!.Value), width, height, IsRound: box == 0), options, count);
+            : Find(set, new GeoArea(center ?? PointOf(set, member!.Value), width, height, IsCircle: box == 0), options, count);
         return target is null ? Reply.Array(found.Select(one => Tell(one, options, unit)))
             : SortedSetCommands.Store(keys, target.Value, [.. found.Select(one =>
                 options.Has("STOREDIST") ? one.Member with { Score = one.Distance / unit } : one.Member)]);
     }
 
     // The nearest first, unless the order does not matter.
-    private static IEnumerable<Found> Find(SortedSet set, GeoArea area, RequestOptions options, long countMax)
+    private static IEnumerable<Found> Find(RedisSortedSet set, GeoArea area, RequestOptions options, long countMax)
     {
         var found =
-            from range in area.FindScores()
-            from member in set.Find(new MemberRange(SortedSet.BorderOf(range.From, false), SortedSet.BorderOf(range.End, false)))
-            let point = GeoPoint.Of(member.Score)
-            where GeoPoint.IsPlace(member.Score) && area.Contains(point)
+            from range in area.GetScoreRanges()
+            from member in set.Range(new MemberRange(RedisSortedSet.ScoreBound(range.From, false), RedisSortedSet.ScoreBound(range.End, false)))
+            let point = GeoPoint.FromScore(member.Score)
+            where GeoPoint.IsValidScore(member.Score) && area.Contains(point)
             select new Found(member, point, area.Center.DistanceTo(point));
         var (count, isAny) = ((int)Math.Min(countMax, int.MaxValue), options.Has("ANY"));
         found = isAny ? found.Take(count) : found;
-        return options.At("DESC") > options.At("ASC") ? found.OrderByDescending(one => one.Distance).Take(count)
+        return options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC") ? found.OrderByDescending(one => one.Distance).Take(count)
             : options.Has("ASC") || (count < int.MaxValue && !isAny) ? found.OrderBy(one => one.Distance).Take(count)
             : found;
     }
@@ -129,14 +130,14 @@ internal static class GeoCommands
         return items.Length == 1 ? items[0] : items;
     }
 
-    private static GeoPoint PointOf(SortedSet set, ReadOnlyMemory<byte> member) =>
-        set.ScoreOf(member.Span) is { } score ? GeoPoint.Of(score)
+    private static GeoPoint PointOf(RedisSortedSet set, ReadOnlyMemory<byte> member) =>
+        set.GetScore(member.Span) is { } score ? GeoPoint.FromScore(score)
             : throw new CommandException("ERR could not decode requested zset member");
 
     private static GeoPoint PointAt(Arguments request, int at)
     {
         var point = new GeoPoint(SortedSetCommands.ScoreAt(request, at), SortedSetCommands.ScoreAt(request, at + 1));
-        return point.IsOnMap ? point
+        return point.IsValid ? point
             : throw new CommandException(string.Create(
                 CultureInfo.InvariantCulture, $"ERR invalid longitude,latitude pair {point.Longitude:F6},{point.Latitude:F6}"));
     }
@@ -146,7 +147,7 @@ internal static class GeoCommands
             : throw new CommandException(name == "radius" ? "ERR radius cannot be negative" : "ERR height or width cannot be negative");
 
     // In metres.
-    private static double UnitAt(Arguments request, int at) => request.Text(at).ToUpperInvariant() switch
+    private static double UnitAt(Arguments request, int at) => request.GetString(at).ToUpperInvariant() switch
     {
         "M" => 1,
         "KM" => 1_000,
@@ -162,5 +163,5 @@ internal static class GeoCommands
 
     /// <summary>A member near a place.</summary>
     /// <param name="Distance">In metres.</param>
-    private readonly record struct Found(Scored Member, GeoPoint Point, double Distance);
+    private readonly record struct Found(ScoredMember Member, GeoPoint Point, double Distance);
 }

@@ -1,5 +1,6 @@
 using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Commands.Strings;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
@@ -11,7 +12,7 @@ internal static class HashCommands
 {
     private const int RandomMax = 100_000;
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("hget", 3, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Get(request[2].Span)),
         new("hmget", -3, StringCommands.Reads, 1, (keys, request) =>
@@ -24,7 +25,7 @@ internal static class HashCommands
         new("hgetall", 2, "readonly", 1, (keys, request) =>
             Tell(keys, request, static field => [field.Element, field.Value]).As(ReplyKind.Map)),
         new("hscan", -3, "readonly", 1, (keys, request) =>
-            ScanRequest.Scan(() => Find(keys, request)?.Rows, request, static (field, value) => [field, value])),
+            ScanRequest.Scan(() => Find(keys, request)?.Collection, request, static (field, value) => [field, value])),
         new("hrandfield", -2, "readonly", 1, (keys, request) =>
             Pick(request, Fields(keys, request).Select(field => (field.Element, (Reply)field.Value)), "WITHVALUES"u8)),
         new("hset", -4, StringCommands.Writes, 1, (keys, request) => Set(keys, request)),
@@ -40,12 +41,12 @@ internal static class HashCommands
         new("hincrbyfloat", 4, StringCommands.Writes, 1, AddFraction),
     ];
 
-    private static HashValue? Find(Transaction keys, Arguments request) => HashValue.Find(keys, request[1]);
+    private static RedisHash? Find(Transaction keys, Arguments request) => RedisHash.Find(keys, request[1]);
 
-    private static HashValue FindOrMake(Transaction keys, Arguments request) => HashValue.FindOrMake(keys, request[1]);
+    private static RedisHash FindOrMake(Transaction keys, Arguments request) => RedisHash.FindOrCreate(keys, request[1]);
 
     private static IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Fields(Transaction keys, Arguments request) =>
-        Find(keys, request)?.Rows.Elements() ?? [];
+        Find(keys, request)?.Collection.Elements() ?? [];
 
     private static Reply Tell(
         Transaction keys, Arguments request, Func<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value), Reply[]> tell) =>
@@ -53,7 +54,7 @@ internal static class HashCommands
 
     private static long Set(Transaction keys, Arguments request)
     {
-        CommandException.ThrowIfMiscounted(request.Count % 2 != 0, request);
+        CommandException.ThrowIfWrongArity(request.Count % 2 != 0, request);
         var hash = FindOrMake(keys, request);
         return Enumerable.Range(1, (request.Count / 2) - 1).Count(i => hash.Put(request[2 * i].Span, request[(2 * i) + 1]));
     }
@@ -66,9 +67,9 @@ internal static class HashCommands
 
     private static Reply Add(Transaction keys, Arguments request)
     {
-        var (by, hash) = (request.Integer(3), FindOrMake(keys, request));
+        var (by, hash) = (request.GetInteger(3), FindOrMake(keys, request));
         var sum = StringCommands.AddIntegers(hash.Get(request[2].Span), by, "ERR hash value is not an integer");
-        hash.Put(request[2].Span, Encoding.ASCII.GetBytes($"{sum}"), hash.EndOf(request[2].Span));
+        hash.Put(request[2].Span, Encoding.ASCII.GetBytes($"{sum}"), hash.GetExpiry(request[2].Span));
         return sum;
     }
 
@@ -77,7 +78,7 @@ internal static class HashCommands
         var hash = FindOrMake(keys, request);
         var sum = StringCommands.AddFractions(
             hash.Get(request[2].Span), request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
-        hash.Put(request[2].Span, sum, hash.EndOf(request[2].Span));
+        hash.Put(request[2].Span, sum, hash.GetExpiry(request[2].Span));
         return sum;
     }
 
@@ -94,7 +95,7 @@ internal static class HashCommands
             return all.Length > 0 ? all[Random.Shared.Next(all.Length)].Element : Reply.Null;
         }
 
-        var count = request.Integer(2);
+        var count = request.GetInteger(2);
         CommandException.ThrowIf(count is < -RandomMax or > long.MaxValue / 2, "ERR value is out of range");
         if (count > 0)
         {

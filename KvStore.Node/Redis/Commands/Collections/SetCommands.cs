@@ -1,5 +1,6 @@
 using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Commands.Strings;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
@@ -11,7 +12,7 @@ internal static class SetCommands
 {
     private const int RepeatedMax = 100_000;
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("sadd", -3, StringCommands.Writes, 1, Add),
         new("srem", -3, "write fast", 1, Remove),
@@ -24,20 +25,20 @@ internal static class SetCommands
         new("srandmember", -2, "readonly", 1, Pick),
         new("smove", 4, "write fast", 2, Move),
         new("sscan", -3, "readonly", 1, (keys, request) =>
-            ScanRequest.Scan(() => Find(keys, request)?.Rows, request, static (member, _) => [member], MemberSet.MemberPrefix)),
+            ScanRequest.Scan(() => Find(keys, request)?.Collection, request, static (member, _) => [member], RedisSet.MemberPrefix)),
     ];
 
-    private static MemberSet? Find(Transaction keys, Arguments request) => MemberSet.Find(keys, request[1]);
+    private static RedisSet? Find(Transaction keys, Arguments request) => RedisSet.Find(keys, request[1]);
 
-    private static Reply Has(MemberSet? set, ReadOnlyMemory<byte> member) => set?.Contains(member.Span) == true ? 1 : 0;
+    private static Reply Has(RedisSet? set, ReadOnlyMemory<byte> member) => set?.Contains(member.Span) == true ? 1 : 0;
 
     /// <summary>Replies with members as a set.</summary>
-    public static Reply ReplyOf(IEnumerable<Scored> members) =>
+    public static Reply ReplyOf(IEnumerable<ScoredMember> members) =>
         Reply.Array(members.Select(member => (Reply)member.Member)).As(ReplyKind.Set);
 
     private static Reply Add(Transaction keys, Arguments request)
     {
-        var set = MemberSet.FindOrMake(keys, request[1]);
+        var set = RedisSet.FindOrCreate(keys, request[1]);
         return request.Rest.Skip(1).Count(set.Add);
     }
 
@@ -54,23 +55,23 @@ internal static class SetCommands
             return 0;
         }
 
-        var (to, isSame) = (MemberSet.Find(keys, request[2]), request[1].Span.SequenceEqual(request[2].Span));
+        var (to, isSame) = (RedisSet.Find(keys, request[2]), request[1].Span.SequenceEqual(request[2].Span));
         if (isSame || !from.Contains(request[3].Span))
         {
             return Has(from, request[3]);
         }
 
         from.Remove(request[3].Span);
-        (to ?? MemberSet.FindOrMake(keys, request[2])).Add(request[3]);
+        (to ?? RedisSet.FindOrCreate(keys, request[2])).Add(request[3]);
         return 1;
     }
 
     private static Reply Pop(Transaction keys, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var (count, set) = (request.Count == 3 ? request.Integer(2, CommandException.NotPositive, min: 0) : 1, Find(keys, request));
-        var picked = set?.Pick(count) ?? [];
-        var reply = request.Count == 3 ? ReplyOf(picked.Select(member => new Scored(member, 1)))
+        var (count, set) = (request.Count == 3 ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1, Find(keys, request));
+        var picked = set?.GetRandomMembers(count) ?? [];
+        var reply = request.Count == 3 ? ReplyOf(picked.Select(member => new ScoredMember(member, 1)))
             : picked.Count == 0 ? Reply.Null
             : picked[0];
         if (reply.Kind != ReplyKind.Error && picked.Count == set?.Count)
@@ -92,13 +93,13 @@ internal static class SetCommands
         var set = Find(keys, request);
         if (request.Count == 2)
         {
-            return set?.PickOne();
+            return set?.GetRandomMember();
         }
 
         // Below zero one may come several times.
-        var count = request.Integer(2);
+        var count = request.GetInteger(2);
         CommandException.ThrowIf(count < -RepeatedMax, "ERR value is out of range");
-        return Reply.Array((set is null ? [] : count >= 0 ? set.Pick(count) : Enumerable.Range(0, (int)-count).Select(_ => set.PickOne()))
+        return Reply.Array((set is null ? [] : count >= 0 ? set.GetRandomMembers(count) : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember()))
             .Select(member => (Reply)member));
     }
 }

@@ -1,5 +1,6 @@
 using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Commands.Strings;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -10,15 +11,15 @@ namespace KvStore.Node.Redis.Commands.Collections;
 /// <summary>The commands for sorted sets.</summary>
 internal static class SortedSetCommands
 {
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("zadd", -4, StringCommands.Writes, 1, Add),
         new("zincrby", 4, StringCommands.Writes, 1, (keys, request) => AddOne(keys, request, 2, options: default)),
         new("zrem", -3, "write fast", 1, Remove),
-        new("zscore", 3, StringCommands.Reads, 1, (keys, request) => ReplyOf(Find(keys, request)?.ScoreOf(request[2].Span))),
+        new("zscore", 3, StringCommands.Reads, 1, (keys, request) => ReplyOf(Find(keys, request)?.GetScore(request[2].Span))),
         new("zmscore", -3, StringCommands.Reads, 1, (keys, request) =>
             Find(keys, request) is var set
-                ? Reply.Array(request.Rest.Skip(1).Select(member => ReplyOf(set?.ScoreOf(member.Span)))) : default),
+                ? Reply.Array(request.Rest.Skip(1).Select(member => ReplyOf(set?.GetScore(member.Span)))) : default),
         new("zcard", 2, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Count ?? 0),
         new("zrank", -3, StringCommands.Reads, 1, (keys, request) => PlaceOf(keys, request, isReverse: false)),
         new("zrevrank", -3, StringCommands.Reads, 1, (keys, request) => PlaceOf(keys, request, isReverse: true)),
@@ -38,32 +39,32 @@ internal static class SortedSetCommands
         new("zpopmax", -2, "write fast", 1, (keys, request) => Pop(keys, request, isReverse: true)),
         new("zmpop", -4, "write movablekeys", 2, (keys, request) => PopSome(keys, request, keysAt: 1)) { FirstKey = 2 },
         new BlockingCommand("bzpopmin", -3, $"{ListCommands.Waits} fast", -2, (keys, request) => PopFirst(keys, request, isReverse: false),
-            static request => KeyWait.OfKeys(ValueKind.SortedSet, request)),
+            static request => KeyWait.ForKeys(DataType.SortedSet, request)),
         new BlockingCommand("bzpopmax", -3, $"{ListCommands.Waits} fast", -2, (keys, request) => PopFirst(keys, request, isReverse: true),
-            static request => KeyWait.OfKeys(ValueKind.SortedSet, request)),
+            static request => KeyWait.ForKeys(DataType.SortedSet, request)),
         new BlockingCommand("bzmpop", -5, $"{ListCommands.Waits} movablekeys", 3, (keys, request) => PopSome(keys, request, keysAt: 2),
-            static request => KeyWait.OfCountedKeys(ValueKind.SortedSet, request)) { FirstKey = 3 },
+            static request => KeyWait.ForCountedKeys(DataType.SortedSet, request)) { FirstKey = 3 },
         new("zrandmember", -2, "readonly", 1, (keys, request) =>
             HashCommands.Pick(
                 request, (Find(keys, request)?.Members() ?? []).Select(one => (one.Member, ReplyOf(one.Score))), "WITHSCORES"u8)),
         new("zscan", -3, "readonly", 1, (keys, request) =>
             ScanRequest.Scan(
-                () => Find(keys, request)?.Rows, request, static (member, score) => [member, Score.Format(Score.Read(score.Span))],
-                SortedSet.MemberPrefix)),
+                () => Find(keys, request)?.Collection, request, static (member, score) => [member, Score.Format(Score.Read(score.Span))],
+                RedisSortedSet.MemberPrefix)),
     ];
 
     /// <summary>Replies with members, and with their scores if a client asks for them.</summary>
-    public static Reply ReplyOf(IEnumerable<Scored> members, bool withScores) =>
+    public static Reply ReplyOf(IEnumerable<ScoredMember> members, bool withScores) =>
         withScores ? Reply.Array(members.SelectMany(member => new[] { member.Member, ReplyOf(member.Score) })).As(ReplyKind.Pairs)
             : Reply.Array(members.Select(member => (Reply)member.Member));
 
-    public static double ScoreAt(Arguments request, int at, string fault = CommandException.NoFloat) =>
+    public static double ScoreAt(Arguments request, int at, string fault = CommandException.NotAFloat) =>
         Score.TryParse(request[at].Span, out var score) ? score : throw new CommandException(fault);
 
     /// <summary>Adds members, or gives them other scores.</summary>
-    public static Reply AddAll(Transaction keys, ReadOnlyMemory<byte> key, List<Scored> members, RequestOptions options)
+    public static Reply AddAll(Transaction keys, ReadOnlyMemory<byte> key, List<ScoredMember> members, RequestOptions options)
     {
-        var set = SortedSet.FindOrMake(keys, key);
+        var set = RedisSortedSet.FindOrCreate(keys, key);
         var before = set.Count;
         var changed = members.Count(member =>
             Put(set, member.Member.Span, member.Score, options) is (var old, { } score) && score != old);
@@ -71,22 +72,22 @@ internal static class SortedSetCommands
     }
 
     /// <summary>Puts members under a key, in place of what it holds.</summary>
-    public static Reply Store(Transaction keys, ReadOnlyMemory<byte> key, List<Scored> members)
+    public static Reply Store(Transaction keys, ReadOnlyMemory<byte> key, List<ScoredMember> members)
     {
         keys.Delete(key);
-        var set = SortedSet.FindOrMake(keys, key);
-        members.ForEach(member => set.Put(member.Member.Span, member.Score, old: null));
+        var set = RedisSortedSet.FindOrCreate(keys, key);
+        members.ForEach(member => set.Put(member.Member.Span, member.Score, oldScore: null));
         return members.Count;
     }
 
     private static Reply ReplyOf(double? score) => score is { } number ? Reply.Double(Score.Format(number)) : Reply.Null;
 
-    private static SortedSet? Find(Transaction keys, Arguments request) => SortedSet.Find(keys, request[1]);
+    private static RedisSortedSet? Find(Transaction keys, Arguments request) => RedisSortedSet.Find(keys, request[1]);
 
     private static Reply Add(Transaction keys, Arguments request)
     {
         var options = new RequestOptions(request, 2, "NX", "XX", "GT", "LT", "CH", "INCR");
-        var (at, isNew, isGreater, isLess) = (options.Next, options.Has("NX"), options.Has("GT"), options.Has("LT"));
+        var (at, isNew, isGreater, isLess) = (options.NextIndex, options.Has("NX"), options.Has("GT"), options.Has("LT"));
         CommandException.ThrowIf(at == request.Count || (request.Count - at) % 2 != 0);
         CommandException.ThrowIf(isNew && options.Has("XX"), "ERR XX and NX options at the same time are not compatible");
         CommandException.ThrowIf(
@@ -97,21 +98,21 @@ internal static class SortedSetCommands
         return options.Has("INCR") ? AddOne(keys, request, at, options)
             : AddAll(keys, request[1], [.. Enumerable.Range(0, (request.Count - at) / 2).Select(MemberAt)], options);
 
-        Scored MemberAt(int i) => new(request[at + (2 * i) + 1], ScoreAt(request, at + (2 * i)));
+        ScoredMember MemberAt(int i) => new(request[at + (2 * i) + 1], ScoreAt(request, at + (2 * i)));
     }
 
     private static Reply AddOne(Transaction keys, Arguments request, int at, RequestOptions options)
     {
-        var (by, set) = (ScoreAt(request, at), SortedSet.FindOrMake(keys, request[1]));
+        var (by, set) = (ScoreAt(request, at), RedisSortedSet.FindOrCreate(keys, request[1]));
         var (_, score) = Put(set, request[at + 1].Span, by, options, isIncrement: true);
         return ReplyOf(score);
     }
 
     // The score before and afterwards; the second is null when the options forbid it.
     private static (double? Old, double? Score) Put(
-        SortedSet set, ReadOnlySpan<byte> member, double score, RequestOptions options, bool isIncrement = false)
+        RedisSortedSet set, ReadOnlySpan<byte> member, double score, RequestOptions options, bool isIncrement = false)
     {
-        var old = set.ScoreOf(member);
+        var old = set.GetScore(member);
         score += isIncrement ? old ?? 0 : 0;
         if (options.Has(old is null ? "XX" : "NX") || (options.Has("GT") && score <= old) || (options.Has("LT") && score >= old))
         {
@@ -130,18 +131,18 @@ internal static class SortedSetCommands
     private static Reply Remove(Transaction keys, Arguments request)
     {
         var set = Find(keys, request);
-        return request.Rest.Skip(1).Count(member => set?.Remove(member.Span, set.ScoreOf(member.Span)) == true);
+        return request.Rest.Skip(1).Count(member => set?.Remove(member.Span, set.GetScore(member.Span)) == true);
     }
 
     private static Reply PlaceOf(Transaction keys, Arguments request, bool isReverse)
     {
-        var (withScore, set) = (request.Options(3, "WITHSCORE").Has("WITHSCORE"), Find(keys, request));
-        return set?.PlaceOf(request[2].Span, isReverse) is not { } place ? withScore ? Reply.NullArray : Reply.Null
-            : withScore ? new[] { place, ReplyOf(set.ScoreOf(request[2].Span)) }
+        var (withScore, set) = (request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE"), Find(keys, request));
+        return set?.GetRank(request[2].Span, isReverse) is not { } place ? withScore ? Reply.NullArray : Reply.Null
+            : withScore ? new[] { place, ReplyOf(set.GetScore(request[2].Span)) }
             : place;
     }
 
-    private static IEnumerable<Scored> InRange(Transaction keys, Arguments request, RangeKind kind) =>
+    private static IEnumerable<ScoredMember> InRange(Transaction keys, Arguments request, RangeKind kind) =>
         RangeRequest.Parse(request, 2, kind).Find(Find(keys, request));
 
     private static Reply Range(Transaction keys, Arguments request, RangeKind? kind = null, bool isReverse = false)
@@ -154,7 +155,7 @@ internal static class SortedSetCommands
     {
         var range = RangeRequest.Parse(request, 3);
         CommandException.ThrowIf(range.WithScores);
-        return Store(keys, request[1], [.. range.Find(SortedSet.Find(keys, request[2]))]);
+        return Store(keys, request[1], [.. range.Find(RedisSortedSet.Find(keys, request[2]))]);
     }
 
     private static Reply RemoveRange(Transaction keys, Arguments request, RangeKind kind)
@@ -166,38 +167,38 @@ internal static class SortedSetCommands
     private static Reply Pop(Transaction keys, Arguments request, bool isReverse)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var count = request.Count == 3 ? request.Integer(2, CommandException.NotPositive, min: 0) : 1;
+        var count = request.Count == 3 ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
         var set = Find(keys, request);
-        var members = set?.Find(SortedSet.All, isReverse, count).ToList() ?? [];
+        var members = set?.Range(RedisSortedSet.All, isReverse, count).ToList() ?? [];
         var reply = ReplyOf(members, withScores: true);
         return RemoveAll(set, members, request.Count == 2 ? reply.Items! : reply); // One that was not counted is no pair.
     }
 
-    private static Reply PopFirst(Transaction keys, Arguments request, bool isReverse) => KeyWait.TakeFrom(
-        request.Rest.SkipLast(1), key => SortedSet.Find(keys, key), (key, set) =>
+    private static Reply PopFirst(Transaction keys, Arguments request, bool isReverse) => KeyWait.PopFromFirst(
+        request.Rest.SkipLast(1), key => RedisSortedSet.Find(keys, key), (key, set) =>
         {
-            var first = set.Find(SortedSet.All, isReverse, 1).First();
+            var first = set.Range(RedisSortedSet.All, isReverse, 1).First();
             return RemoveAll(set, [first], new[] { key, first.Member, ReplyOf(first.Score) });
         });
 
     private static Reply PopSome(Transaction keys, Arguments request, int keysAt)
     {
-        var names = request.Keys(keysAt, CommandException.NoKeys);
+        var names = request.GetKeys(keysAt, CommandException.InvalidNumKeys);
         var at = keysAt + names.Length + 1;
         CommandException.ThrowIf(at == request.Count);
         var isReverse = request.Is(at, "MAX"u8);
         CommandException.ThrowIf(!isReverse && !request.Is(at, "MIN"u8));
-        var count = request.Options(at + 1, "COUNT 1").Integer("COUNT", CommandException.NoCount, min: 1) ?? 1;
-        return KeyWait.TakeFrom(names, key => SortedSet.Find(keys, key), (key, set) =>
+        var count = request.ParseOptions(at + 1, "COUNT 1").GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
+        return KeyWait.PopFromFirst(names, key => RedisSortedSet.Find(keys, key), (key, set) =>
         {
-            var members = set.Find(SortedSet.All, isReverse, count).ToList();
+            var members = set.Range(RedisSortedSet.All, isReverse, count).ToList();
             var pairs = Reply.Array(members.Select(member => (Reply)new[] { member.Member, ReplyOf(member.Score) }));
             return RemoveAll(set, members, pairs.Kind == ReplyKind.Error ? pairs : new[] { key, pairs });
         });
     }
 
     // Unless the client cannot be told of them.
-    private static Reply RemoveAll(SortedSet? set, List<Scored> members, Reply reply)
+    private static Reply RemoveAll(RedisSortedSet? set, List<ScoredMember> members, Reply reply)
     {
         if (reply.Kind != ReplyKind.Error)
         {
@@ -218,19 +219,19 @@ internal enum RangeKind
 
 /// <summary>What <c>ZRANGE</c> and the like are told: two bounds, and options behind them.</summary>
 /// <param name="Find">Finds its members, which are read as they are asked for; none where there is no set.</param>
-internal sealed record RangeRequest(bool WithScores, Func<SortedSet?, IEnumerable<Scored>> Find)
+internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnumerable<ScoredMember>> Find)
 {
     /// <param name="boundsAt">Where the first bound stands.</param>
     /// <param name="kind">Null when an option may say it, and the direction.</param>
     /// <exception cref="CommandException">It is none.</exception>
     public static RangeRequest Parse(Arguments request, int boundsAt, RangeKind? kind = null, bool isReverse = false)
     {
-        var options = kind is null ? request.Options(boundsAt + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
-            : request.Options(boundsAt + 2, "WITHSCORES", "LIMIT 2");
-        var (withScores, limit) = (options.Has("WITHSCORES"), options.At("LIMIT"));
+        var options = kind is null ? request.ParseOptions(boundsAt + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
+            : request.ParseOptions(boundsAt + 2, "WITHSCORES", "LIMIT 2");
+        var (withScores, limit) = (options.Has("WITHSCORES"), options.ArgumentIndex("LIMIT"));
         isReverse |= options.Has("REV");
         kind ??= options.Has("BYLEX") ? RangeKind.Names : options.Has("BYSCORE") ? RangeKind.Scores : RangeKind.Places;
-        var (skipped, count) = limit > 0 ? (request.Integer(limit), request.Integer(limit + 1)) : (0, -1);
+        var (skipped, count) = limit > 0 ? (request.GetInteger(limit), request.GetInteger(limit + 1)) : (0, -1);
         CommandException.ThrowIf(
             count != -1 && kind == RangeKind.Places,
             "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
@@ -238,8 +239,8 @@ internal sealed record RangeRequest(bool WithScores, Func<SortedSet?, IEnumerabl
             withScores && kind == RangeKind.Names, "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
         if (kind == RangeKind.Places)
         {
-            var (first, last) = (request.Integer(boundsAt), request.Integer(boundsAt + 1));
-            return new(withScores, set => set?.FindPlaces(first, last, isReverse) ?? []);
+            var (first, last) = (request.GetInteger(boundsAt), request.GetInteger(boundsAt + 1));
+            return new(withScores, set => set?.RangeByRank(first, last, isReverse) ?? []);
         }
 
         // Backwards the greater one comes first.
@@ -247,7 +248,7 @@ internal sealed record RangeRequest(bool WithScores, Func<SortedSet?, IEnumerabl
         var range = new MemberRange(BorderOf(from.Span, kind.Value, isEnd: false), BorderOf(to.Span, kind.Value, isEnd: true));
         var end = count < 0 || skipped > long.MaxValue - count ? long.MaxValue : skipped + count;
         return new(withScores, set =>
-            skipped < 0 ? [] : set?.Find(range, isReverse, end).Skip((int)Math.Min(skipped, int.MaxValue)) ?? []);
+            skipped < 0 ? [] : set?.Range(range, isReverse, end).Skip((int)Math.Min(skipped, int.MaxValue)) ?? []);
     }
 
     private static byte[] BorderOf(ReadOnlySpan<byte> text, RangeKind kind, bool isEnd)
@@ -255,12 +256,12 @@ internal sealed record RangeRequest(bool WithScores, Func<SortedSet?, IEnumerabl
         var isOpen = text is [(byte)'(', ..];
         if (kind == RangeKind.Scores)
         {
-            return Score.TryParse(isOpen ? text[1..] : text, out var score) ? SortedSet.BorderOf(score, isBehind: isOpen != isEnd)
+            return Score.TryParse(isOpen ? text[1..] : text, out var score) ? RedisSortedSet.ScoreBound(score, isAfter: isOpen != isEnd)
                 : throw new CommandException("ERR min or max is not a float");
         }
 
-        return isOpen || text is [(byte)'[', ..] ? SortedSet.BorderOf(text[1..], isBehind: isOpen != isEnd)
-            : text is [(byte)'-'] or [(byte)'+'] ? SortedSet.BorderOfAll(isBehind: text[0] == '+')
+        return isOpen || text is [(byte)'[', ..] ? RedisSortedSet.LexBound(text[1..], isAfter: isOpen != isEnd)
+            : text is [(byte)'-'] or [(byte)'+'] ? RedisSortedSet.InfiniteLexBound(isAfter: text[0] == '+')
             : throw new CommandException("ERR min or max not valid string range item");
     }
 }

@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
 using KvStore.Storage;
@@ -11,19 +12,19 @@ namespace KvStore.Node.Redis.Commands.Keys;
 internal static class DumpCommands
 {
     private const int DumpedMax = 60 << 20; // The longest reply has 64 MiB.
-    public const int RestoredMax = 8 << 20;
+    public const int MaxRestorePayloadBytes = 8 << 20;
     private const int BytesInStep = 64;
     private const int NameBytesMax = short.MaxValue; // Of a group of consumers, or one of them.
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("dump", 2, "readonly", 1, Dump),
-        new("restore", -4, "write denyoom", 1, Restore) { ArgumentBytesMax = RestoredMax },
+        new("restore", -4, "write denyoom", 1, Restore) { MaxArgumentBytes = MaxRestorePayloadBytes },
     ];
 
     private static Reply Dump(Transaction keys, Arguments request)
     {
-        if (StoredValue.Find(keys, request[1]) is not { } value)
+        if (RdbConverter.Dump(keys, request[1]) is not { } value)
         {
             return Reply.Null;
         }
@@ -35,31 +36,31 @@ internal static class DumpCommands
 
     private static Reply Restore(Transaction keys, Arguments request)
     {
-        var options = request.Options(4, "REPLACE", "ABSTTL", "IDLETIME 1", "FREQ 1");
-        options.Integer("IDLETIME", "ERR Invalid IDLETIME value, must be >= 0", min: 0);
-        CommandException.ThrowIf(options.Integer("FREQ") is < 0 or > 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
+        var options = request.ParseOptions(4, "REPLACE", "ABSTTL", "IDLETIME 1", "FREQ 1");
+        options.GetInteger("IDLETIME", "ERR Invalid IDLETIME value, must be >= 0", min: 0);
+        CommandException.ThrowIf(options.GetInteger("FREQ") is < 0 or > 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
         var (key, payload) = (request[1], request[3]);
         CommandException.ThrowIf(
             !options.Has("REPLACE") && keys.Read(key.Span).Value is not null, "BUSYKEY Target key name already exists.");
-        var ttlMs = request.Integer(2);
+        var ttlMs = request.GetInteger(2);
         CommandException.ThrowIf(ttlMs < 0, "ERR Invalid TTL value, must be >= 0");
-        var isOld = OldPayload.IsOne(payload.Span);
-        CommandException.ThrowIf(!isOld && !RdbPayload.IsWhole(payload.Span), CommandException.BadPayload);
+        var isOld = LegacyDumpPayload.IsOne(payload.Span);
+        CommandException.ThrowIf(!isOld && !RdbPayload.HasValidChecksum(payload.Span), CommandException.BadPayload);
         keys.Steps += payload.Length / BytesInStep;
-        var endsAtMs = ttlMs == 0 || options.Has("ABSTTL") ? ttlMs : ValueEnd.Milliseconds.Read(keys, request, 2);
+        var endsAtMs = ttlMs == 0 || options.Has("ABSTTL") ? ttlMs : ExpiryFormat.Milliseconds.Read(keys, request, 2);
         var value = isOld ? null : Read(payload);
         keys.Steps += value is null ? 0 : value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
-        if (endsAtMs > 0 && endsAtMs <= keys.BeganAtMs)
+        if (endsAtMs > 0 && endsAtMs <= keys.StartTimeMs)
         {
             keys.Delete(key);
         }
         else if (value is null)
         {
-            OldPayload.Restore(keys, key, payload.Span, endsAtMs);
+            LegacyDumpPayload.Restore(keys, key, payload.Span, endsAtMs);
         }
         else
         {
-            StoredValue.Put(keys, key, value, endsAtMs);
+            RdbConverter.Restore(keys, key, value, endsAtMs);
         }
 
         return Reply.Ok;
@@ -69,12 +70,12 @@ internal static class DumpCommands
     {
         try
         {
-            var value = RdbPayload.Read(payload, Transaction.WrittenBytesMax);
-            var isLong = value.Elements.Exists(element => Math.Max(element.Name.Length, element.Value.Length) > Limits.ValueBytesMax)
-                || value.Stream?.Entries.Exists(entry => entry.Entry.CalculateSize() > Limits.ValueBytesMax) == true
+            var value = RdbPayload.Read(payload, Transaction.MaxWrittenBytes);
+            var isLong = value.Elements.Exists(element => Math.Max(element.Name.Length, element.Value.Length) > Limits.MaxValueBytes)
+                || value.Stream?.Entries.Exists(entry => entry.Entry.CalculateSize() > Limits.MaxValueBytes) == true
                 || value.Stream?.Groups.Exists(group =>
                     group.Consumers.Exists(consumer => consumer.Name.Length > NameBytesMax) || group.Name.Length > NameBytesMax) == true;
-            return isLong ? throw new CommandException(CommandException.TooLong) : value;
+            return isLong ? throw new CommandException(CommandException.StringTooLong) : value;
         }
         catch (RdbException e)
         {
@@ -87,7 +88,7 @@ internal static class DumpCommands
 /// What <c>DUMP</c> gave up to version 1.0: the rows that a value stands in, the first of them that under its key, and behind them a
 /// version (8 bits) and the XxHash3 of all that (64 bits).
 /// </summary>
-internal static class OldPayload
+internal static class LegacyDumpPayload
 {
     private const byte Version = 1;
     private const int HashBytes = sizeof(ulong);
@@ -97,16 +98,16 @@ internal static class OldPayload
 
     public static void Restore(Transaction keys, ReadOnlyMemory<byte> key, ReadOnlySpan<byte> payload, long endsAtMs)
     {
-        var rows = SnapshotPart.Parser.ParseFrom(payload[..^(HashBytes + 1)]).Rows;
-        if (rows[0].Kind == ValueKind.String)
+        var rows = SnapshotChunk.Parser.ParseFrom(payload[..^(HashBytes + 1)]).Rows;
+        if (rows[0].Type == DataType.String)
         {
             keys.Put(key, rows[0].Value.Memory, endsAtMs);
             return;
         }
 
-        var collection = Collection.Make(keys, key, rows[0].Kind, endsAtMs);
-        collection.Head.MergeFrom(rows[0].Value); // It has no id, so that of the new one stays.
-        collection.MarkChanged();
+        var collection = StoredCollection.Create(keys, key, rows[0].Type, endsAtMs);
+        collection.Metadata.MergeFrom(rows[0].Value); // It has no id, so that of the new one stays.
+        collection.MarkModified();
         foreach (var row in rows.Skip(1))
         {
             collection.PutRow(row.Key.Span, row.Value.Memory);

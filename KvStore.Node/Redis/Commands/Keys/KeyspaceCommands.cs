@@ -1,5 +1,6 @@
 using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -14,13 +15,13 @@ internal static class KeyspaceCommands
 
     public static Command[] All { get; } =
     [
-        new KeyspaceCommand("dbsize", 1, static (keys, _) => keys.Keys().LongCount(), "readonly fast"),
+        new KeyspaceCommand("dbsize", 1, static (keys, _) => keys.ScanKeys().LongCount(), "readonly fast"),
         new KeyspaceCommand("randomkey", 1, static (keys, _) =>
-            keys.Keys().Select(row => (ReadOnlyMemory<byte>?)row.Key).MaxBy(_ => Random.Shared.Next())),
+            keys.ScanKeys().Select(row => (ReadOnlyMemory<byte>?)row.Key).MaxBy(_ => Random.Shared.Next())),
         new KeyspaceCommand("keys", 2, List),
         new KeyspaceCommand("scan", -2, Scan),
-        new SlowCommand("flushall", -1, "write", FlushAsync),
-        new SlowCommand("flushdb", -1, "write", FlushAsync),
+        new AsyncCommand("flushall", -1, "write", FlushAsync),
+        new AsyncCommand("flushdb", -1, "write", FlushAsync),
     ];
 
     private static Reply List(Transaction keys, Arguments request)
@@ -33,9 +34,9 @@ internal static class KeyspaceCommands
     private static Reply Scan(Transaction keys, Arguments request)
     {
         var scan = ScanRequest.Parse(request, cursorAt: 1);
-        var from = ScanCursor.Find(scan.Cursor, keys.Keys().Select(row => row.Key));
+        var from = ScanCursor.Find(scan.Cursor, keys.ScanKeys().Select(row => row.Key));
         return scan.Page(
-            KeysLike(keys, scan.Pattern, from).Select(row => (row.Key, row.Kind)),
+            KeysLike(keys, scan.Pattern, from).Select(row => (row.Key, row.Type)),
             (key, kind) => scan.Type is null || scan.Type == StringCommands.NameOf(kind) ? [key] : []);
     }
 
@@ -53,9 +54,9 @@ internal static class KeyspaceCommands
         do
         {
             deleted = [];
-            var deletion = new OpenCommand(connection, "flushall", isWrite: true, key: default, DeleteSome, request: default);
-            await deletion.BeginAsync();
-            reply = await deletion.ReplyAsync();
+            var deletion = new SubmittedCommand(connection, "flushall", isWrite: true, key: default, DeleteSome, request: default);
+            await deletion.SubmitAsync();
+            reply = await deletion.GetReplyAsync();
             last = deleted.LastOrDefault();
         }
         while (deleted.Count == FlushedMax && reply.Kind != ReplyKind.Error);
@@ -64,7 +65,7 @@ internal static class KeyspaceCommands
 
         Reply DeleteSome(Transaction keys, Arguments request)
         {
-            deleted = [.. keys.Keys(last).Take(FlushedMax).Select(row => row.Key)];
+            deleted = [.. keys.ScanKeys(last).Take(FlushedMax).Select(row => row.Key)];
             deleted.ForEach(key => keys.Delete(key));
             return Reply.Ok;
         }
@@ -73,16 +74,16 @@ internal static class KeyspaceCommands
     // No more of them than the pattern needs.
     private static IEnumerable<StateRow> KeysLike(Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> from = default)
     {
-        var prefix = Glob.PrefixOf(pattern);
-        return keys.Keys(from.Span.SequenceCompareTo(prefix.Span) > 0 ? from : prefix)
+        var prefix = Glob.GetLiteralPrefix(pattern);
+        return keys.ScanKeys(from.Span.SequenceCompareTo(prefix.Span) > 0 ? from : prefix)
             .TakeWhile(row => row.Key.Span.StartsWith(prefix.Span));
     }
 }
 
 /// <summary>A command that reads many keys, and names none. It sees what the client has written before.</summary>
-internal sealed record KeyspaceCommand(string Name, int Arity, KeysFunction Run, string Flags = "readonly")
-    : KeysCommand(Name, Arity, Flags, LastKey: 0, Run)
+internal sealed record KeyspaceCommand(string Name, int Arity, DataHandler Run, string Flags = "readonly")
+    : DataCommand(Name, Arity, Flags, LastKey: 0, Run)
 {
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
-        connection.AnswerAsync((connection, request) => connection.ReadTogetherAsync(Run, request), request);
+        connection.AnswerAsync((connection, request) => connection.ReadConsistentAsync(Run, request), request);
 }

@@ -15,24 +15,24 @@ internal readonly record struct ScanRequest(long Cursor, ReadOnlyMemory<byte> Pa
     public static ScanRequest Parse(Arguments request, int cursorAt)
     {
         var cursor = CursorAt(request, cursorAt);
-        var options = request.Options(cursorAt + 1, "MATCH 1", "COUNT 1", "TYPE 1", "NOVALUES");
-        var count = options.Integer("COUNT") ?? 10;
+        var options = request.ParseOptions(cursorAt + 1, "MATCH 1", "COUNT 1", "TYPE 1", "NOVALUES");
+        var count = options.GetInteger("COUNT") ?? 10;
         CommandException.ThrowIf(count < 1 || (options.Has("TYPE") && cursorAt != 1)); // Elements have no type.
         CommandException.ThrowIf(
             options.Has("NOVALUES") && !request.Is(0, "HSCAN"u8), "ERR NOVALUES option can only be used in HSCAN");
         return new(
-            cursor, options["MATCH"] ?? "*"u8.ToArray(), (int)Math.Min(count, CountMax), options.Text("TYPE")?.ToLowerInvariant(),
+            cursor, options["MATCH"] ?? "*"u8.ToArray(), (int)Math.Min(count, CountMax), options.GetString("TYPE")?.ToLowerInvariant(),
             options.Has("NOVALUES"));
     }
 
-    private static long CursorAt(Arguments request, int at) => request.Integer(at, ScanCursor.Invalid, min: 0);
+    private static long CursorAt(Arguments request, int at) => request.GetInteger(at, ScanCursor.Invalid, min: 0);
 
     /// <summary>Carries it out on the elements of a collection.</summary>
     /// <param name="find">Finds the collection; null for none.</param>
     /// <param name="tell">What the client is told of an element and its value.</param>
     /// <param name="prefix">Those elements alone whose names begin so; it is no part of what the client knows.</param>
     public static Reply Scan(
-        Func<Collection?> find, Arguments request, Func<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>, Reply[]> tell,
+        Func<StoredCollection?> find, Arguments request, Func<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>, Reply[]> tell,
         ReadOnlyMemory<byte> prefix = default)
     {
         CursorAt(request, 2);

@@ -1,4 +1,4 @@
-using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -13,7 +13,7 @@ internal static class SortCommands
 
     private static readonly string[] Words = ["ASC", "DESC", "ALPHA", "LIMIT 2", "BY 1", "GET 1", "STORE 1"];
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("sort", -2, "write denyoom movablekeys", 1, (keys, request) => Sort(keys, request, mayStore: true))
         {
@@ -24,20 +24,20 @@ internal static class SortCommands
 
     private static Reply Sort(Transaction keys, Arguments request, bool mayStore)
     {
-        var options = request.Options(2, Words);
+        var options = request.ParseOptions(2, Words);
         CommandException.ThrowIf(options.Has("STORE") && !mayStore);
-        CommandException.ThrowIfNoKey((options["STORE"] ?? request[1]).Span);
-        var (from, count) = options.At("LIMIT") is > 0 and var limit ? (request.Integer(limit), request.Integer(limit + 1)) : (0, -1);
-        var (by, isDescending) = (options["BY"], options.At("DESC") > options.At("ASC"));
+        CommandException.ThrowIfInvalidKey((options["STORE"] ?? request[1]).Span);
+        var (from, count) = options.ArgumentIndex("LIMIT") is > 0 and var limit ? (request.GetInteger(limit), request.GetInteger(limit + 1)) : (0, -1);
+        var (by, isDescending) = (options["BY"], options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC"));
         var patterns = options.All.Where(option => option.Word == "GET").Select(option => request[option.At]).ToList();
 
         var isInOrder = by is { } pattern && !pattern.Span.Contains((byte)'*'); // Who wants them so names a pattern that is none.
-        var isLimited = Login.Of(keys)?.User?.CanReadAllKeys == false; // Nobody knows which keys the patterns are.
+        var isLimited = AclSession.Of(keys)?.User?.CanReadAllKeys == false; // Nobody knows which keys the patterns are.
         CommandException.ThrowIf(
             isLimited && ((by is not null && !isInOrder) || patterns.Count > 0),
             $"ERR {(by is null || isInOrder ? "GET" : "BY")} option of SORT denied due to insufficient ACL permissions.");
 
-        var elements = Elements.Of(keys, request[1], isReverse: isDescending).ToList();
+        var elements = CollectionElements.Enumerate(keys, request[1], isReverse: isDescending).ToList();
         var lookUps = (long)elements.Count * (patterns.Count + (by is null ? 0 : 1));
         CommandException.ThrowIf(lookUps > LookUpsMax, $"ERR SORT looks up at most {LookUpsMax} values: sort fewer elements");
         keys.Steps += lookUps;
@@ -54,7 +54,7 @@ internal static class SortCommands
 
         var values = shown.Select(value => value ?? default).ToList(); // The target may be among what is read.
         keys.Delete(target);
-        var list = ListValue.FindOrMake(keys, target);
+        var list = RedisList.FindOrCreate(keys, target);
         values.ForEach(value => list.Push(value, isLeft: false));
         return values.Count;
     }
@@ -66,12 +66,12 @@ internal static class SortCommands
         var sorted = isDescending ? weighed.OrderByDescending(one => one.Weight) : weighed.OrderBy(one => one.Weight);
         return [.. sorted.Select(one => one.Element)];
 
-        Scored WeightOf(ReadOnlyMemory<byte> element)
+        ScoredMember WeightOf(ReadOnlyMemory<byte> element)
         {
             var weight = by is { } pattern ? LookUp(keys, pattern, element) : element;
-            return isText ? new Scored(weight ?? default, 0)
-                : weight is not { } text ? new Scored(element, 0)
-                : Score.TryParse(text.Span, out var number) ? new Scored(element, number)
+            return isText ? new ScoredMember(weight ?? default, 0)
+                : weight is not { } text ? new ScoredMember(element, 0)
+                : Score.TryParse(text.Span, out var number) ? new ScoredMember(element, number)
                 : throw new CommandException("ERR One or more scores can't be converted into double");
         }
     }
@@ -89,10 +89,10 @@ internal static class SortCommands
         var arrow = text[star..].IndexOf("->"u8);
         var hasField = arrow > 0 && star + arrow + 2 < text.Length;
         byte[] key = [.. text[..star], .. element.Span, .. text[(star + 1)..(hasField ? star + arrow : text.Length)]];
-        return !Limits.IsKey(key) ? null
-            : keys.Read(key) is not { Value: { } value, Kind: var kind } ? null
-            : kind == ValueKind.Hash && hasField ? Collection.Find(keys, key, kind)!.Get(text[(star + arrow + 2)..])
-            : kind == ValueKind.String && !hasField ? value
+        return !Limits.IsValidKey(key) ? null
+            : keys.Read(key) is not { Value: { } value, Type: var kind } ? null
+            : kind == DataType.Hash && hasField ? StoredCollection.Find(keys, key, kind)!.Get(text[(star + arrow + 2)..])
+            : kind == DataType.String && !hasField ? value
             : (ReadOnlyMemory<byte>?)null;
     }
 }

@@ -23,27 +23,27 @@ internal static class FunctionCommands
         new("function", -2, "write noscript", Manage)
         {
             Questions = ["LIST", "STATS", "DUMP"],
-            ArgumentBytesMax = DumpCommands.RestoredMax,
+            MaxArgumentBytes = DumpCommands.MaxRestorePayloadBytes,
         },
     ];
 
     private static Reply Call(Transaction keys, Arguments request, bool isReadOnly)
     {
         var keyCount = ScriptCommands.KeyCountOf(request, "ERR Bad number of keys provided");
-        var source = Libraries.FindByFunction(keys, request.Text(1)) ?? throw new CommandException("ERR Function not found");
+        var source = FunctionLibraries.FindByFunction(keys, request.GetString(1)) ?? throw new CommandException("ERR Function not found");
         return ScriptEngine.Run(
-            Script.Get(source.Span, keys, isLibrary: true), ScriptCommands.Execute, keys, request, keyCount, isReadOnly, request.Text(1));
+            Script.GetOrCompile(source.Span, keys, isLibrary: true), ScriptCommands.Execute, keys, request, keyCount, isReadOnly, request.GetString(1));
     }
 
-    private static Reply Manage(Transaction keys, Arguments request) => (request.Text(1).ToUpperInvariant(), request.Count) switch
+    private static Reply Manage(Transaction keys, Arguments request) => (request.GetString(1).ToUpperInvariant(), request.Count) switch
     {
-        ("LOAD", 3) => Libraries.Add(keys, [request[2]], replaces: false)[0],
-        ("LOAD", 4) when request.Is(2, "REPLACE"u8) => Libraries.Add(keys, [request[3]], replaces: true)[0],
-        ("LOAD", > 3) => Reply.Error($"ERR Unknown option given: {request.Text(2)}"),
-        ("DELETE", 3) => Libraries.Delete(keys, request.Text(2)) ? Reply.Ok : Reply.Error("ERR Library not found"),
+        ("LOAD", 3) => FunctionLibraries.Add(keys, [request[2]], replaces: false)[0],
+        ("LOAD", 4) when request.Is(2, "REPLACE"u8) => FunctionLibraries.Add(keys, [request[3]], replaces: true)[0],
+        ("LOAD", > 3) => Reply.Error($"ERR Unknown option given: {request.GetString(2)}"),
+        ("DELETE", 3) => FunctionLibraries.Delete(keys, request.GetString(2)) ? Reply.Ok : Reply.Error("ERR Library not found"),
         ("FLUSH", 2 or 3) => Flush(keys, request),
         ("LIST", _) => List(keys, request),
-        ("DUMP", 2) => RdbPayload.WriteLibraries(Libraries.All(keys).Select(library => library.Source)),
+        ("DUMP", 2) => RdbPayload.WriteLibraries(FunctionLibraries.All(keys).Select(library => library.Source)),
         ("RESTORE", 3 or 4) => Restore(keys, request),
         ("STATS", 2) => Count(keys),
         ("KILL", 2) => ScriptCommands.NotBusy,
@@ -55,41 +55,41 @@ internal static class FunctionCommands
         CommandException.ThrowIf(
             request.Count == 3 && !request.Is(2, "ASYNC"u8) && !request.Is(2, "SYNC"u8),
             "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-        Libraries.Clear(keys);
+        FunctionLibraries.Clear(keys);
         return Reply.Ok;
     }
 
     private static Reply List(Transaction keys, Arguments request)
     {
         var options = new RequestOptions(request, 2, "LIBRARYNAME 1", "WITHCODE");
-        if (options.Next < request.Count)
+        if (options.NextIndex < request.Count)
         {
-            throw new CommandException($"ERR Unknown argument {request.Text(options.Next)}");
+            throw new CommandException($"ERR Unknown argument {request.GetString(options.NextIndex)}");
         }
 
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
-        return Reply.Array(Libraries.All(keys).Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
+        return Reply.Array(FunctionLibraries.All(keys).Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
             .Select(library => Reply.Map([
                 "library_name", library.Name, "engine", "LUA", "functions", Describe(keys, library.Source),
                 .. options.Has("WITHCODE") ? ["library_code", library.Source] : Array.Empty<Reply>()])));
     }
 
     private static Reply Describe(Transaction keys, ReadOnlyMemory<byte> source) =>
-        ScriptEngine.Load(Script.Get(source.Span, keys, isLibrary: true), keys).Select(function => Reply.Map(
+        ScriptEngine.LoadLibrary(Script.GetOrCompile(source.Span, keys, isLibrary: true), keys).Select(function => Reply.Map(
             "name", function.Name, "description", function.Description is { } text ? text : Reply.Null,
             "flags", Reply.Set([.. function.Flags.Select(flag => Reply.Status(flag))]))).ToArray();
 
     private static Reply Restore(Transaction keys, Arguments request)
     {
-        var policy = request.Count == 4 ? request.Text(3).ToUpperInvariant() : "APPEND";
+        var policy = request.Count == 4 ? request.GetString(3).ToUpperInvariant() : "APPEND";
         CommandException.ThrowIf(
             policy is not ("FLUSH" or "APPEND" or "REPLACE"),
             "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
-        CommandException.ThrowIf(!RdbPayload.IsWhole(request[2].Span), CommandException.BadPayload);
+        CommandException.ThrowIf(!RdbPayload.HasValidChecksum(request[2].Span), CommandException.BadPayload);
         try
         {
-            var sources = RdbPayload.ReadLibraries(request[2], Transaction.WrittenBytesMax);
-            Libraries.Add(keys, sources, replaces: policy == "REPLACE", isAlone: policy == "FLUSH");
+            var sources = RdbPayload.ReadLibraries(request[2], Transaction.MaxWrittenBytes);
+            FunctionLibraries.Add(keys, sources, replaces: policy == "REPLACE", isAlone: policy == "FLUSH");
             return Reply.Ok;
         }
         catch (RdbException e)
@@ -100,7 +100,7 @@ internal static class FunctionCommands
 
     private static Reply Count(Transaction keys)
     {
-        var functions = Libraries.Functions(keys);
+        var functions = FunctionLibraries.Functions(keys);
         return Reply.Map("running_script", Reply.Null, "engines", Reply.Map("LUA", Reply.Map(
             "libraries_count", functions.Values.Distinct().Count(), "functions_count", functions.Count)));
     }

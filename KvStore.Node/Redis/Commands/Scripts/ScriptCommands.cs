@@ -1,6 +1,6 @@
-using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
@@ -37,13 +37,13 @@ internal static class ScriptCommands
     public static Reply Execute(Transaction keys, Arguments request, bool isReadOnly)
     {
         var found = Command.Find(request[0].Span) ?? throw new CommandException("ERR Unknown Redis command called from script");
-        var command = found as KeysCommand;
+        var command = found as DataCommand;
         CommandException.ThrowIf(command?.IsForScripts != true, "ERR This Redis command is not allowed from script");
         CommandException.ThrowIf(
             isReadOnly && (found.IsWrite || found.Flags.StartsWith("pubsub", StringComparison.Ordinal)),
             "ERR Write commands are not allowed from read-only scripts.");
         CommandException.ThrowIf(!found.Takes(request.Count), "ERR Wrong number of args calling Redis command from script");
-        Login.Of(keys)?.Check(found, request, "lua");
+        AclSession.Of(keys)?.Check(found, request, "lua");
         found.Check(request);
         return command!.RunAtOnce(keys, request);
     }
@@ -51,30 +51,30 @@ internal static class ScriptCommands
     private static Reply Evaluate(Transaction keys, Arguments request, bool isKept, bool isReadOnly)
     {
         var keyCount = KeyCountOf(request);
-        var source = isKept ? KeptScripts.Find(keys, request[1]) : request[1];
+        var source = isKept ? ScriptCache.Find(keys, request[1]) : request[1];
         CommandException.ThrowIf(source is null, "NOSCRIPT No matching script. Please use EVAL.");
-        var script = Script.Get(source!.Value.Span, keys);
+        var script = Script.GetOrCompile(source!.Value.Span, keys);
         if (!isKept && !isReadOnly)
         {
-            KeptScripts.Add(keys, script.Name, request[1]);
+            ScriptCache.Add(keys, script.Name, request[1]);
         }
 
         return ScriptEngine.Run(script, Execute, keys, request, keyCount, isReadOnly);
     }
 
     /// <summary>How many keys stand in a request, before the arguments.</summary>
-    public static int KeyCountOf(Arguments request, string fault = CommandException.NoInteger)
+    public static int KeyCountOf(Arguments request, string fault = CommandException.NotAnInteger)
     {
-        var count = request.Integer(2, fault);
+        var count = request.GetInteger(2, fault);
         CommandException.ThrowIf(count > request.Count - 3, "ERR Number of keys can't be greater than number of args");
         CommandException.ThrowIf(count < 0, "ERR Number of keys can't be negative");
         return (int)count;
     }
 
-    private static Reply Manage(Transaction keys, Arguments request) => (request.Text(1).ToUpperInvariant(), request.Count) switch
+    private static Reply Manage(Transaction keys, Arguments request) => (request.GetString(1).ToUpperInvariant(), request.Count) switch
     {
-        ("LOAD", 3) => KeptScripts.Add(keys, Script.Get(request[2].Span, keys).Name, request[2]),
-        ("EXISTS", > 2) => request.Rest.Skip(1).Select(sha => (Reply)(KeptScripts.Find(keys, sha) is null ? 0 : 1)).ToArray(),
+        ("LOAD", 3) => ScriptCache.Add(keys, Script.GetOrCompile(request[2].Span, keys).Name, request[2]),
+        ("EXISTS", > 2) => request.Rest.Skip(1).Select(sha => (Reply)(ScriptCache.Find(keys, sha) is null ? 0 : 1)).ToArray(),
         ("FLUSH", _) => Flush(keys, request),
         ("KILL", 2) => NotBusy,
         _ => throw ServerCommands.UnknownSubcommand(request),
@@ -85,7 +85,7 @@ internal static class ScriptCommands
         CommandException.ThrowIf(
             request.Count > 3 || (request.Count == 3 && !request.Is(2, "ASYNC"u8) && !request.Is(2, "SYNC"u8)),
             "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-        KeptScripts.Clear(keys);
+        ScriptCache.Clear(keys);
         return Reply.Ok;
     }
 }
@@ -93,18 +93,18 @@ internal static class ScriptCommands
 /// <summary>
 /// A command for scripts. All go by way of the leader's loop, if this node leads, since a script names its keys to nobody else.
 /// </summary>
-internal sealed record ScriptCommand(string Name, int Arity, string Flags, KeysFunction Run)
-    : KeysCommand(Name, Arity, Flags, LastKey: 0, Run)
+internal sealed record ScriptCommand(string Name, int Arity, string Flags, DataHandler Run)
+    : DataCommand(Name, Arity, Flags, LastKey: 0, Run)
 {
     /// <summary>Its parts that change nothing.</summary>
     public string[] Questions { get; init; } = [];
 
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
-        var (copy, isWrite) = (request.Copy(), IsWrite && !Questions.Contains(request.Text(1), StringComparer.OrdinalIgnoreCase));
-        return connection.Replies.AddAsync(new OpenCommand(connection, Name, isWrite, copy.Count > 3 ? copy[3] : default, Run, copy)
+        var (copy, isWrite) = (request.Copy(), IsWrite && !Questions.Contains(request.GetString(1), StringComparer.OrdinalIgnoreCase));
+        return connection.Replies.AddAsync(new SubmittedCommand(connection, Name, isWrite, copy.Count > 3 ? copy[3] : default, Run, copy)
         {
-            Bytes = copy.Bytes + (isWrite ? 0 : ReplyQueue.ReadBytes),
+            Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.ReadBytes),
         });
     }
 }
@@ -112,7 +112,7 @@ internal sealed record ScriptCommand(string Name, int Arity, string Flags, KeysF
 /// <summary>
 /// The scripts that clients call by their SHA1. They stand among the rows of the state, so every node has them, also after a failover.
 /// </summary>
-internal static class KeptScripts
+internal static class ScriptCache
 {
     private const int SizeMax = 16 << 20;
     private const int SizeMin = 16 << 10; // What a short one counts for, so that there are 1,000 at most.
@@ -133,15 +133,15 @@ internal static class KeptScripts
         if (keys.Read(row).Value is null)
         {
             var size = Math.Max(source.Length, SizeMin);
-            var before = keys.Read(SizeRow).Value is { } text ? Arguments.Integer(text.Span) : 0;
+            var before = keys.Read(SizeRow).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
             if (before + size > SizeMax)
             {
                 Clear(keys);
                 before = 0;
             }
 
-            keys.PutRow(row, source, ValueKind.String);
-            keys.PutRow(SizeRow, Encoding.ASCII.GetBytes($"{before + size}"), ValueKind.String);
+            keys.PutRow(row, source, DataType.String);
+            keys.PutRow(SizeRow, Encoding.ASCII.GetBytes($"{before + size}"), DataType.String);
         }
 
         return name;
@@ -149,11 +149,11 @@ internal static class KeptScripts
 
     public static void Clear(Transaction keys)
     {
-        foreach (var row in keys.Scan(SizeRow, ElementRow.RangeOf(ElementRow.ScriptsId)))
+        foreach (var row in keys.Scan(SizeRow, ElementRow.GetRange(ElementRow.ScriptsId)))
         {
             keys.DeleteRow(row.Key);
         }
     }
 
-    private static byte[] RowOf(string name) => ElementRow.KeyOf(ElementRow.ScriptsId, Encoding.UTF8.GetBytes(name));
+    private static byte[] RowOf(string name) => ElementRow.CreateKey(ElementRow.ScriptsId, Encoding.UTF8.GetBytes(name));
 }

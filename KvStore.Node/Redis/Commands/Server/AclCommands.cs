@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 
@@ -12,31 +13,31 @@ internal static class AclCommands
     private const int PasswordBits = 256;
     private const int PasswordBitsMax = 4096;
 
-    public static Command[] All { get; } = [new SlowCommand("acl", -2, "noscript loading stale", AnswerAsync)];
+    public static Command[] All { get; } = [new AsyncCommand("acl", -2, "noscript loading stale", AnswerAsync)];
 
     private static Task<Reply> AnswerAsync(RedisConnection connection, Arguments request)
     {
-        var (listener, users) = (connection.Listener, connection.Listener.Users.Newest);
-        var subcommand = request.Text(1).ToUpperInvariant();
+        var (listener, users) = (connection.Listener, connection.Listener.Users.Current);
+        var subcommand = request.GetString(1).ToUpperInvariant();
         return (subcommand, request.Count) switch
         {
             ("SETUSER", > 2) => ChangeAsync(connection, keys =>
             {
-                listener.Users.Put(keys, request.Text(2), Words(request, 3));
+                listener.Users.Put(keys, request.GetString(2), Words(request, 3));
                 return Reply.Ok;
             }),
-            ("DELUSER", > 2) => ChangeAsync(connection, keys => Users.Delete(keys, [.. Words(request, 2)])),
+            ("DELUSER", > 2) => ChangeAsync(connection, keys => UserStore.Delete(keys, [.. Words(request, 2)])),
             _ => Task.FromResult((subcommand, request.Count) switch
             {
-                ("GETUSER", 3) => users.Find(request.Text(2)) is { } user ? Describe(user) : Reply.Null,
+                ("GETUSER", 3) => users.Find(request.GetString(2)) is { } user ? Describe(user) : Reply.Null,
                 ("LIST", 2) => Each(users, static user => $"user {user.Name} {user}"),
                 ("USERS", 2) => Each(users, static user => user.Name),
                 ("WHOAMI", 2) => connection.Login.User!.Name,
                 ("CAT", 2) => CommandRule.AllCategories.Select(category => (Reply)CommandRule.NameOf(category)).ToArray(),
-                ("CAT", 3) => ListCommands(request.Text(2)),
+                ("CAT", 3) => ListCommands(request.GetString(2)),
                 ("DRYRUN", > 3) => Try(users, request),
                 ("GENPASS", 2 or 3) => MakePassword(request),
-                ("LOG", 2 or 3) => listener.Users.Denials.Answer(request),
+                ("LOG", 2 or 3) => listener.Users.Log.Answer(request),
                 ("SAVE", 2) => Reply.Ok, // They are in the log.
                 ("LOAD", 2) => Reply.Error("ERR there is no file with users: the log has them, and every node knows them already"),
                 _ => throw Misused(request),
@@ -50,19 +51,19 @@ internal static class AclCommands
             : ServerCommands.UnknownSubcommand(request);
 
     private static IEnumerable<string> Words(Arguments request, int from) =>
-        Enumerable.Range(from, request.Count - from).Select(request.Text);
+        Enumerable.Range(from, request.Count - from).Select(request.GetString);
 
-    private static Reply Each(UserList users, Func<User, string> tell) =>
+    private static Reply Each(UserSnapshot users, Func<User, string> tell) =>
         users.ByName.Values.OrderBy(static user => user.Name, StringComparer.Ordinal).Select(user => (Reply)tell(user)).ToArray();
 
     private static async Task<Reply> ChangeAsync(RedisConnection connection, Func<Transaction, Reply> change)
     {
         connection.Login.Keep();
-        var write = new OpenCommand(
-            connection, "acl", isWrite: true, key: default, KeysCommand.Guard((keys, _) => change(keys)), request: default);
-        await write.BeginAsync();
-        var reply = await write.ReplyAsync();
-        _ = connection.Listener.Users.Newest; // From here on every client of this node is held to it.
+        var write = new SubmittedCommand(
+            connection, "acl", isWrite: true, key: default, DataCommand.WithFlushAndErrorReplies((keys, _) => change(keys)), request: default);
+        await write.SubmitAsync();
+        var reply = await write.GetReplyAsync();
+        _ = connection.Listener.Users.Current; // From here on every client of this node is held to it.
         return reply;
     }
 
@@ -73,32 +74,32 @@ internal static class AclCommands
             "passwords", user.Passwords.Select(hash => (Reply)hash).ToArray(), .. Tell(user.Permissions[0]),
             "selectors", user.Permissions.Skip(1).Select(more => Reply.Map(Tell(more))).ToArray()]);
 
-        static Reply[] Tell(Permissions own) => ["commands", own.Commands, "keys", own.Keys, "channels", own.Channels];
+        static Reply[] Tell(AclSelector own) => ["commands", own.Commands, "keys", own.Keys, "channels", own.Channels];
     }
 
     private static Reply ListCommands(string name)
     {
         var category = CommandRule.CategoryOf(name);
-        CommandException.ThrowIf(category == Categories.None, $"ERR Unknown category '{name}'");
+        CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{name}'");
         return Command.All.Where(command => command.Categories.HasFlag(category)).Select(command => (Reply)command.Name)
             .Concat(Command.All.SelectMany(command => command.Subcommands.Where(part => part.Categories.HasFlag(category))
                 .Select(part => (Reply)$"{command.Name}|{part.Name}")))
             .ToArray();
     }
 
-    private static Reply Try(UserList users, Arguments request)
+    private static Reply Try(UserSnapshot users, Arguments request)
     {
-        var user = users.Find(request.Text(2)) ?? throw new CommandException($"ERR User '{request.Text(2)}' not found");
-        var tried = request.From(3);
-        var command = Command.Find(tried[0].Span) ?? throw new CommandException($"ERR Command '{tried.Text(0)}' not found");
-        CommandException.ThrowIfMiscounted(!command.Takes(tried.Count), tried);
-        return user.Deny(command, tried) is { } denial ? denial.DescribeFor(user) : Reply.Ok;
+        var user = users.Find(request.GetString(2)) ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
+        var tried = request.Slice(3);
+        var command = Command.Find(tried[0].Span) ?? throw new CommandException($"ERR Command '{tried.GetString(0)}' not found");
+        CommandException.ThrowIfWrongArity(!command.Takes(tried.Count), tried);
+        return user.Check(command, tried) is { } denial ? denial.Describe(user) : Reply.Ok;
     }
 
     // Four bits are a letter.
     private static Reply MakePassword(Arguments request)
     {
-        var bits = request.Count == 2 ? PasswordBits : request.Integer(2);
+        var bits = request.Count == 2 ? PasswordBits : request.GetInteger(2);
         CommandException.ThrowIf(
             bits is < 1 or > PasswordBitsMax, $"ERR ACL GENPASS takes a number of bits from 1 to {PasswordBitsMax}");
         return RandomNumberGenerator.GetHexString((int)((bits + 3) / 4), lowercase: true);

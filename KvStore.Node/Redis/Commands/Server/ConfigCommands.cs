@@ -1,5 +1,6 @@
 using KvStore.Node.Listeners;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -14,8 +15,8 @@ internal static class ConfigCommands
     // What is so here, and stays so.
     private static readonly Dictionary<string, string> Facts = Enumerable.ToDictionary<string, string>(
     [
-        ("appendonly", "yes"), ("databases", "1"), ("latency-monitor-threshold", "0"), ("maxclients", $"{Clients.Max}"),
-        ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("proto-max-bulk-len", $"{Limits.ValueBytesMax}"),
+        ("appendonly", "yes"), ("databases", "1"), ("latency-monitor-threshold", "0"), ("maxclients", $"{ClientConnections.MaxClients}"),
+        ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("proto-max-bulk-len", $"{Limits.MaxValueBytes}"),
         ("replica-read-only", "yes"), ("save", ""), ("slave-read-only", "yes"), ("slowlog-max-len", $"{SlowLog.LengthMax}"),
         ("timeout", "0"),
     ]);
@@ -41,7 +42,7 @@ internal static class ConfigCommands
     ];
 
     // It is off, as the setting says.
-    private static Reply DescribeLatency(Arguments request) => request.Text(1).ToUpperInvariant() switch
+    private static Reply DescribeLatency(Arguments request) => request.GetString(1).ToUpperInvariant() switch
     {
         "LATEST" or "HISTORY" => Array.Empty<Reply>(),
         "HISTOGRAM" => Reply.Map(),
@@ -52,18 +53,18 @@ internal static class ConfigCommands
         _ => throw ServerCommands.UnknownSubcommand(request),
     };
 
-    private static Reply Config(RedisConnection connection, Arguments request) => request.Text(1).ToUpperInvariant() switch
+    private static Reply Config(RedisConnection connection, Arguments request) => request.GetString(1).ToUpperInvariant() switch
     {
         "GET" when request.Count > 2 => Get(connection.Listener.Tuning, request),
         "SET" when request.Count > 3 && request.Count % 2 == 0 => Set(connection.Listener, request),
         "RESETSTAT" when request.Count == 2 => Reset(connection.Listener.Statistics),
         "REWRITE" when request.Count == 2 => Reply.Error("ERR The server is running without a config file"),
         "GET" or "SET" or "RESETSTAT" or "REWRITE" => throw new CommandException(
-            $"ERR wrong number of arguments for 'config|{request.Text(1).ToLowerInvariant()}' command"),
+            $"ERR wrong number of arguments for 'config|{request.GetString(1).ToLowerInvariant()}' command"),
         _ => throw ServerCommands.UnknownSubcommand(request),
     };
 
-    private static Reply Reset(Statistics statistics)
+    private static Reply Reset(ServerStatistics statistics)
     {
         statistics.Reset();
         return Reply.Ok;
@@ -72,7 +73,7 @@ internal static class ConfigCommands
     private static Reply Get(ConcurrentDictionary<string, string> tuned, Arguments request)
     {
         var patterns = Enumerable.Range(2, request.Count - 2)
-            .Select(i => Encoding.UTF8.GetBytes(request.Text(i).ToLowerInvariant())).ToList();
+            .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant())).ToList();
         var found = Facts.Concat(Tuning)
             .Where(setting => patterns.Exists(like => Glob.IsMatch(like, Encoding.ASCII.GetBytes(setting.Key))));
         return Reply.Map(
@@ -83,7 +84,7 @@ internal static class ConfigCommands
     private static Reply Set(RedisListener listener, Arguments request)
     {
         var settings = Enumerable.Range(1, (request.Count / 2) - 1)
-            .Select(i => (Name: request.Text(2 * i).ToLowerInvariant(), Value: request.Text((2 * i) + 1))).ToList();
+            .Select(i => (Name: request.GetString(2 * i).ToLowerInvariant(), Value: request.GetString((2 * i) + 1))).ToList();
         foreach (var (name, value) in settings)
         {
             CommandException.ThrowIf(

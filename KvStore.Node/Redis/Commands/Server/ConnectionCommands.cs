@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
@@ -19,16 +20,16 @@ internal static class ConnectionCommands
     public static Command[] All { get; } =
     [
         new PingCommand { IsForSubscribers = true },
-        new KeysCommand("echo", 2, "fast", LastKey: 0, (_, request) => request[1].ToArray()),
-        new KeysCommand("select", 2, "loading stale fast", LastKey: 0, Select),
-        new SlowCommand("hello", -1, AtAnyTime, static (connection, request) => Task.FromResult(Hello(connection, request))),
-        new SlowCommand("auth", -2, AtAnyTime, static (connection, request) => Task.FromResult(Authenticate(connection, request))),
+        new DataCommand("echo", 2, "fast", LastKey: 0, (_, request) => request[1].ToArray()),
+        new DataCommand("select", 2, "loading stale fast", LastKey: 0, Select),
+        new AsyncCommand("hello", -1, AtAnyTime, static (connection, request) => Task.FromResult(Hello(connection, request))),
+        new AsyncCommand("auth", -2, AtAnyTime, static (connection, request) => Task.FromResult(Authenticate(connection, request))),
         new ConnectionCommand("client", -2, "noscript loading stale", Client),
         new ConnectionCommand("quit", -1, AtAnyTime, static (connection, _) => connection.End(Reply.Ok))
         {
             IsNeverQueued = true, IsForSubscribers = true,
         },
-        new SlowCommand("reset", 1, AtAnyTime, static (connection, _) => Task.FromResult(Reset(connection)))
+        new AsyncCommand("reset", 1, AtAnyTime, static (connection, _) => Task.FromResult(Reset(connection)))
         {
             IsNeverQueued = true, IsForSubscribers = true,
         },
@@ -42,18 +43,18 @@ internal static class ConnectionCommands
         : throw new CommandException("ERR wrong number of arguments for 'ping' command");
 
     private static Reply Select(Transaction keys, Arguments request) =>
-        request.Integer(1) == 0 ? Reply.Ok : Reply.Error(StringCommands.NoDatabase);
+        request.GetInteger(1) == 0 ? Reply.Ok : Reply.Error(StringCommands.DbIndexOutOfRange);
 
     private static Reply Hello(RedisConnection connection, Arguments request)
     {
         var version = request.Count == 1 ? connection.Replies.IsResp3 ? 3 : 2
-            : request.Integer(1, "ERR Protocol version is not an integer or out of range");
+            : request.GetInteger(1, "ERR Protocol version is not an integer or out of range");
         CommandException.ThrowIf(version is not (2 or 3), "NOPROTO unsupported protocol version");
         for (var i = 2; i < request.Count; i += 2)
         {
-            _ = request.Is(i, "AUTH"u8) && i + 2 < request.Count ? Show(connection, request.Text(i + 1), request[++i + 1], "hello")
-                : request.Is(i, "SETNAME"u8) && i + 1 < request.Count ? PutName(connection, request.Text(i + 1))
-                : throw new CommandException($"ERR Syntax error in HELLO option '{request.Text(i)}'");
+            _ = request.Is(i, "AUTH"u8) && i + 2 < request.Count ? Show(connection, request.GetString(i + 1), request[++i + 1], "hello")
+                : request.Is(i, "SETNAME"u8) && i + 1 < request.Count ? PutName(connection, request.GetString(i + 1))
+                : throw new CommandException($"ERR Syntax error in HELLO option '{request.GetString(i)}'");
         }
 
         CommandException.ThrowIf(
@@ -63,16 +64,16 @@ internal static class ConnectionCommands
         connection.Replies.IsResp3 = version == 3;
         return Reply.Map(
             "server", "redis", "version", Reply.RedisVersion, "proto", version, "id", connection.Id, "mode", "standalone",
-            "role", connection.Listener.Loop.Status.IsMaster ? "master" : "replica", "modules", Array.Empty<Reply>());
+            "role", connection.Listener.Loop.Status.IsWritableLeader ? "master" : "replica", "modules", Array.Empty<Reply>());
     }
 
     private static Reply Authenticate(RedisConnection connection, Arguments request) => request.Count switch
     {
         > 3 => throw new CommandException(),
-        2 when connection.Listener.Users.Newest.Find(User.Default)!.HasNoPassword => throw new CommandException(
+        2 when connection.Listener.Users.Current.Find(User.DefaultName)!.HasNoPassword => throw new CommandException(
             "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"),
-        2 => Show(connection, User.Default, request[1], "auth"),
-        _ => Show(connection, request.Text(1), request[2], "auth"),
+        2 => Show(connection, User.DefaultName, request[1], "auth"),
+        _ => Show(connection, request.GetString(1), request[2], "auth"),
     };
 
     private static Reply Show(RedisConnection connection, string user, ReadOnlyMemory<byte> password, string command)
@@ -100,7 +101,7 @@ internal static class ConnectionCommands
             + $"flags={(flags.Length > 0 ? flags : "N")} db=0 sub={connection.CountOf(ChannelKind.Plain)} "
             + $"psub={connection.CountOf(ChannelKind.Pattern)} ssub={connection.CountOf(ChannelKind.Sharded)} "
             + $"multi={connection.Multi?.Count ?? -1} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0 events=r "
-            + $"cmd={calls.Newest?.Name ?? "NULL"} user={connection.Login.User?.Name ?? User.Default} redir=-1 "
+            + $"cmd={calls.Newest?.Name ?? "NULL"} user={connection.Login.User?.Name ?? User.DefaultName} redir=-1 "
             + $"resp={(connection.Replies.IsResp3 ? 3 : 2)} "
             + $"lib-name={connection.Library.Name} lib-ver={connection.Library.Version}\n";
     }
@@ -117,15 +118,15 @@ internal static class ConnectionCommands
     private static Reply RefuseHttp(RedisConnection connection, Arguments request) => connection.End(Reply.Error("ERR this is no HTTP"));
 
     private static Reply Client(RedisConnection connection, Arguments request) =>
-        (request.Text(1).ToUpperInvariant(), request.Count) switch
+        (request.GetString(1).ToUpperInvariant(), request.Count) switch
         {
             ("ID", 2) => connection.Id,
             ("GETNAME", 2) => connection.Name.Length > 0 ? connection.Name : Reply.Null,
-            ("SETNAME", 3) => PutName(connection, request.Text(2)),
+            ("SETNAME", 3) => PutName(connection, request.GetString(2)),
             ("SETINFO", 4) => PutLibrary(connection, request),
             ("INFO", 2) => Reply.Verbatim(Describe(connection)),
             ("LIST", _) => Reply.Verbatim(string.Concat(Choose(connection, request).Select(Describe))),
-            ("KILL", 3) => End(connection.Listener.Connections.Where(client => client.Address == request.Text(2))) > 0 ? Reply.Ok
+            ("KILL", 3) => End(connection.Listener.Connections.Where(client => client.Address == request.GetString(2))) > 0 ? Reply.Ok
                 : Reply.Error("ERR No such client"),
             ("KILL", > 3) => End(Choose(connection, request)),
             ("UNBLOCK", 3 or 4) => EndWait(connection, request),
@@ -140,11 +141,11 @@ internal static class ConnectionCommands
 
     private static Reply PutLibrary(RedisConnection connection, Arguments request)
     {
-        var (isName, value) = (request.Is(2, "LIB-NAME"u8), request.Text(3));
-        CommandException.ThrowIf(!isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{request.Text(2)}'");
+        var (isName, value) = (request.Is(2, "LIB-NAME"u8), request.GetString(3));
+        CommandException.ThrowIf(!isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{request.GetString(2)}'");
         CommandException.ThrowIf(
             value.Length > NameLengthMax || !value.All(IsOfName),
-            $"ERR {request.Text(2).ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
+            $"ERR {request.GetString(2).ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
         connection.Library = isName ? (value, connection.Library.Version) : (connection.Library.Name, value);
         return Reply.Ok;
     }
@@ -178,7 +179,7 @@ internal static class ConnectionCommands
 
     private static Reply EndWait(RedisConnection connection, Arguments request)
     {
-        var (id, isError) = (request.Integer(2), request.Count == 4 && request.Is(3, "ERROR"u8));
+        var (id, isError) = (request.GetInteger(2), request.Count == 4 && request.Is(3, "ERROR"u8));
         CommandException.ThrowIf(
             request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8), "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
@@ -192,20 +193,20 @@ internal static class ConnectionCommands
     {
         if (request.Count > 3 && request.Is(1, "LIST"u8) && request.Is(2, "ID"u8))
         {
-            var ids = request.Rest.Skip(2).Select(text => Arguments.Integer(text.Span, "ERR Invalid client ID")).ToHashSet();
+            var ids = request.Rest.Skip(2).Select(text => Arguments.ParseInteger(text.Span, "ERR Invalid client ID")).ToHashSet();
             return connection.Listener.Connections.Where(client => ids.Contains(client.Id));
         }
 
         var isKill = request.Is(1, "KILL"u8);
-        var options = isKill ? request.Options(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1") : request.Options(2, "TYPE 1");
-        var id = options.Integer("ID", "ERR client-id should be greater than 0", min: 1);
-        var (type, address) = (options.Text("TYPE"), options.Text("ADDR"));
-        var ageSeconds = options.Integer("MAXAGE", "ERR maxage is not an integer or out of range") ?? 0;
+        var options = isKill ? request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1") : request.ParseOptions(2, "TYPE 1");
+        var id = options.GetInteger("ID", "ERR client-id should be greater than 0", min: 1);
+        var (type, address) = (options.GetString("TYPE"), options.GetString("ADDR"));
+        var ageSeconds = options.GetInteger("MAXAGE", "ERR maxage is not an integer or out of range") ?? 0;
         CommandException.ThrowIf(options.Has("MAXAGE") && ageSeconds < 1, "ERR maxage should be greater than 0");
-        var (user, skipsMe) = (options.Text("USER"), options.Text("SKIPME")?.ToUpperInvariant() ?? (isKill ? "YES" : "NO"));
+        var (user, skipsMe) = (options.GetString("USER"), options.GetString("SKIPME")?.ToUpperInvariant() ?? (isKill ? "YES" : "NO"));
         CommandException.ThrowIf(type is not null && !ClientTypes.Contains(type.ToLowerInvariant()), $"ERR Unknown client type '{type}'");
         CommandException.ThrowIf(
-            user is not null && connection.Listener.Users.Newest.Find(user) is null, $"ERR No such user '{user}'");
+            user is not null && connection.Listener.Users.Current.Find(user) is null, $"ERR No such user '{user}'");
         CommandException.ThrowIf(skipsMe is not ("YES" or "NO"));
         return connection.Listener.Connections.Where(client => (id is null || client.Id == id)
             && (type is null || type.Equals(client.Subscriber?.IsActive == true ? "pubsub" : "normal", StringComparison.OrdinalIgnoreCase))
@@ -215,7 +216,7 @@ internal static class ConnectionCommands
     }
 
     // While the client hears messages, the reply looks like one of them.
-    private sealed record PingCommand() : KeysCommand("ping", -1, "fast", LastKey: 0, static (_, request) => Ping(request))
+    private sealed record PingCommand() : DataCommand("ping", -1, "fast", LastKey: 0, static (_, request) => Ping(request))
     {
         public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {

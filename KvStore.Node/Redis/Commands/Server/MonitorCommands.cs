@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
 
@@ -12,7 +13,7 @@ internal static class MonitorCommands
 
     public static Command[] All { get; } =
     [
-        new SlowCommand("monitor", 1, "admin noscript loading stale", static (connection, _) => Task.FromResult(Monitor(connection))),
+        new AsyncCommand("monitor", 1, "admin noscript loading stale", static (connection, _) => Task.FromResult(Monitor(connection))),
         new ConnectionCommand(
             "slowlog", -2, "noscript loading stale", static (connection, request) => connection.Listener.SlowLog.Answer(request)),
     ];

@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 
@@ -24,7 +25,7 @@ internal static class ReplicationCommands
         var (listener, status) = (connection.Listener, StatusFor(connection));
         return
         [
-            .. status.IsMaster ? DescribeFollowers(FollowersOf(listener, status)) : DescribeLeader(LeaderOf(listener, status), status),
+            .. status.IsWritableLeader ? DescribeFollowers(FollowersOf(listener, status)) : DescribeLeader(LeaderOf(listener, status), status),
             $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}",
         ];
     }
@@ -33,7 +34,7 @@ internal static class ReplicationCommands
     private static ReplicaStatus StatusFor(RedisConnection connection)
     {
         var status = connection.Listener.Loop.Status;
-        connection.Calls.HaveFoundLeader = status.IsMaster;
+        connection.Calls.HaveFoundLeader = status.IsWritableLeader;
         return status;
     }
 
@@ -54,7 +55,7 @@ internal static class ReplicationCommands
     private static Reply Role(RedisConnection connection, Arguments request)
     {
         var (listener, status) = (connection.Listener, StatusFor(connection));
-        if (status.IsMaster)
+        if (status.IsWritableLeader)
         {
             var followers = FollowersOf(listener, status).Select(follower =>
                 (Reply)new Reply[] { follower.Url.IdnHost, $"{follower.Url.Port}", $"{follower.Status.MatchIndex}" });
@@ -72,9 +73,9 @@ internal static class ReplicationCommands
         var own = new SentinelInstance(listener.Url, status.StoreId, status.LastIndex, TimeSpan.Zero);
         var others = FollowersOf(listener, status).ConvertAll(other => new SentinelInstance(
             other.Url, other.Status.StoreId, other.Status.MatchIndex, other.Status.SinceContact ?? TimeSpan.Zero));
-        var leader = status.IsMaster ? own : others.Find(other => other.Url == LeaderOf(listener, status));
-        var isNamed = request.Count == 3 && request.Text(2) == MasterName;
-        return request.Text(1).ToUpperInvariant() switch
+        var leader = status.IsWritableLeader ? own : others.Find(other => other.Url == LeaderOf(listener, status));
+        var isNamed = request.Count == 3 && request.GetString(2) == MasterName;
+        return request.GetString(1).ToUpperInvariant() switch
         {
             "MYID" when request.Count == 2 => own.RunId ?? "",
             "MASTERS" when request.Count == 2 => leader is null ? Array.Empty<Reply>() : new[] { DescribeMaster(leader, status) },
@@ -98,7 +99,7 @@ internal static class ReplicationCommands
             node, MasterName, "master",
             [
                 .. RoleOf("master"), "config-epoch", $"{status.Term}", "num-slaves", others, "num-other-sentinels", others,
-                "quorum", $"{Quorums.Of(status.Peers.Count + 1).Election}", "failover-timeout", "10000", "parallel-syncs", "1",
+                "quorum", $"{Quorums.ForClusterSize(status.Peers.Count + 1).Election}", "failover-timeout", "10000", "parallel-syncs", "1",
             ]);
     }
 
@@ -123,13 +124,13 @@ internal static class ReplicationCommands
     private static Reply[] RoleOf(string role) => ["info-refresh", "0", "role-reported", role, "role-reported-time", "0"];
 
     // Where clients reach the leader that a follower hears.
-    private static Uri? LeaderOf(RedisListener listener, ReplicaStatus status) => listener.Loop.PeerOf(status.LeaderId)?.RedisUrl;
+    private static Uri? LeaderOf(RedisListener listener, ReplicaStatus status) => listener.Loop.FindPeer(status.LeaderId)?.RedisUrl;
 
     // The other nodes that answer this one, and that clients can reach.
     private static List<(Uri Url, PeerStatus Status)> FollowersOf(RedisListener listener, ReplicaStatus status) =>
     [
         .. from peer in status.Peers
-           let url = listener.Loop.PeerOf(peer.NodeId)!.RedisUrl
+           let url = listener.Loop.FindPeer(peer.NodeId)!.RedisUrl
            where peer.IsConnected && url is not null
            select (url, peer),
     ];

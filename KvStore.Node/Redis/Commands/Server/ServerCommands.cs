@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 
@@ -13,10 +14,10 @@ internal static class ServerCommands
 
     public static Command[] All { get; } =
     [
-        new KeysCommand("info", -1, "loading stale", LastKey: 0, Info),
-        new SlowCommand("wait", 3, "noscript blocking", WaitAsync),
-        new SlowCommand("waitaof", 4, "noscript blocking", WaitForDisksAsync),
-        new KeysCommand("time", 1, "loading stale fast", LastKey: 0, static (keys, _) =>
+        new DataCommand("info", -1, "loading stale", LastKey: 0, Info),
+        new AsyncCommand("wait", 3, "noscript blocking", WaitAsync),
+        new AsyncCommand("waitaof", 4, "noscript blocking", WaitForDisksAsync),
+        new DataCommand("time", 1, "loading stale fast", LastKey: 0, static (keys, _) =>
         {
             var now = keys.ClockUs;
             return new Reply[] { $"{now / 1_000_000}", $"{now % 1_000_000}" };
@@ -28,23 +29,23 @@ internal static class ServerCommands
                 static (_, _) => Reply.Error("ERR This instance has cluster support disabled"))),
         new ConnectionCommand("module", -2, AtAnyTime, static (_, request) =>
             request.Is(1, "LIST"u8) ? Array.Empty<Reply>() : Reply.Error("ERR there are no modules here")),
-        new KeysCommand("lastsave", 1, "loading stale fast", LastKey: 0, static (keys, _) => keys.NowMs / 1_000), // All is on disk.
+        new DataCommand("lastsave", 1, "loading stale fast", LastKey: 0, static (keys, _) => keys.NowMs / 1_000), // All is on disk.
     ];
 
     public static CommandException UnknownSubcommand(Arguments request) =>
-        new($"ERR unknown subcommand '{request.Text(1)}'. Try {request.Text(0).ToUpperInvariant()} HELP.");
+        new($"ERR unknown subcommand '{request.GetString(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
 
     private static Reply Info(Transaction keys, Arguments request) => Reply.Verbatim(
-        keys.Node?.Describe(keys, request.Rest.Select(section => Encoding.UTF8.GetString(section.Span).ToLowerInvariant()).ToHashSet())
+        keys.Caller?.Describe(keys, request.Rest.Select(section => Encoding.UTF8.GetString(section.Span).ToLowerInvariant()).ToHashSet())
         ?? "");
 
     // How many followers have confirmed the connection's last write.
     private static async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
     {
-        var (followers, patienceMs) = (request.Integer(1), request.Integer(2, "ERR timeout is not an integer or out of range"));
+        var (followers, patienceMs) = (request.GetInteger(1), request.GetInteger(2, "ERR timeout is not an integer or out of range"));
         var (loop, (version, replicatedTo)) = (connection.Listener.Loop, connection.LastWrite);
         CommandException.ThrowIf(patienceMs < 0, "ERR timeout is negative");
-        CommandException.ThrowIf(!loop.Status.IsMaster, "ERR WAIT cannot be used with replica instances.");
+        CommandException.ThrowIf(!loop.Status.IsWritableLeader, "ERR WAIT cannot be used with replica instances.");
         if (replicatedTo >= followers)
         {
             return replicatedTo; // The write has waited for them already.
@@ -52,19 +53,19 @@ internal static class ServerCommands
 
         var patience = patienceMs == 0 ? WaitMax : TimeSpan.FromMilliseconds(Math.Min(patienceMs, WaitMax.TotalMilliseconds));
         return await loop.ReadWhenAsync(
-            raft => raft.AcknowledgedBy(version) >= followers, patience, replica => replica.Raft.AcknowledgedBy(version));
+            raft => raft.CountAcknowledgements(version) >= followers, patience, replica => replica.Raft.CountAcknowledgements(version));
     }
 
     // What is answered is on the leader's disk, and a follower confirms nothing that is not on its own.
     private static async Task<Reply> WaitForDisksAsync(RedisConnection connection, Arguments request)
     {
-        CommandException.ThrowIf(request.Integer(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
-        request.Integer(2, CommandException.NotPositive, min: 0);
-        return new Reply[] { 1, await WaitAsync(connection, request.From(1)) };
+        CommandException.ThrowIf(request.GetInteger(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
+        request.GetInteger(2, CommandException.NotPositive, min: 0);
+        return new Reply[] { 1, await WaitAsync(connection, request.Slice(1)) };
     }
 
     private static Reply DescribeCommands(RedisConnection connection, Arguments request) =>
-        (request.Count == 1 ? "" : request.Text(1).ToUpperInvariant()) switch
+        (request.Count == 1 ? "" : request.GetString(1).ToUpperInvariant()) switch
         {
             "" => Command.All.Select(Describe).ToArray(),
             "COUNT" => Command.All.Count,
@@ -94,7 +95,7 @@ internal static class ServerCommands
         CommandException.ThrowIf(command.LastKey == 0 && command.FindMoreKeys is null, "ERR The command has no key arguments");
         CommandException.ThrowIf(
             command.Arity > 0 ? count != command.Arity : count < -command.Arity, "ERR Invalid number of arguments specified for command");
-        Reply[] keys = [.. KeyAccesses.Of(command, request.From(2)).Select(found => tell(found.Key, found.Access))];
+        Reply[] keys = [.. KeyAccesses.Of(command, request.Slice(2)).Select(found => tell(found.Key, found.Access))];
         return keys.Length > 0 || command.FindMoreKeys is not null ? keys
             : throw new CommandException("ERR Invalid arguments specified for command");
     }

@@ -12,7 +12,7 @@ internal static class TrackingCommands
 
     public static Reply Track(RedisConnection connection, Arguments request)
     {
-        var options = request.Options(3, "REDIRECT 1", "PREFIX 1", "BCAST", "OPTIN", "OPTOUT", "NOLOOP");
+        var options = request.ParseOptions(3, "REDIRECT 1", "PREFIX 1", "BCAST", "OPTIN", "OPTOUT", "NOLOOP");
         var (isOn, tracker) = (request.Is(2, "ON"u8), connection.Tracker);
         CommandException.ThrowIf(!isOn && !request.Is(2, "OFF"u8));
         if (!isOn)
@@ -22,7 +22,7 @@ internal static class TrackingCommands
         }
 
         var (id, isBroadcast, isOptIn, isOptOut) =
-            (options.Integer("REDIRECT"), options.Has("BCAST"), options.Has("OPTIN"), options.Has("OPTOUT"));
+            (options.GetInteger("REDIRECT"), options.Has("BCAST"), options.Has("OPTIN"), options.Has("OPTOUT"));
         var redirect = id is null ? null : connection.Listener.Connections.FirstOrDefault(other => other.Id == id)
             ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
         var fault = options.Has("PREFIX") && !isBroadcast ? "PREFIX option requires BCAST mode to be enabled"
@@ -34,7 +34,7 @@ internal static class TrackingCommands
         CommandException.ThrowIf(fault is not null, $"ERR {fault}");
         var prefixes = isBroadcast ? PrefixesIn(request, options, tracker?.Prefixes ?? []) : null;
 
-        tracker = connection.Tracker ??= new Tracker(connection);
+        tracker = connection.Tracker ??= new TrackingClient(connection);
         (tracker.Redirect, tracker.Prefixes, tracker.IsNoLoop) = (redirect, prefixes, options.Has("NOLOOP"));
         (tracker.IsOptIn, tracker.IsOptOut, tracker.NextIsKept) = (isOptIn, isOptOut, null);
         connection.Listener.Tracking.Add(tracker);
@@ -58,7 +58,7 @@ internal static class TrackingCommands
         return Reply.Ok;
     }
 
-    public static Reply Describe(Tracker? tracker)
+    public static Reply Describe(TrackingClient? tracker)
     {
         (string Flag, bool Has)[] flags =
         [
@@ -72,7 +72,7 @@ internal static class TrackingCommands
             "prefixes", (tracker?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
     }
 
-    public static Reply RedirectOf(Tracker? tracker) => tracker is null ? -1 : tracker.Redirect?.Id ?? 0;
+    public static Reply RedirectOf(TrackingClient? tracker) => tracker is null ? -1 : tracker.Redirect?.Id ?? 0;
 
     // Those that it has, and new ones. No change is told twice.
     private static List<ByteString> PrefixesIn(Arguments request, RequestOptions options, IReadOnlyList<ByteString> old)
@@ -80,8 +80,8 @@ internal static class TrackingCommands
         List<ByteString> prefixes = [.. old];
         var added = options.All.Where(option => option.Word == "PREFIX").Select(option => request[option.At]).ToList();
         CommandException.ThrowIf(
-            old.Count + added.Count > PrefixesMax || added.Exists(prefix => prefix.Length > Limits.KeyBytesMax),
-            $"ERR a client has at most {PrefixesMax} prefixes, each of up to {Limits.KeyBytesMax} bytes");
+            old.Count + added.Count > PrefixesMax || added.Exists(prefix => prefix.Length > Limits.MaxKeyBytes),
+            $"ERR a client has at most {PrefixesMax} prefixes, each of up to {Limits.MaxKeyBytes} bytes");
         foreach (var prefix in added.Count == 0 && old.Count == 0 ? [default] : added)
         {
             var other = prefixes.FindIndex(other => other.Span.StartsWith(prefix.Span) || prefix.Span.StartsWith(other.Span));

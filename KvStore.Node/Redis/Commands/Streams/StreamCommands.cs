@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Commands.Strings;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -6,15 +7,15 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Streams;
 
-/// <summary>The commands for streams; those for groups of consumers are <see cref="GroupCommands"/>.</summary>
+/// <summary>The commands for streams; those for groups of consumers are <see cref="ConsumerGroupCommands"/>.</summary>
 internal static class StreamCommands
 {
     private const string NoId = "ERR Invalid stream ID specified as stream command argument";
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("xadd", -5, StringCommands.Writes, 1, Add),
-        new("xlen", 2, StringCommands.Reads, 1, (keys, request) => EntryStream.Find(keys, request[1])?.Count ?? 0),
+        new("xlen", 2, StringCommands.Reads, 1, (keys, request) => RedisStream.Find(keys, request[1])?.Count ?? 0),
         new("xrange", -4, "readonly", 1, (keys, request) => List(keys, request, isReverse: false)),
         new("xrevrange", -4, "readonly", 1, (keys, request) => List(keys, request, isReverse: true)),
         new("xdel", -3, "write fast", 1, Delete),
@@ -25,7 +26,7 @@ internal static class StreamCommands
             FindMoreKeys = static request => StreamReadRequest.KeysOf(request, StreamReadRequest.Words),
         },
         new("xsetid", -3, StringCommands.Writes, 1, PutLastId),
-        new("xinfo", -3, "readonly", 2, StreamInfo.Describe) { FirstKey = 2 },
+        new("xinfo", -3, "readonly", 2, StreamInfoCommand.Describe) { FirstKey = 2 },
     ];
 
     /// <exception cref="CommandException">There is no id.</exception>
@@ -51,7 +52,7 @@ internal static class StreamCommands
     public static Reply Tell(IEnumerable<(StreamId Id, StreamEntry? Entry)> entries) =>
         Reply.Array(entries.Select(entry => (Reply)new Reply[]
         {
-            $"{entry.Id}", entry.Entry is { } found ? found.Parts.Select(part => (Reply)part.Memory).ToArray() : Reply.NullArray,
+            $"{entry.Id}", entry.Entry is { } found ? found.FieldsAndValues.Select(part => (Reply)part.Memory).ToArray() : Reply.NullArray,
         }));
 
     /// <summary>What a client is told that reads several streams: nil for nothing.</summary>
@@ -74,22 +75,22 @@ internal static class StreamCommands
 
     private static Reply Add(Transaction keys, Arguments request)
     {
-        var trim = new TrimRequest(request, isAdd: true);
+        var trim = new StreamTrimOptions(request, isAdd: true);
         var parts = request.Count - trim.Next - 1;
         CommandException.ThrowIf(parts < 2 || parts % 2 != 0, "ERR wrong number of arguments for 'xadd' command");
-        var entry = new StreamEntry { Parts = { request.Rest.Skip(trim.Next).Select(UnsafeByteOperations.UnsafeWrap) } };
-        CommandException.ThrowIf(entry.CalculateSize() > Limits.ValueBytesMax, CommandException.TooLong);
-        var wanted = WantedId.Parse(keys, request[trim.Next].Span);
-        if (trim.MakesNone && EntryStream.Find(keys, request[1]) is null)
+        var entry = new StreamEntry { FieldsAndValues = { request.Rest.Skip(trim.Next).Select(UnsafeByteOperations.UnsafeWrap) } };
+        CommandException.ThrowIf(entry.CalculateSize() > Limits.MaxValueBytes, CommandException.StringTooLong);
+        var wanted = RequestedId.Parse(keys, request[trim.Next].Span);
+        if (trim.MakesNone && RedisStream.Find(keys, request[1]) is null)
         {
             return Reply.Null;
         }
 
-        var stream = EntryStream.FindOrMake(keys, request[1]);
+        var stream = RedisStream.FindOrCreate(keys, request[1]);
         var id = wanted.Behind(stream.LastId);
         if (trim.Produced is { } produced)
         {
-            var (names, name) = (new ProducedEntries(stream, keys), produced.NameOf(entry));
+            var (names, name) = (new IdempotentProducers(stream, keys), produced.NameOf(entry));
             if (names.Find(produced.Producer, name) is { } earlier)
             {
                 return $"{earlier}";
@@ -106,29 +107,29 @@ internal static class StreamCommands
     private static Reply List(Transaction keys, Arguments request, bool isReverse)
     {
         var (from, to) = (BorderOf(request, isReverse ? 3 : 2, isEnd: false), BorderOf(request, isReverse ? 2 : 3, isEnd: true));
-        var (count, stream) = (request.Options(4, "COUNT 1").Integer("COUNT") ?? long.MaxValue, EntryStream.Find(keys, request[1]));
+        var (count, stream) = (request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") ?? long.MaxValue, RedisStream.Find(keys, request[1]));
         return stream is null ? Array.Empty<Reply>() : count <= 0 ? Reply.NullArray : Tell(stream.Entries(from, to, isReverse, count));
     }
 
     private static Reply Delete(Transaction keys, Arguments request) =>
-        EntryStream.Find(keys, request[1]) is { } stream ? request.Rest.Skip(1).Select(IdOf).ToList().Count(stream.Remove) : 0;
+        RedisStream.Find(keys, request[1]) is { } stream ? request.Rest.Skip(1).Select(IdOf).ToList().Count(stream.Remove) : 0;
 
     private static Reply Trim(Transaction keys, Arguments request)
     {
-        var (trim, stream) = (new TrimRequest(request, isAdd: false), EntryStream.Find(keys, request[1]));
+        var (trim, stream) = (new StreamTrimOptions(request, isAdd: false), RedisStream.Find(keys, request[1]));
         return stream is null ? 0 : trim.Trim(stream);
     }
 
     private static KeyWait? Wait(Arguments request)
     {
         var read = StreamReadRequest.Parse(request.Copy(), isGroup: false);
-        return read.Wait(KeysCommand.Guard((keys, _) => Read(keys, read)));
+        return read.Wait(DataCommand.WithFlushAndErrorReplies((keys, _) => Read(keys, read)));
     }
 
     private static Reply Read(Transaction keys, StreamReadRequest read) => TellAll(Enumerable.Range(0, read.Streams.Count).Select(i =>
     {
         var (key, from) = read.Streams[i];
-        var stream = EntryStream.Find(keys, key);
+        var stream = RedisStream.Find(keys, key);
         CommandException.ThrowIf(
             from.Span is [(byte)'>'],
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
@@ -150,21 +151,21 @@ internal static class StreamCommands
 
     private static Reply PutLastId(Transaction keys, Arguments request)
     {
-        var options = request.Options(3, "ENTRIESADDED 1", "MAXDELETEDID 1");
-        var (id, added) = (IdOf(request[2]), options.Integer("ENTRIESADDED"));
+        var options = request.ParseOptions(3, "ENTRIESADDED 1", "MAXDELETEDID 1");
+        var (id, added) = (IdOf(request[2]), options.GetInteger("ENTRIESADDED"));
         var deleted = options["MAXDELETEDID"] is { } last ? IdOf(last) : (StreamId?)null;
         CommandException.ThrowIf(added < 0, "ERR entries_added must be positive");
         CommandException.ThrowIf(id < deleted, "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
-        var stream = EntryStream.Find(keys, request[1]) ?? throw new CommandException("ERR no such key");
+        var stream = RedisStream.Find(keys, request[1]) ?? throw new CommandException("ERR no such key");
         CommandException.ThrowIf(
             stream.Entries(isReverse: true, count: 1).Any(entry => id < entry.Id),
             "ERR The ID specified in XSETID is smaller than the target stream top item");
         CommandException.ThrowIf(
-            deleted is null && id < stream.DeletedId, "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+            deleted is null && id < stream.MaxDeletedId, "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
         CommandException.ThrowIf(
             added < stream.Count, "ERR The entries_added specified in XSETID is smaller than the target stream length");
-        (stream.LastId, stream.DeletedId, stream.Rows.Head.Added) = (id, deleted ?? stream.DeletedId, added ?? stream.Rows.Head.Added);
-        stream.Rows.MarkChanged();
+        (stream.LastId, stream.MaxDeletedId, stream.Collection.Metadata.EntriesAdded) = (id, deleted ?? stream.MaxDeletedId, added ?? stream.Collection.Metadata.EntriesAdded);
+        stream.Collection.MarkModified();
         return Reply.Ok;
     }
 }
@@ -172,10 +173,10 @@ internal static class StreamCommands
 /// <summary>The id that <c>XADD</c> is to give to an entry: the client names one, or a time, or neither.</summary>
 /// <param name="IsTime">Whether the time alone is meant.</param>
 /// <param name="IsFree">Whether any id will do.</param>
-internal readonly record struct WantedId(StreamId Id, bool IsTime, bool IsFree)
+internal readonly record struct RequestedId(StreamId Id, bool IsTime, bool IsFree)
 {
     /// <exception cref="CommandException">It is no id.</exception>
-    public static WantedId Parse(Transaction keys, ReadOnlySpan<byte> text)
+    public static RequestedId Parse(Transaction keys, ReadOnlySpan<byte> text)
     {
         if (text is [(byte)'*'])
         {
@@ -199,7 +200,7 @@ internal readonly record struct WantedId(StreamId Id, bool IsTime, bool IsFree)
 }
 
 /// <summary>What <c>XADD</c> and <c>XTRIM</c> are told to take away from the beginning of a stream.</summary>
-internal sealed class TrimRequest
+internal sealed class StreamTrimOptions
 {
     private const int RemovedMax = 100_000; // At once, since each is a part of the log's entry. The rest goes with the next command.
     private const int RoughStep = 100;
@@ -208,16 +209,16 @@ internal sealed class TrimRequest
     private readonly long? _countMax;
     private readonly bool _isRough;
     private readonly long? _limit;
-    private readonly GivenPolicy _policy;
+    private readonly StreamDeletePolicy _policy;
 
     /// <exception cref="CommandException">It makes no sense.</exception>
-    public TrimRequest(Arguments request, bool isAdd)
+    public StreamTrimOptions(Arguments request, bool isAdd)
     {
-        GivenPolicy? policy = null;
+        StreamDeletePolicy? policy = null;
         for (; Next + (isAdd ? 1 : 0) < request.Count; Next++)
         {
             var isCount = request.Is(Next, "MAXLEN"u8);
-            if (policy is null && EntryRemovalCommands.PolicyOf(request, Next) is { } found)
+            if (policy is null && EntryDeletionCommands.PolicyOf(request, Next) is { } found)
             {
                 policy = found;
             }
@@ -246,7 +247,7 @@ internal sealed class TrimRequest
             else if (isAdd && (request.Is(Next, "IDMP"u8) || request.Is(Next, "IDMPAUTO"u8)))
             {
                 CommandException.ThrowIf(Produced is not null, "ERR syntax error, IDMP/IDMPAUTO specified multiple times");
-                Produced = ProducedName.Parse(request, Next);
+                Produced = IdempotencyOption.Parse(request, Next);
                 Next += Produced.Value.Name is null ? 1 : 2;
             }
             else
@@ -255,7 +256,7 @@ internal sealed class TrimRequest
             }
         }
 
-        _policy = policy ?? GivenPolicy.Keep;
+        _policy = policy ?? StreamDeletePolicy.KeepReferences;
         CommandException.ThrowIf(!isAdd && Next < request.Count);
         CommandException.ThrowIf(
             Produced is not null && Next < request.Count && !request.Is(Next, "*"u8),
@@ -272,13 +273,13 @@ internal sealed class TrimRequest
     public bool MakesNone { get; }
 
     /// <summary>What the producer calls the entry; null when it has no name for it.</summary>
-    public ProducedName? Produced { get; }
+    public IdempotencyOption? Produced { get; }
 
     private bool IsTrimming => _countMax is not null || _first is not null;
 
     /// <summary>Takes away what is too much; with ~ in whole hundreds or all of it, so that most writes need not.</summary>
     /// <returns>How many entries that were.</returns>
-    public long Trim(EntryStream stream)
+    public long Trim(RedisStream stream)
     {
         var excess = _countMax is { } countMax ? stream.Count - countMax : _first > StreamId.Min ? stream.Count : 0;
         var max = Math.Min(_limit is null or 0 ? RemovedMax : _limit.Value, RemovedMax);
@@ -287,27 +288,27 @@ internal sealed class TrimRequest
             return 0;
         }
 
-        var (removal, kept) = (new EntryRemoval(stream, _policy), (StreamId?)null);
-        var lookedAt = _policy == GivenPolicy.Await ? RemovedMax : Math.Min(excess, max);
+        var (removal, kept) = (new StreamEntryRemover(stream, _policy), (StreamId?)null);
+        var lookedAt = _policy == StreamDeletePolicy.AcknowledgedOnly ? RemovedMax : Math.Min(excess, max);
         var removed = stream.Entries(StreamId.Min, _first?.Previous ?? StreamId.Max, count: lookedAt)
             .Select(entry => entry.Id).Where(IsFree).Take((int)Math.Min(excess, max)).ToList();
 
         // With another policy Redis looks at each entry, so only a limit makes it leave some.
-        var isInHundreds = _isRough && (_policy == GivenPolicy.Keep || max < Math.Min(stream.Count, excess + RoughStep - 1));
+        var isInHundreds = _isRough && (_policy == StreamDeletePolicy.KeepReferences || max < Math.Min(stream.Count, excess + RoughStep - 1));
         removed = isInHundreds && removed.Count < stream.Count ? removed[..(removed.Count / RoughStep * RoughStep)] : removed;
-        removed.ForEach(removal.Forget);
+        removed.ForEach(removal.RemoveReferences);
         stream.Trim(removed, kept);
         return removed.Count;
 
         bool IsFree(StreamId id)
         {
-            var isAwaited = removal.IsAwaited(id);
+            var isAwaited = removal.IsStillReferenced(id);
             kept ??= isAwaited ? id : null;
             return !isAwaited;
         }
     }
 
-    private long Natural(Arguments request, string option) => request.Integer(Next) is >= 0 and var number ? number
+    private long Natural(Arguments request, string option) => request.GetInteger(Next) is >= 0 and var number ? number
         : throw new CommandException($"ERR The {option} argument must be >= 0.");
 }
 
@@ -327,7 +328,7 @@ internal sealed record StreamReadRequest(
     /// <summary>The keys in a request: the first half of what stands behind <c>STREAMS</c>.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>> KeysOf(Arguments request, string[] words)
     {
-        var at = new RequestOptions(request, 1, words).Next;
+        var at = new RequestOptions(request, 1, words).NextIndex;
         var count = at < request.Count && request.Is(at, "STREAMS"u8) ? (request.Count - at - 1) / 2 : 0;
         return Enumerable.Range(at + 1, count).Select(i => request[i]);
     }
@@ -336,9 +337,9 @@ internal sealed record StreamReadRequest(
     public static StreamReadRequest Parse(Arguments request, bool isGroup)
     {
         var options = new RequestOptions(request, 1, isGroup ? WordsOfGroup : Words);
-        var at = options.Next;
+        var at = options.NextIndex;
         CommandException.ThrowIf(at == request.Count || !request.Is(at, "STREAMS"u8));
-        var patienceMs = options.Integer("BLOCK", "ERR timeout is not an integer or out of range");
+        var patienceMs = options.GetInteger("BLOCK", "ERR timeout is not an integer or out of range");
         CommandException.ThrowIf(patienceMs < 0, "ERR timeout is negative");
         CommandException.ThrowIf(patienceMs > long.MaxValue / 2, "ERR timeout is out of range");
         var streams = (request.Count - at - 1) / 2;
@@ -348,21 +349,21 @@ internal sealed record StreamReadRequest(
         var group = options["GROUP"] ?? default;
         CommandException.ThrowIf(isGroup && group.IsEmpty, "ERR Missing GROUP option for XREADGROUP");
         var named = Enumerable.Range(at + 1, streams).Select(i => (Key: request[i], From: request[i + streams])).ToList();
-        named.ForEach(stream => CommandException.ThrowIfNoKey(stream.Key.Span));
+        named.ForEach(stream => CommandException.ThrowIfInvalidKey(stream.Key.Span));
         return new StreamReadRequest(
-            patienceMs, options.Integer("COUNT") is > 0 and var count ? count : long.MaxValue, group,
-            isGroup ? request[options.At("GROUP") + 1] : default, options.Has("NOACK"), named,
-            options.Integer("CLAIM", "ERR min-idle-time is not an integer or out of range") is not { } idleMs ? null
+            patienceMs, options.GetInteger("COUNT") is > 0 and var count ? count : long.MaxValue, group,
+            isGroup ? request[options.ArgumentIndex("GROUP") + 1] : default, options.Has("NOACK"), named,
+            options.GetInteger("CLAIM", "ERR min-idle-time is not an integer or out of range") is not { } idleMs ? null
                 : idleMs >= 0 ? idleMs : throw new CommandException("ERR min-idle-time must be a positive integer"));
     }
 
     /// <summary>What the client waits for while there is nothing; null when it does not wait.</summary>
-    /// <param name="run">See <see cref="KeyWait.Run"/>.</param>
+    /// <param name="run">See <see cref="KeyWait.Handler"/>.</param>
     /// <remarks>
     /// Who reads for a group is told when the stream is gone, and the group with it. Who takes over entries asks again when others may be
     /// idle for long enough.
     /// </remarks>
-    public KeyWait? Wait(KeysFunction? run = null)
+    public KeyWait? Wait(DataHandler? run = null)
     {
         if (PatienceMs is not { } ms)
         {
@@ -371,7 +372,7 @@ internal sealed record StreamReadRequest(
 
         ms = IdleMs is not { } idleMs ? ms : Math.Max(1, ms == 0 ? idleMs : Math.Min(ms, idleMs));
         return new KeyWait(
-            Group.IsEmpty ? ValueKind.Stream : null, Streams.Select(stream => stream.Key), KeyWait.PatienceOf(ms / 1_000.0))
-        { Run = run };
+            Group.IsEmpty ? DataType.Stream : null, Streams.Select(stream => stream.Key), KeyWait.ToTimeout(ms / 1_000.0))
+        { Handler = run };
     }
 }

@@ -24,7 +24,7 @@ internal readonly record struct BitField(bool IsSigned, int Bits, long Offset)
     public static BitField Of(ReadOnlySpan<byte> type, ReadOnlySpan<byte> offset)
     {
         var isSigned = type is [(byte)'i', ..];
-        var isType = (isSigned || type is [(byte)'u', ..]) & Arguments.TryInteger(type.IsEmpty ? type : type[1..], out var bits);
+        var isType = (isSigned || type is [(byte)'u', ..]) & Arguments.TryParseInteger(type.IsEmpty ? type : type[1..], out var bits);
         CommandException.ThrowIf(!isType || bits < 1 || bits > (isSigned ? 64 : 63), NoType);
         var isCounted = offset is [(byte)'#', ..];
         return new BitField(isSigned, (int)bits, OffsetOf(isCounted ? offset[1..] : offset, isCounted ? bits : 1));
@@ -55,7 +55,7 @@ internal readonly record struct BitField(bool IsSigned, int Bits, long Offset)
     }
 
     private static long OffsetOf(ReadOnlySpan<byte> text, long unit) =>
-        Arguments.TryInteger(text, out var number) && number >= 0 && number <= uint.MaxValue / unit ? number * unit
+        Arguments.TryParseInteger(text, out var number) && number >= 0 && number <= uint.MaxValue / unit ? number * unit
             : throw new CommandException(NoOffset);
 }
 
@@ -70,17 +70,17 @@ internal readonly record struct BitOperation(string Verb, BitField Field, long N
     public static List<BitOperation> Parse(Arguments request)
     {
         var (operations, overflow) = (new List<BitOperation>(), "WRAP");
-        foreach (var (verb, at) in request.Options(2, "GET 2", "SET 3", "INCRBY 3", "OVERFLOW 1").All)
+        foreach (var (verb, at) in request.ParseOptions(2, "GET 2", "SET 3", "INCRBY 3", "OVERFLOW 1").All)
         {
             if (verb == "OVERFLOW")
             {
-                overflow = request.Text(at).ToUpperInvariant();
+                overflow = request.GetString(at).ToUpperInvariant();
                 CommandException.ThrowIf(overflow is not ("WRAP" or "SAT" or "FAIL"), "ERR Invalid OVERFLOW type specified");
                 continue;
             }
 
             var field = BitField.Of(request[at].Span, request[at + 1].Span);
-            operations.Add(new BitOperation(verb, field, verb == "GET" ? 0 : request.Integer(at + 2), overflow));
+            operations.Add(new BitOperation(verb, field, verb == "GET" ? 0 : request.GetInteger(at + 2), overflow));
         }
 
         return operations;

@@ -1,3 +1,4 @@
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -10,7 +11,7 @@ internal static class HyperLogLogCommands
 {
     private const int StepsOfOne = 4; // It takes about as long to add one to another as to read so many rows.
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("pfadd", -2, StringCommands.Writes, 1, Add),
         new("pfcount", -2, "readonly", -1, (keys, request) => Read(keys, request.Rest).Estimate()),
@@ -38,11 +39,11 @@ internal static class HyperLogLogCommands
 
     private static HyperLogLog Read(Transaction keys, IEnumerable<ReadOnlyMemory<byte>> names)
     {
-        var all = new HyperLogLog(isOld: keys.Format < 1);
+        var all = new HyperLogLog(useLegacyFormat: keys.Format < 1);
         foreach (var name in names)
         {
             CommandException.ThrowIf(
-                keys.Read(name.Span, ValueKind.String).Value is { } value && !all.TryAddAll(value.Span),
+                keys.Read(name.Span, DataType.String).Value is { } value && !all.TryMerge(value.Span),
                 "WRONGTYPE Key is not a valid HyperLogLog string value.");
             keys.Steps += StepsOfOne;
         }

@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Commands.Keys;
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -14,23 +15,23 @@ internal static class StringCommands
 {
     public const string Reads = "readonly fast";
     public const string Writes = "write denyoom fast";
-    public const string NoDatabase = "ERR DB index is out of range";
+    public const string DbIndexOutOfRange = "ERR DB index is out of range";
 
     private const string SameKey = "ERR source and destination objects are the same";
 
-    public static KeysCommand[] All { get; } =
+    public static DataCommand[] All { get; } =
     [
         new("get", 2, Reads, 1, (keys, request) => Text(keys, request).Value),
         new("mget", -2, Reads, -1, (keys, request) =>
             Reply.Array(request.Rest.Select(
-                key => keys.Read(key.Span) is { Kind: ValueKind.String } found ? (Reply)found.Value : Reply.Null))),
+                key => keys.Read(key.Span) is { Type: DataType.String } found ? (Reply)found.Value : Reply.Null))),
         new("strlen", 2, Reads, 1, (keys, request) => Text(keys, request).Value?.Length ?? 0),
         new("getrange", 4, "readonly", 1, GetRange),
         new("substr", 4, "readonly", 1, GetRange),
         new("exists", -2, Reads, -1, Count),
         new("touch", -2, Reads, -1, Count),
         new("type", 2, Reads, 1, (keys, request) =>
-            Reply.Status(keys.Read(request[1].Span) is { Value: not null, Kind: var kind } ? NameOf(kind) : "none")),
+            Reply.Status(keys.Read(request[1].Span) is { Value: not null, Type: var kind } ? NameOf(kind) : "none")),
         new("set", -3, "write denyoom", 1, Set),
         new("setnx", 3, Writes, 1, PutNew),
         new("mset", -3, "write denyoom", -1, (keys, request) => PutAll(keys, request, Reply.Ok)) { KeyStep = 2 },
@@ -42,35 +43,35 @@ internal static class StringCommands
         new("rename", 3, "write", 2, (keys, request) => PutCopy(keys, request, isMoved: true, replaces: true, Reply.Ok)),
         new("renamenx", 3, Writes, 2, (keys, request) => PutCopy(keys, request, isMoved: true, replaces: false, 1)),
         new("copy", -3, "write denyoom", 2, Copy),
-        new("move", 3, "write fast", 1, (_, request) => Reply.Error(request.Integer(2) == 0 ? SameKey : NoDatabase)),
-        new("lcs", -3, "readonly", 2, CommonSubsequence.Find),
+        new("move", 3, "write fast", 1, (_, request) => Reply.Error(request.GetInteger(2) == 0 ? SameKey : DbIndexOutOfRange)),
+        new("lcs", -3, "readonly", 2, LcsCommand.Find),
         new("append", 3, Writes, 1, (keys, request) => PutPart(keys, request, from: null, request[2])),
-        new("setrange", 4, "write denyoom", 1, (keys, request) => PutPart(keys, request, request.Integer(2), request[3])),
+        new("setrange", 4, "write denyoom", 1, (keys, request) => PutPart(keys, request, request.GetInteger(2), request[3])),
         new("incr", 2, Writes, 1, (keys, request) => Add(keys, request, 1)),
         new("decr", 2, Writes, 1, (keys, request) => Add(keys, request, -1)),
-        new("incrby", 3, Writes, 1, (keys, request) => Add(keys, request, request.Integer(2))),
+        new("incrby", 3, Writes, 1, (keys, request) => Add(keys, request, request.GetInteger(2))),
         new("decrby", 3, Writes, 1, (keys, request) =>
-            request.Integer(2) is > long.MinValue and var by ? Add(keys, request, -by)
+            request.GetInteger(2) is > long.MinValue and var by ? Add(keys, request, -by)
                 : throw new CommandException("ERR decrement would overflow")),
         new("incrbyfloat", 3, Writes, 1, AddFraction),
     ];
 
     /// <summary>What a key holds, which is a string if it is anything.</summary>
-    public static ReadResult Text(Transaction keys, Arguments request) => keys.Read(request[1].Span, ValueKind.String);
+    public static ReadResult Text(Transaction keys, Arguments request) => keys.Read(request[1].Span, DataType.String);
 
     /// <summary>What clients call a kind of value.</summary>
-    public static string NameOf(ValueKind kind) => kind == ValueKind.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
+    public static string NameOf(DataType kind) => kind == DataType.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
 
     /// <summary>Adds two decimal numbers, as they are written; null is 0.</summary>
     /// <param name="fault">What a client is told whose first number is none.</param>
     /// <param name="endless">What it is told that adds infinity.</param>
     /// <exception cref="CommandException">One is no number.</exception>
     public static byte[] AddFractions(
-        ReadOnlyMemory<byte>? number, ReadOnlyMemory<byte> by, string fault = CommandException.NoFloat,
+        ReadOnlyMemory<byte>? number, ReadOnlyMemory<byte> by, string fault = CommandException.NotAFloat,
         string endless = "ERR increment would produce NaN or Infinity")
     {
         CommandException.ThrowIf(Score.TryParse(by.Span, out var size) && double.IsInfinity(size), endless);
-        return Format((number is { } text ? Fraction(text.Span, fault) : 0) + Fraction(by.Span, CommandException.NoFloat));
+        return Format((number is { } text ? Fraction(text.Span, fault) : 0) + Fraction(by.Span, CommandException.NotAFloat));
     }
 
     /// <summary>Reads a decimal number, which is so small that no sum of two overflows.</summary>
@@ -89,9 +90,9 @@ internal static class StringCommands
     /// <summary>Adds to a whole number, as it is written; null is 0.</summary>
     /// <param name="fault">What a client is told whose number is none.</param>
     /// <exception cref="CommandException">It is none, or the sum is too large.</exception>
-    public static long AddIntegers(ReadOnlyMemory<byte>? number, long by, string fault = CommandException.NoInteger)
+    public static long AddIntegers(ReadOnlyMemory<byte>? number, long by, string fault = CommandException.NotAnInteger)
     {
-        var sum = (number is { } text ? Arguments.Integer(text.Span, fault) : 0) + (Int128)by;
+        var sum = (number is { } text ? Arguments.ParseInteger(text.Span, fault) : 0) + (Int128)by;
         return sum == (long)sum ? (long)sum : throw new CommandException("ERR increment or decrement would overflow");
     }
 
@@ -99,9 +100,9 @@ internal static class StringCommands
 
     private static Reply GetRange(Transaction keys, Arguments request)
     {
-        var (range, value) = (request.Range(2), Text(keys, request).Value ?? default);
-        var (from, to) = range.WithinText(value.Length);
-        return from <= to && !range.IsBackwards ? value[(int)from..(int)(to + 1)] : default;
+        var (range, value) = (request.GetRange(2), Text(keys, request).Value ?? default);
+        var (from, to) = range.ResolveForString(value.Length);
+        return from <= to && !range.IsInverted ? value[(int)from..(int)(to + 1)] : default;
     }
 
     private static Reply Set(Transaction keys, Arguments request)
@@ -116,7 +117,7 @@ internal static class StringCommands
                 continue;
             }
 
-            if (ValueEnd.Of(request, i) is { } end)
+            if (ExpiryFormat.Of(request, i) is { } end)
             {
                 CommandException.ThrowIf(endsAtMs != 0);
                 endsAtMs = end.Read(keys, request, ++i);
@@ -131,7 +132,7 @@ internal static class StringCommands
         CommandException.ThrowIf((mustBeNew && mustExist) || (keepsEnd && endsAtMs != 0));
         var old = mustBeNew || mustExist || isGet || keepsEnd || condition is not null ? keys.Read(request[1].Span) : default;
         CommandException.ThrowIf(
-            (isGet || condition is not null) && old is { Value: not null, Kind: not ValueKind.String }, CommandException.WrongKind);
+            (isGet || condition is not null) && old is { Value: not null, Type: not DataType.String }, CommandException.WrongType);
         var isSet = (old.Value is null ? !mustExist : !mustBeNew) && condition?.IsMet(old.Value) != false;
         if (isSet)
         {
@@ -143,7 +144,7 @@ internal static class StringCommands
 
     private static Reply PutAll(Transaction keys, Arguments request, Reply reply)
     {
-        CommandException.ThrowIfMiscounted(request.Count % 2 == 0, request);
+        CommandException.ThrowIfWrongArity(request.Count % 2 == 0, request);
         for (var i = 1; i < request.Count; i += 2)
         {
             keys.Put(request[i], request[i + 1]);
@@ -161,8 +162,8 @@ internal static class StringCommands
 
     private static Reply Copy(Transaction keys, Arguments request)
     {
-        var options = request.Options(3, "REPLACE", "DB 1");
-        CommandException.ThrowIf(options.Integer("DB") is not (null or 0), NoDatabase);
+        var options = request.ParseOptions(3, "REPLACE", "DB 1");
+        CommandException.ThrowIf(options.GetInteger("DB") is not (null or 0), DbIndexOutOfRange);
         CommandException.ThrowIf(request[1].Span.SequenceEqual(request[2].Span), SameKey);
         return PutCopy(keys, request, isMoved: false, replaces: options.Has("REPLACE"), 1);
     }
@@ -181,7 +182,7 @@ internal static class StringCommands
             keys.DeleteRow(request[1]); // First, since both may be the same. The elements go with the value.
         }
 
-        keys.Move(request[2], isMoved ? old : Collection.Copy(keys, request[1], old));
+        keys.Move(request[2], isMoved ? old : StoredCollection.Copy(keys, request[1], old));
         return done;
     }
 
@@ -197,7 +198,7 @@ internal static class StringCommands
             return value.Length;
         }
 
-        CommandException.ThrowIf(start > Limits.ValueBytesMax - part.Length, CommandException.TooLong);
+        CommandException.ThrowIf(start > Limits.MaxValueBytes - part.Length, CommandException.StringTooLong);
         var changed = new byte[Math.Max(value.Length, start + part.Length)]; // What lies between is zeros.
         value.CopyTo(changed);
         part.CopyTo(changed.AsMemory((int)start));

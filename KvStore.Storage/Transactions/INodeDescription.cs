@@ -1,8 +1,0 @@
-namespace KvStore.Storage.Transactions;
-
-/// <summary>Tells a command about the node that carries it out.</summary>
-internal interface INodeDescription
-{
-    /// <summary>Some sections of the node's description, or the usual ones when none is named.</summary>
-    string Describe(Transaction keys, IReadOnlySet<string> sections);
-}

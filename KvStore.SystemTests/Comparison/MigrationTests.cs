@@ -1,0 +1,84 @@
+using KvStore.Tests.Redis;
+using StackExchange.Redis;
+
+namespace KvStore.SystemTests.Comparison;
+
+/// <summary>Values on their way from real servers to the store, and back.</summary>
+[Collection(FlushableCluster.Name)]
+public sealed class MigrationTests(FlushableCluster cluster)
+{
+    // Each small, and as long as servers keep it in another form. What is read tells all of it.
+    private static readonly (string Key, string Write, string Read)[] Values =
+    [
+        ("text", "redis.call('SET', KEYS[1], 'two words')", "GET text"),
+        ("number", "redis.call('SET', KEYS[1], -70000)", "GET number"),
+        ("long", "redis.call('SET', KEYS[1], string.rep('abc', 10000))", "GET long"),
+        ("ending", "redis.call('SET', KEYS[1], 1, 'PXAT', '33000000000000')", "EXPIRETIME ending"),
+        ("list", "redis.call('RPUSH', KEYS[1], 'a', '', 5000)", "LRANGE list 0 -1"),
+        ("list2", "for i = 1, 600 do redis.call('RPUSH', KEYS[1], i, string.rep('x', i)) end", "LRANGE list2 0 -1"),
+        ("set", "redis.call('SADD', KEYS[1], 'a', 'b', 5000)", "SORT set ALPHA"),
+        ("set2", "for i = 1, 600 do redis.call('SADD', KEYS[1], i * 5000000) end", "SORT set2"),
+        ("set3", "for i = 1, 600 do redis.call('SADD', KEYS[1], 'member ' .. i) end", "SORT set3 ALPHA"),
+        ("hash", "redis.call('HSET', KEYS[1], 'a', '', 'b', 5000)", "HMGET hash a b c"),
+        ("hash2", "for i = 1, 600 do redis.call('HSET', KEYS[1], i, string.rep('x', i % 99)) end", "HMGET hash2 1 98 600"),
+        ("scores", "redis.call('ZADD', KEYS[1], 1, 'a', '-inf', 'b', 'inf', 'c', 0.125, 'd', 1e100, 'e')", "ZRANGE scores 0 -1 WITHSCORES"),
+        ("scores2", "for i = 1, 600 do redis.call('ZADD', KEYS[1], i / 8, i) end", "ZRANGE scores2 0 -1 WITHSCORES"),
+        ("stream", """
+            for i = 1, 150 do redis.call('XADD', KEYS[1], i .. '-' .. 150 - i, 'a', i, 'b', string.rep('x', i)) end
+            redis.call('XADD', KEYS[1], '900-0', 'c', 'other')
+            redis.call('XGROUP', 'CREATE', KEYS[1], 'readers', '0')
+            redis.call('XREADGROUP', 'GROUP', 'readers', 'ana', 'COUNT', 3, 'STREAMS', KEYS[1], '>')
+            """, "XRANGE stream - +"),
+        ("estimate", "for i = 1, 10 do redis.call('PFADD', KEYS[1], i) end", "PFCOUNT estimate"),
+        ("estimate2", "for i = 1, 20000 do redis.call('PFADD', KEYS[1], i) end", "PFCOUNT estimate2"),
+    ];
+
+    public static TheoryData<string> Servers =>
+        [.. new[] { RedisServer.Installed, RedisServer.Newest, RedisServer.Valkey }.OfType<string>().DefaultIfEmpty("")];
+
+    [Theory]
+    [MemberData(nameof(Servers))]
+    public async Task Values_migrate_from_a_real_server_and_go_back(string program)
+    {
+        await using var server = await RedisServer.StartAsync(program);
+        using var there = await RedisClient.ConnectAsync(server.Port);
+        using var here = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("+OK", await here.ExecuteAsync("FLUSHALL"));
+        foreach (var (key, write, _) in Values)
+        {
+            Assert.Equal("$-1", await there.ExecuteAsync($"EVAL \"{write}\" 1 {key}"));
+        }
+
+        Assert.Equal("+OK", await there.ExecuteAsync(
+            $"MIGRATE 127.0.0.1 {cluster.GetRedisPort("leader")} \"\" 0 30000 COPY REPLACE KEYS "
+            + string.Join(' ', Values.Select(value => value.Key))));
+
+        string[] reads = [.. Values.Select(value => value.Read), "XPENDING stream readers", "XLEN stream"];
+        foreach (var read in reads)
+        {
+            Assert.Equal(await there.ExecuteAsync(read), await here.ExecuteAsync(read));
+        }
+
+        await using var from = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")}");
+        await using var to = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{server.Port},allowAdmin=true");
+        await to.GetServers()[0].FlushAllDatabasesAsync();
+        foreach (var (key, _, _) in Values)
+        {
+            await to.GetDatabase().KeyRestoreAsync(key, (await from.GetDatabase().KeyDumpAsync(key))!);
+        }
+
+        foreach (var read in reads.Except(["EXPIRETIME ending"]))
+        {
+            Assert.Equal(await here.ExecuteAsync(read), await there.ExecuteAsync(read));
+        }
+
+        // What has come goes on there as if it had never left.
+        string[] writes = ["PFADD estimate 10", "PFADD estimate2 20000", "XADD stream 900-1 a 1 b 2", "XADD stream 900-2 c 3"];
+        foreach (var write in writes)
+        {
+            Assert.Equal(await here.ExecuteAsync(write), await there.ExecuteAsync(write));
+        }
+
+        Assert.Equal(await here.ExecuteAsync("XRANGE stream - +"), await there.ExecuteAsync("XRANGE stream - +"));
+    }
+}

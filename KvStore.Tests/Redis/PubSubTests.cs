@@ -1,0 +1,149 @@
+namespace KvStore.Tests.Redis;
+
+/// <summary>What is published, and who hears it. No node leads: messages need none.</summary>
+public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<LeaderlessNodes>
+{
+    [Fact]
+    public async Task Subscribers_of_every_node_hear_what_a_client_publishes_in_its_order()
+    {
+        const int Messages = 5_000;
+        using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        var subscribers = new List<RedisClient>();
+        foreach (var port in (int[])[.. nodes.Ports, .. nodes.Ports])
+        {
+            subscribers.Add(await RedisClient.ConnectAsync(port));
+            Assert.Equal("*3 $9 subscribe $4 news :1", await subscribers[^1].ExecuteAsync("SUBSCRIBE news"));
+        }
+
+        await publisher.SendAsync(Enumerable.Range(1, Messages).SelectMany(i => RedisClient.Encode($"PUBLISH news {i}")).ToArray());
+
+        for (var i = 1; i <= Messages; i++)
+        {
+            Assert.Equal(":2", await publisher.ReadReplyAsync()); // This node's.
+            foreach (var subscriber in subscribers)
+            {
+                Assert.Equal($"*3 $7 message $4 news ${i.ToString().Length} {i}", await subscriber.ReadReplyAsync());
+            }
+        }
+
+        subscribers.ForEach(subscriber => subscriber.Dispose());
+        await Eventually.IsTrueAsync("they are gone", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
+    }
+
+    [Fact]
+    public async Task A_subscriber_is_answered_as_by_Redis()
+    {
+        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        const string Refusal = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        (string Command, string[] Replies)[] talk =
+        [
+            ("SUBSCRIBE a b a", ["*3 $9 subscribe $1 a :1", "*3 $9 subscribe $1 b :2", "*3 $9 subscribe $1 a :2"]),
+            ("PING", ["*2 $4 pong $0 "]),
+            ("PING x", ["*2 $4 pong $1 x"]),
+            ("GET a", [$"-ERR Can't execute 'get': {Refusal}"]),
+            ("PUBLISH a 1", [$"-ERR Can't execute 'publish': {Refusal}"]),
+            ("HELLO 3", [$"-ERR Can't execute 'hello': {Refusal}"]),
+            ("PSUBSCRIBE a*", ["*3 $10 psubscribe $2 a* :3"]),
+            ("SSUBSCRIBE s", ["*3 $10 ssubscribe $1 s :1"]),
+            ("UNSUBSCRIBE a zz", ["*3 $11 unsubscribe $1 a :2", "*3 $11 unsubscribe $2 zz :2"]),
+            ("UNSUBSCRIBE", ["*3 $11 unsubscribe $1 b :1"]),
+            ("unsubscribe", ["*3 $11 unsubscribe $-1 :1"]),
+            ("PUNSUBSCRIBE", ["*3 $12 punsubscribe $2 a* :0"]),
+            ("SUNSUBSCRIBE", ["*3 $12 sunsubscribe $1 s :0"]),
+            ("GET a", ["$-1"]),
+            ("SUBSCRIBE a", ["*3 $9 subscribe $1 a :1"]),
+            ("RESET", ["+RESET"]),
+            ("PING", ["+PONG"]),
+            ("MULTI", ["+OK"]),
+            ("SUBSCRIBE a", ["-ERR Command not allowed inside a transaction"]),
+            ("DISCARD", ["+OK"]),
+            ($"SUBSCRIBE {new string('a', 1025)}", ["-ERR a client subscribes to names of at most 1024 bytes"]),
+            ($"SPUBLISH {new string('a', 1025)} m", ["-ERR a client subscribes to names of at most 1024 bytes"]),
+            ($"PSUBSCRIBE{string.Concat(Enumerable.Repeat(" a", 1001))}",
+                ["-ERR a client subscribes to at most 200000 channels and 1000 patterns"]),
+            ("SUBSCRIBE a", ["*3 $9 subscribe $1 a :1"]),
+            ("QUIT", ["+OK", "the end"]),
+        ];
+        foreach (var (command, replies) in talk)
+        {
+            await client.SendAsync(RedisClient.Encode(command));
+            foreach (var reply in replies)
+            {
+                Assert.Equal((command, reply), (command, await client.ReadReplyAsync() ?? "the end"));
+            }
+        }
+    }
+
+    [Fact]
+    public async Task In_the_third_version_of_the_protocol_messages_come_between_replies()
+    {
+        using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        await client.ExecuteAsync("HELLO 3");
+
+        Assert.Equal(">3 $9 subscribe $5 third :1", await client.ExecuteAsync("SUBSCRIBE third"));
+        Assert.Equal("_", await client.ExecuteAsync("GET a"));
+        Assert.Equal(":1", await client.ExecuteAsync("PUBLISH third 1"));
+        Assert.Equal(">3 $7 message $5 third $1 1", await client.ReadReplyAsync());
+        Assert.Contains(" sub=1 psub=0 ", await client.ExecuteAsync("CLIENT INFO"), StringComparison.Ordinal);
+        Assert.Equal(">3 $11 unsubscribe $5 third :0", await client.ExecuteAsync("UNSUBSCRIBE"));
+        Assert.Equal(">3 $11 unsubscribe _ :0", await client.ExecuteAsync("UNSUBSCRIBE"));
+        Assert.Equal(":0", await client.ExecuteAsync("PUBLISH third 1"));
+        Assert.Equal("+PONG", await client.ExecuteAsync("PING"));
+    }
+
+    [Fact]
+    public async Task Patterns_and_shards_have_messages_of_their_own()
+    {
+        using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var here = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var there = await RedisClient.ConnectAsync(nodes.Ports[1]);
+        foreach (var subscriber in (RedisClient[])[here, there])
+        {
+            await subscriber.ExecuteAsync("SUBSCRIBE city:1");
+            await subscriber.ExecuteAsync("PSUBSCRIBE city:[12]");
+            await subscriber.ExecuteAsync("SSUBSCRIBE city:1");
+        }
+
+        Assert.Equal(":2", await publisher.ExecuteAsync("PUBLISH city:1 Orhei"));
+        Assert.Equal(":1", await publisher.ExecuteAsync("PUBLISH city:2 Soroca"));
+        Assert.Equal(":0", await publisher.ExecuteAsync("PUBLISH city:3 Cahul"));
+        Assert.Equal(":1", await publisher.ExecuteAsync("SPUBLISH city:1 Bender"));
+
+        foreach (var subscriber in (RedisClient[])[here, there])
+        {
+            Assert.Equal("*3 $7 message $6 city:1 $5 Orhei", await subscriber.ReadReplyAsync());
+            Assert.Equal("*4 $8 pmessage $9 city:[12] $6 city:1 $5 Orhei", await subscriber.ReadReplyAsync());
+            Assert.Equal("*4 $8 pmessage $9 city:[12] $6 city:2 $6 Soroca", await subscriber.ReadReplyAsync());
+            Assert.Equal("*3 $8 smessage $6 city:1 $6 Bender", await subscriber.ReadReplyAsync());
+        }
+
+        foreach (var (command, reply) in ((string, string)[])[
+            ("CHANNELS city*", "*1 $6 city:1"), ("CHANNELS none*", "*0"), ("SHARDCHANNELS", "*1 $6 city:1"), ("NUMPAT", ":1"),
+            ("NUMSUB city:1 city:2", "*4 $6 city:1 :2 $6 city:2 :0"), ("SHARDNUMSUB city:1", "*2 $6 city:1 :2"), ("NUMSUB", "*0"),
+            ("none", "-ERR unknown subcommand 'none'. Try PUBSUB HELP.")])
+        {
+            Assert.Equal(reply, await publisher.ExecuteAsync($"PUBSUB {command}"));
+        }
+    }
+
+    [Fact]
+    public async Task Who_does_not_read_is_cut_off_and_holds_up_nobody()
+    {
+        const int MessagesMax = 300; // Of a MiB; a third of them may wait for somebody.
+        using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var silent = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var reader = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        await silent.ExecuteAsync("SUBSCRIBE flood");
+        await reader.ExecuteAsync("SUBSCRIBE flood");
+        var text = new string('x', 1 << 20);
+
+        for (var i = 0; await publisher.ExecuteAsync("PUBSUB NUMSUB flood") == "*2 $5 flood :2"; i++)
+        {
+            Assert.InRange(i, 0, MessagesMax);
+            Assert.Matches("^:[12]$", await publisher.ExecuteAsync($"PUBLISH flood {text}"));
+            Assert.Equal($"*3 $7 message $5 flood ${text.Length} {text}", await reader.ReadReplyAsync());
+        }
+
+        Assert.Equal("*2 $5 flood :1", await publisher.ExecuteAsync("PUBSUB NUMSUB flood"));
+    }
+}

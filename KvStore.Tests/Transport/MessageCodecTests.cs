@@ -1,0 +1,46 @@
+using System.Buffers;
+using System.Text.Json;
+using KvStore.Node.Peers;
+
+namespace KvStore.Tests.Transport;
+
+/// <summary>What one node tells another arrives as it was said.</summary>
+public sealed class MessageCodecTests
+{
+    private static readonly Message[] Messages =
+    [
+        new AppendEntries(7, 0, null, null, [3, 0, 5]) { Round = 2, HasMajority = true, ClusterTimeMs = 1_760_000_000_000, VisibleIndexes = [4, 6] },
+        new AppendEntries(7, 0, [new TermStart(3, 7)], null, null) { Round = 9, ClusterTimeMs = 5 },
+        new AppendResponse(8, 5, [7, 8])
+        {
+            ProbeNumber = 1,
+            NeedsProbe = true,
+            HasGap = true,
+            Round = 4,
+            WallClockMs = 6,
+            HasActiveMajority = true,
+            IsDiskSlow = true,
+        },
+        new AppendResponse(8, 5, null),
+        new PreVote(new LogPosition(2, 9), 11),
+        new Rejected("No.", IsStaleStore: true),
+    ];
+
+    public static TheoryData<int> Numbers => [.. Enumerable.Range(0, Messages.Length)];
+
+    [Theory]
+    [MemberData(nameof(Numbers))]
+    public void Every_field_arrives(int number)
+    {
+        var message = Messages[number] with { ClusterId = "c", Term = 3, StoreId = "s", CommitIndex = 5 };
+        var buffer = new ArrayBufferWriter<byte>();
+        MessageCodec.Write(message, buffer);
+
+        var bytes = new ReadOnlySequence<byte>(buffer.WrittenMemory);
+        Assert.True(MessageCodec.TryRead(ref bytes, out var read));
+        Assert.Equal(Text(message), Text(read!));
+        Assert.True(bytes.IsEmpty);
+    }
+
+    private static string Text(Message message) => JsonSerializer.Serialize(message, message.GetType());
+}

@@ -20,8 +20,10 @@ app.Configure(commands =>
     commands.UseStrictParsing();
     commands.SetExceptionHandler((exception, _) => Report(exception));
     commands.AddCommand<QuorumCommand>("quorum")
-        .WithDescription("Shows what each write quorum costs, against the theory, and that all replicas become identical.");
-    commands.AddCommand<BenchCommand>("bench").WithDescription("Measures writes or reads a second, in turn with Redis, Valkey and etcd.");
+        .WithDescription(
+            "Shows what each write quorum costs, against the theory, and that all replicas become identical.");
+    commands.AddCommand<BenchCommand>("bench")
+        .WithDescription("Measures writes or reads a second, in turn with Redis, Valkey and etcd.");
 });
 return await app.RunAsync(args, stop.Token);
 

@@ -17,8 +17,11 @@ internal static partial class Compose
 
         """;
 
-    /// <summary>Adds the step to Aspire's own pipeline, and what the containers need that processes here do not.</summary>
-    public static void AddComposeFile(this IDistributedApplicationBuilder builder, IResourceBuilder<KvStoreResource> cluster)
+    /// <summary>
+    /// Adds the step to Aspire's own pipeline, and what the containers need that processes here do not.
+    /// </summary>
+    public static void AddComposeFile(
+        this IDistributedApplicationBuilder builder, IResourceBuilder<KvStoreResource> cluster)
     {
         if (builder.ExecutionContext.IsPublishMode)
         {
@@ -36,7 +39,8 @@ internal static partial class Compose
             .WithHttpEndpoint(port: 18888, targetPort: 18888)
             .WithEndpoint("http", endpoint => endpoint.IsExternal = true)
             .WithHttpEndpoint(port: 18889, targetPort: 18889, name: "otlp")
-            .WithEnvironment("DASHBOARD__OTLP__SUPPRESSUNSECUREDMESSAGE", "true"); // Only the other containers reach that port.
+            // Only the other containers reach that port.
+            .WithEnvironment("DASHBOARD__OTLP__SUPPRESSUNSECUREDMESSAGE", "true");
         foreach (var service in services)
         {
             service.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", dashboard.GetEndpoint("otlp"))
@@ -71,10 +75,12 @@ internal static partial class Compose
         }, requiredBy: WellKnownPipelineSteps.Publish);
 
     // A port that whoever runs the containers may choose, such as ${LEADER_PORT:-8000}.
-    private static string PortOf(EndpointReference endpoint) => PortOf(endpoint.Resource.Name, endpoint.EndpointAnnotation);
+    private static string PortOf(EndpointReference endpoint) =>
+        PortOf(endpoint.Resource.Name, endpoint.EndpointAnnotation);
 
     private static string PortOf(string resource, EndpointAnnotation endpoint) =>
-        $"${{{resource}{(endpoint.Name == "http" ? null : $"_{endpoint.Name}")}_PORT:-{endpoint.Port}}}".ToUpperInvariant();
+        $"${{{resource}{(endpoint.Name == "http" ? null : $"_{endpoint.Name}")}_PORT:-{endpoint.Port}}}"
+            .ToUpperInvariant();
 
     private static async Task<string> DescribeAsync(PipelineStepContext context)
     {
@@ -91,9 +97,12 @@ internal static partial class Compose
         var volumes = context.Model.Resources.SelectMany(VolumesOf).Select(volume => volume.Source!).Distinct()
             .ToDictionary(name => name, _ => new { });
         var file = Parse(new SerializerBuilder().WithQuotingNecessaryStrings().DisableAliases()
-            .ConfigureDefaultValuesHandling(DefaultValuesHandling.OmitNull).Build().Serialize(new { services, volumes }));
+            .ConfigureDefaultValuesHandling(DefaultValuesHandling.OmitNull)
+            .Build()
+            .Serialize(new { services, volumes }));
         var nodeServices = nodes.Select(name => (YamlMappingNode)file["services"][name]).ToArray();
-        var environment = TakeCommon("node-environment", [.. nodeServices.Select(node => (YamlMappingNode)node["environment"])]);
+        var environment =
+            TakeCommon("node-environment", [.. nodeServices.Select(node => (YamlMappingNode)node["environment"])]);
         var common = TakeCommon("node", nodeServices);
         var shared = new YamlMappingNode { { "x-node-environment", environment }, { "x-node", common } };
         return Print(new YamlMappingNode(shared.Concat(file)));
@@ -115,12 +124,19 @@ internal static partial class Compose
         var name = project?.Replace('.', '-').ToLowerInvariant();
         return new
         {
-            image = name is null ? resource.TryGetContainerImageName(out var image) ? image : null : $"${{{Variable(name)}_IMAGE:-{name}}}",
+            image = name is null
+                ? resource.TryGetContainerImageName(out var image) ? image : null
+                : $"${{{Variable(name)}_IMAGE:-{name}}}",
             build = project is null ? null : new { context = ".", dockerfile = $"{project}/Dockerfile" },
             environment,
-            ports = resource.Annotations.OfType<EndpointAnnotation>().Where(endpoint => endpoint.IsExternal).Select(endpoint =>
-                $"${{BIND_ADDRESS:-127.0.0.1}}:{PortOf(resource.Name, endpoint)}:{endpoint.TargetPort}").ToArray(),
-            volumes = project is null ? null : VolumesOf(resource).Select(volume => $"{volume.Source}:{volume.Target}").ToArray(),
+            ports = resource.Annotations
+                .OfType<EndpointAnnotation>()
+                .Where(endpoint => endpoint.IsExternal)
+                .Select(endpoint =>
+                    $"${{BIND_ADDRESS:-127.0.0.1}}:{PortOf(resource.Name, endpoint)}:{endpoint.TargetPort}").ToArray(),
+            volumes = project is null
+                ? null
+                : VolumesOf(resource).Select(volume => $"{volume.Source}:{volume.Target}").ToArray(),
             healthcheck = project is null ? null : new
             {
                 test = new[] { "CMD", "dotnet", $"/app/{project}.dll", "--health-check" },
@@ -135,12 +151,14 @@ internal static partial class Compose
             cap_drop = new[] { "ALL" },
             security_opt = new[] { "no-new-privileges:true" },
             restart = "unless-stopped",
-            stop_grace_period = IsNode(resource) ? "${STOP_GRACE_PERIOD:-20s}" : null, // Above the write timeout and five seconds.
+            // Above the write timeout and five seconds.
+            stop_grace_period = IsNode(resource) ? "${STOP_GRACE_PERIOD:-20s}" : null,
             deploy = new { resources = new { limits = new { memory = "${MEMORY_LIMIT:-1G}" } } },
         };
     }
 
-    // In publish mode a value that is known only later stands in the text as {write-quorum.value} or {leader.bindings.http.url}.
+    // In publish mode a value that is known only later stands in the text as {write-quorum.value} or
+    // {leader.bindings.http.url}.
     private static string Resolve(DistributedApplicationModel model, string text) =>
         Expression().Replace(text, match => Resolve(model, match));
 
@@ -157,7 +175,8 @@ internal static partial class Compose
             return Resolve(model, connection.ConnectionStringExpression.ValueExpression);
         }
 
-        var endpoint = resource.Annotations.OfType<EndpointAnnotation>().Single(end => end.Name == match.Groups["endpoint"].Value);
+        var endpoint =
+            resource.Annotations.OfType<EndpointAnnotation>().Single(end => end.Name == match.Groups["endpoint"].Value);
         return match.Groups["property"].Value switch
         {
             "url" => $"{endpoint.UriScheme}://{resource.Name}:{endpoint.TargetPort}",
@@ -171,7 +190,8 @@ internal static partial class Compose
     // What all have in common stands once, under an anchor that each refers to.
     private static YamlMappingNode TakeCommon(string anchor, YamlMappingNode[] nodes)
     {
-        var common = new YamlMappingNode(nodes[0].Where(pair => nodes.All(node => node.Contains(pair)))) { Anchor = anchor };
+        var common =
+            new YamlMappingNode(nodes[0].Where(pair => nodes.All(node => node.Contains(pair)))) { Anchor = anchor };
         foreach (var node in nodes)
         {
             var own = node.Where(pair => !common.Children.ContainsKey(pair.Key)).ToArray();

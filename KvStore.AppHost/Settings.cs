@@ -8,11 +8,14 @@ internal static class Settings
         this IDistributedApplicationBuilder builder, string name, object standard, bool isSecret = false)
     {
         // A parameter with a default of its own does not ask the configuration.
-        var value = builder.Configuration[$"Parameters:{name}"] ?? builder.Configuration[$"Parameters:{name.Replace('-', '_')}"];
+        var value = builder.Configuration[$"Parameters:{name}"]
+            ?? builder.Configuration[$"Parameters:{name.Replace('-', '_')}"];
         return builder.AddParameter(name, value ?? $"{standard}", publishValueAsDefault: !isSecret, isSecret);
     }
 
-    /// <summary>Gives the nodes ports that follow one another, and the page one; tests take any that are free.</summary>
+    /// <summary>
+    /// Gives the nodes ports that follow one another, and the page one; tests take any that are free.
+    /// </summary>
     public static IResourceBuilder<KvStoreResource> WithFixedPorts(
         this IResourceBuilder<KvStoreResource> cluster, int node, int redis, int page)
     {

@@ -11,7 +11,8 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 
     private bool _hasWritten;
 
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var view = await ClusterStatus.ReadAsync(cluster, cancellationToken);
         if (view.Leader is not { Problem: null })
@@ -26,7 +27,8 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
             {
                 var write = new { key = ProbeKey, value = "" };
                 await ClusterStatus.AskLeaderAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
-                await ClusterStatus.AskLeaderAsync(cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", null, cancellationToken);
+                await ClusterStatus.AskLeaderAsync(
+                    cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", null, cancellationToken);
                 _hasWritten = true;
             }
 
@@ -42,7 +44,8 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 /// <summary>A node is healthy when it leads, or follows who does.</summary>
 internal sealed class NodeHealthCheck(KvStoreNodeResource node) : IHealthCheck
 {
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context, CancellationToken cancellationToken = default) =>
         await ClusterStatus.ReadAsync(node, cancellationToken) switch
         {
             null => HealthCheckResult.Unhealthy("does not answer"),

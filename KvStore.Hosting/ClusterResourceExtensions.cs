@@ -8,8 +8,8 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Hosting;
 
 /// <summary>
-/// The programs of a cluster: processes here, and containers where the application is published. No proxy stands before them, so that
-/// a killed node refuses connections at once.
+/// The programs of a cluster: processes here, and containers where the application is published. No proxy stands before
+/// them, so that a killed node refuses connections at once.
 /// </summary>
 internal static class ClusterResourceExtensions
 {
@@ -28,7 +28,12 @@ internal static class ClusterResourceExtensions
         var node = new KvStoreNodeResource(id, cluster.Resource, ProgramsFolder.Value);
         cluster.Resource.AllNodes.Add(node);
         cluster.AddProgram(node, "KvStore.Node", NodePort, "node")
-            .WithEndpoint(targetPort: isPublished ? RedisPort : null, scheme: "redis", name: "redis", env: "REDIS_PORT", isProxied: false)
+            .WithEndpoint(
+                targetPort: isPublished ? RedisPort : null,
+                scheme: "redis",
+                name: "redis",
+                env: "REDIS_PORT",
+                isProxied: false)
             .WithIconName("Database")
             .WithHealthCheck(CheckOf(node))
             .WithNodeCommands()
@@ -42,7 +47,9 @@ internal static class ClusterResourceExtensions
             .WithEnvironment(async context =>
             {
                 context.EnvironmentVariables["NODE_ID"] = id;
-                context.EnvironmentVariables["DATA_DIR"] = isPublished ? $"{DataFolder}/{id}" : Path.Combine(cluster.Resource.DataPath, id);
+                context.EnvironmentVariables["DATA_DIR"] = isPublished
+                    ? $"{DataFolder}/{id}"
+                    : Path.Combine(cluster.Resource.DataPath, id);
                 context.EnvironmentVariables["PUBLIC_URL"] = node.HttpEndpoint;
                 context.EnvironmentVariables["REDIS_PASSWORD"] = cluster.Resource.PasswordParameter;
                 foreach (var variables in cluster.Resource.Annotations.OfType<EnvironmentCallbackAnnotation>())
@@ -54,8 +61,8 @@ internal static class ClusterResourceExtensions
     }
 
     /// <summary>
-    /// As with Aspire's own Redis, clients have TLS when the computer trusts the developer certificate, or the cluster was given another
-    /// one.
+    /// As with Aspire's own Redis, clients have TLS when the computer trusts the developer certificate, or the cluster
+    /// was given another one.
     /// </summary>
     public static IResourceBuilder<KvStoreResource> WithCertificate(this IResourceBuilder<KvStoreResource> cluster) =>
         cluster.ApplicationBuilder.ExecutionContext.IsPublishMode ? cluster : cluster.SubscribeHttpsEndpointsUpdate(_ =>
@@ -81,7 +88,9 @@ internal static class ClusterResourceExtensions
     public static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
-        var dashboard = builder.ExecutionContext.IsPublishMode ? null : builder.Configuration["ASPNETCORE_URLS"]?.Split(';')[0];
+        var dashboard = builder.ExecutionContext.IsPublishMode
+            ? null
+            : builder.Configuration["ASPNETCORE_URLS"]?.Split(';')[0];
         var token = builder.AddSecret($"{cluster.Resource.Prefix}web-token");
         var page = cluster.Resource.Page = new(cluster.Resource, token, ProgramsFolder.Value);
         cluster.AddProgram(page, "KvStore.Web", PagePort, "web")
@@ -95,26 +104,42 @@ internal static class ClusterResourceExtensions
         async Task ShowPageAsync(KvStorePageResource _, ResourceReadyEvent ready, CancellationToken cancellationToken)
         {
             var link = await page.LoginLink.GetValueAsync(cancellationToken);
-            ready.Services.GetRequiredService<ILogger<DistributedApplication>>().LogInformation("The cluster, live: {Link}", link);
-            await ready.Services.GetRequiredService<ResourceNotificationService>().PublishUpdateAsync(cluster.Resource, state => state with
-            {
-                Urls = [new("page", page.HttpEndpoint.Url, IsInternal: false) { DisplayProperties = new("The cluster, live") }],
-            });
+            ready.Services.GetRequiredService<ILogger<DistributedApplication>>()
+                .LogInformation("The cluster, live: {Link}", link);
+            await ready.Services.GetRequiredService<ResourceNotificationService>()
+                .PublishUpdateAsync(cluster.Resource, state => state with
+                {
+                    Urls =
+                    [
+                        new("page", page.HttpEndpoint.Url, IsInternal: false)
+                        {
+                            DisplayProperties = new("The cluster, live")
+                        }
+                    ],
+                });
         }
     }
 
-    /// <summary>Adds a secret that is made at the first start and kept among the user secrets, unless it is set.</summary>
+    /// <summary>
+    /// Adds a secret that is made at the first start and kept among the user secrets, unless it is set.
+    /// </summary>
     public static ParameterResource AddSecret(this IDistributedApplicationBuilder builder, string name) => builder
-        .AddParameter(name, new GenerateParameterDefault { MinLength = 32, Special = false }, secret: true, persist: true).Resource;
+        .AddParameter(
+            name,
+            new GenerateParameterDefault { MinLength = 32, Special = false },
+            secret: true,
+            persist: true).Resource;
 
     /// <summary>Adds the checks of the cluster and of the nodes that it has when the application is built.</summary>
     public static void AddHealthChecks(this KvStoreResource cluster, IServiceCollection services) =>
         services.AddHealthChecks().Services.Configure<HealthCheckServiceOptions>(options =>
         {
-            options.Registrations.Add(new(CheckOf(cluster), new ClusterHealthCheck(cluster), failureStatus: null, tags: null));
+            options.Registrations.Add(
+                new(CheckOf(cluster), new ClusterHealthCheck(cluster), failureStatus: null, tags: null));
             foreach (var node in cluster.Nodes)
             {
-                options.Registrations.Add(new(CheckOf(node), new NodeHealthCheck(node), failureStatus: null, tags: null));
+                options.Registrations.Add(
+                    new(CheckOf(node), new NodeHealthCheck(node), failureStatus: null, tags: null));
             }
         });
 
@@ -136,7 +161,8 @@ internal static class ClusterResourceExtensions
                 // Set here, they draw no arrows from each node to all others.
                 context.EnvironmentVariables["NODES"] = cluster.Resource.Addresses;
                 context.EnvironmentVariables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
-                context.EnvironmentVariables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory"; // The dashboard may start later.
+                // The dashboard may start later.
+                context.EnvironmentVariables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory";
                 var port = new EndpointReference(program, "http").Property(EndpointProperty.TargetPort);
                 context.EnvironmentVariables[isPublished ? "HTTP_PORTS" : "ASPNETCORE_URLS"] =
                     isPublished ? port : ReferenceExpression.Create($"http://localhost:{port}");
@@ -156,6 +182,7 @@ internal static class ClusterResourceExtensions
             .FirstOrDefault(metadata => metadata.Key == "KvStorePrograms")?.Value;
         return Directory.Exists(folder)
             ? folder
-            : throw new DistributedApplicationException($"KvStore.Hosting has no programs for this system: there is no '{folder}'.");
+            : throw new DistributedApplicationException(
+                $"KvStore.Hosting has no programs for this system: there is no '{folder}'.");
     }
 }

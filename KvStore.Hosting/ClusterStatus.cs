@@ -13,18 +13,22 @@ internal sealed record NodeReport(string Role, string Id, string? Leader, long T
 /// <summary>A cluster at one moment, as those of its nodes describe it that answer.</summary>
 internal sealed record ClusterStatus(KvStoreResource Cluster, IReadOnlyList<NodeReport> Reports)
 {
-    private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ReportLimit = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan LeaderPatience = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan LeaderPause = TimeSpan.FromMilliseconds(200);
 
     // Without a propagator no call has a trace: the dashboard would show one for each check of the health.
-    private static readonly HttpClient Http = new(new SocketsHttpHandler { ActivityHeadersPropagator = null, UseProxy = false })
+    private static readonly HttpClient Http = new(
+        new SocketsHttpHandler { ActivityHeadersPropagator = null, UseProxy = false })
     {
         Timeout = TimeSpan.FromSeconds(30),
     };
 
-    /// <summary>The leader; null while there is none. One that was cut off may still believe that it leads, in an older term.</summary>
+    /// <summary>
+    /// The leader; null while there is none. One that was cut off may still believe that it leads, in an older term.
+    /// </summary>
     public NodeReport? Leader => Reports.Where(node => node.Role == "leader").MaxBy(node => node.Term);
 
     /// <summary>The cluster in a few words: "follower2 leads in term 3; 5 of 6 nodes answer".</summary>
@@ -49,18 +53,22 @@ internal sealed record ClusterStatus(KvStoreResource Cluster, IReadOnlyList<Node
             var address = await node.HttpEndpoint.GetValueAsync(limit.Token); // A port may not be there yet.
             return await Http.GetFromJsonAsync<NodeReport>($"{address}/replication", Json, limit.Token);
         }
-        catch (Exception e) when (IsNoAnswer(e) || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
+        catch (Exception e)
+            when (IsNoAnswer(e) || (e is OperationCanceledException && !cancellationToken.IsCancellationRequested))
         {
             return null;
         }
     }
 
     /// <summary>Sends a request to the leader, and waits for one for as long as an election takes.</summary>
-    /// <exception cref="DistributedApplicationException">There is none, or it refuses; the message says why.</exception>
+    /// <exception cref="DistributedApplicationException">
+    /// There is none, or it refuses; the message says why.
+    /// </exception>
     public static async Task<JsonElement> AskLeaderAsync(
         KvStoreResource cluster, HttpMethod method, string path, object? body, CancellationToken cancellationToken)
     {
-        var (time, view) = (Stopwatch.StartNew(), await ReadAsync(cluster, cancellationToken));
+        var time = Stopwatch.StartNew();
+        var view = await ReadAsync(cluster, cancellationToken);
         while (view.Leader is null && time.Elapsed < LeaderPatience)
         {
             await Task.Delay(LeaderPause, cancellationToken);
@@ -83,12 +91,15 @@ internal sealed record ClusterStatus(KvStoreResource Cluster, IReadOnlyList<Node
             Content = JsonContent.Create(body),
             Headers = { Authorization = new AuthenticationHeaderValue("Bearer", secret) },
         };
-        request.Headers.Add("traceparent", $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-00"); // Not to be traced.
+        // Not to be traced.
+        request.Headers.Add("traceparent", $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-00");
         try
         {
             using var answer = await Http.SendAsync(request, cancellationToken);
             var said = await answer.Content.ReadFromJsonAsync<JsonElement>(cancellationToken);
-            return answer.IsSuccessStatusCode ? said : throw new DistributedApplicationException(said.GetProperty("detail").GetString()!);
+            return answer.IsSuccessStatusCode
+                ? said
+                : throw new DistributedApplicationException(said.GetProperty("detail").GetString()!);
         }
         catch (Exception e) when (IsNoAnswer(e))
         {
@@ -96,6 +107,7 @@ internal sealed record ClusterStatus(KvStoreResource Cluster, IReadOnlyList<Node
         }
     }
 
-    // HttpClient throws the second for a connection that is reset as soon as it is made, such as by a node that is killed then.
+    // HttpClient throws the second for a connection that is reset as soon as it is made, such as by a node that is
+    // killed then.
     private static bool IsNoAnswer(Exception e) => e is HttpRequestException or SocketException;
 }

@@ -27,7 +27,8 @@ public static class KvStoreBuilderExtensions
             SecretParameter = builder.AddSecret($"{prefix}cluster-secret"),
         };
         var cluster = builder.AddResource(resource)
-            .WithInitialState(new() { ResourceType = "KvStore", Properties = [], State = KnownResourceStates.NotStarted })
+            .WithInitialState(
+                new() { ResourceType = "KvStore", Properties = [], State = KnownResourceStates.NotStarted })
             .WithIconName("DatabaseMultiple")
             .WithHealthCheck(ClusterResourceExtensions.CheckOf(resource))
             .WithLag(0, 0)
@@ -45,14 +46,17 @@ public static class KvStoreBuilderExtensions
     }
 
     /// <summary>Says how many followers the cluster has: 1 to 8.</summary>
-    public static IResourceBuilder<KvStoreResource> WithFollowers(this IResourceBuilder<KvStoreResource> cluster, int count)
+    public static IResourceBuilder<KvStoreResource> WithFollowers(
+        this IResourceBuilder<KvStoreResource> cluster, int count)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(count, 1);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(count, FollowersMax);
-        var (nodes, resources) = (cluster.Resource.AllNodes, cluster.ApplicationBuilder.Resources);
+        var nodes = cluster.Resource.AllNodes;
+        var resources = cluster.ApplicationBuilder.Resources;
         for (; nodes.Count > count + 1; nodes.RemoveAt(nodes.Count - 1))
         {
-            resources.Remove(resources.Single(resource => resource.Name == nodes[^1].Name)); // A container, where it is published.
+            // A container, where it is published.
+            resources.Remove(resources.Single(resource => resource.Name == nodes[^1].Name));
         }
 
         while (nodes.Count < count + 1)
@@ -63,24 +67,36 @@ public static class KvStoreBuilderExtensions
         return cluster.WithClusterCommands();
     }
 
-    /// <summary>Says how many followers must confirm a write before it counts. Without it, 3 must, or all when there are fewer.</summary>
-    public static IResourceBuilder<KvStoreResource> WithWriteQuorum(this IResourceBuilder<KvStoreResource> cluster, int followers)
+    /// <summary>
+    /// Says how many followers must confirm a write before it counts. Without it, 3 must, or all when there are fewer.
+    /// </summary>
+    public static IResourceBuilder<KvStoreResource> WithWriteQuorum(
+        this IResourceBuilder<KvStoreResource> cluster, int followers)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(followers, 1);
         cluster.Resource.WriteQuorum = followers;
         return cluster.WithNumber("WRITE_QUORUM", followers);
     }
 
-    /// <summary>Simulates a slow network: each follower shows and confirms each write after a random time in this range.</summary>
-    public static IResourceBuilder<KvStoreResource> WithLag(this IResourceBuilder<KvStoreResource> cluster, int minMs, int maxMs) =>
+    /// <summary>
+    /// Simulates a slow network: each follower shows and confirms each write after a random time in this range.
+    /// </summary>
+    public static IResourceBuilder<KvStoreResource> WithLag(
+        this IResourceBuilder<KvStoreResource> cluster, int minMs, int maxMs) =>
         cluster.WithNumber("MIN_DELAY_MS", minMs).WithNumber("MAX_DELAY_MS", maxMs);
 
-    /// <summary>Keeps the data when the application ends. A published cluster always does, in a volume for each node.</summary>
+    /// <summary>
+    /// Keeps the data when the application ends. A published cluster always does, in a volume for each node.
+    /// </summary>
     /// <param name="cluster">The cluster.</param>
-    /// <param name="path">The folder, relative to the AppHost's; without it, one among the user's application data.</param>
-    public static IResourceBuilder<KvStoreResource> WithDataVolume(this IResourceBuilder<KvStoreResource> cluster, string? path = null)
+    /// <param name="path">
+    /// The folder, relative to the AppHost's; without it, one among the user's application data.
+    /// </param>
+    public static IResourceBuilder<KvStoreResource> WithDataVolume(
+        this IResourceBuilder<KvStoreResource> cluster, string? path = null)
     {
-        var userData = Environment.GetFolderPath(Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.Create);
+        var userData = Environment.GetFolderPath(
+            Environment.SpecialFolder.LocalApplicationData, Environment.SpecialFolderOption.Create);
         cluster.Resource.IsTemporary = false;
         cluster.Resource.DataPath = path is null
             ? Path.Combine(userData, "kvstore", VolumeNameGenerator.Generate(cluster, "data"))
@@ -88,13 +104,16 @@ public static class KvStoreBuilderExtensions
         return cluster;
     }
 
-    private static IResourceBuilder<KvStoreResource> WithNumber(this IResourceBuilder<KvStoreResource> cluster, string name, int value) =>
+    private static IResourceBuilder<KvStoreResource> WithNumber(
+        this IResourceBuilder<KvStoreResource> cluster, string name, int value) =>
         cluster.WithEnvironment(name, value.ToString(CultureInfo.InvariantCulture));
 
     // The cluster is no process, so it runs when the application does; its health says the rest.
-    private static async Task RunAsync(KvStoreResource cluster, InitializeResourceEvent started, CancellationToken cancellationToken)
+    private static async Task RunAsync(
+        KvStoreResource cluster, InitializeResourceEvent started, CancellationToken cancellationToken)
     {
-        await started.Eventing.PublishAsync(new BeforeResourceStartedEvent(cluster, started.Services), cancellationToken);
+        await started.Eventing.PublishAsync(
+            new BeforeResourceStartedEvent(cluster, started.Services), cancellationToken);
         await started.Notifications.PublishUpdateAsync(cluster, state => state with
         {
             State = KnownResourceStates.Running,
@@ -108,8 +127,10 @@ public static class KvStoreBuilderExtensions
         }
     }
 
-    // Aspire asks a healthy resource twice a minute how it is. Who leads stands in its list within seconds. It ends by being cancelled.
-    private static async Task ShowAsync(KvStoreResource cluster, ResourceNotificationService notifications, CancellationToken stopping)
+    // Aspire asks a healthy resource twice a minute how it is. Who leads stands in its list within seconds. It ends by
+    // being cancelled.
+    private static async Task ShowAsync(
+        KvStoreResource cluster, ResourceNotificationService notifications, CancellationToken stopping)
     {
         for (var shown = ""; ; await Task.Delay(ShowPeriod, stopping))
         {

@@ -4,7 +4,11 @@ namespace Aspire.Hosting.ApplicationModel;
 public sealed class KvStoreNodeResource : ExecutableResource
 {
     internal KvStoreNodeResource(string id, KvStoreResource cluster, string folder)
-        : base($"{cluster.Prefix}{id}", "dotnet", folder) => (Id, Cluster) = (id, cluster);
+        : base($"{cluster.Prefix}{id}", "dotnet", folder)
+    {
+        Id = id;
+        Cluster = cluster;
+    }
 
     /// <summary>What the other nodes call it.</summary>
     public string Id { get; }

@@ -1,8 +1,8 @@
 namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>
-/// A KvStore cluster: equal nodes that keep the same data, of which one leads. Redis clients connect to all of them and follow the
-/// leader. Its arguments, the variables of its environment, and its certificate are those of each node.
+/// A KvStore cluster: equal nodes that keep the same data, of which one leads. Redis clients connect to all of them and
+/// follow the leader. Its arguments, the variables of its environment, and its certificate are those of each node.
 /// </summary>
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
@@ -29,27 +29,32 @@ public sealed class KvStoreResource
     public EndpointReference HttpEndpoint => Nodes[0].HttpEndpoint;
 
     /// <summary>
-    /// The first node alone, for clients that take one address: <c>redis://:password@host:port</c>, or <c>rediss://</c> with TLS.
+    /// The first node alone, for clients that take one address: <c>redis://:password@host:port</c>, or <c>rediss://</c>
+    /// with TLS.
     /// </summary>
     public ReferenceExpression UriExpression
     {
         get
         {
-            var (scheme, address) = (EndpointProperty.Scheme, EndpointProperty.HostAndPort);
+            var scheme = EndpointProperty.Scheme;
+            var address = EndpointProperty.HostAndPort;
             return ReferenceExpression.Create(
                 $"{PrimaryEndpoint.Property(scheme)}://:{PasswordParameter:uri}@{PrimaryEndpoint.Property(address)}");
         }
     }
 
     /// <summary>
-    /// All nodes, as StackExchange.Redis takes them: <c>host:port,host:port,password=…</c>, and <c>ssl=true</c> with TLS.
+    /// All nodes, as StackExchange.Redis takes them: <c>host:port,host:port,password=…</c>, and <c>ssl=true</c> with
+    /// TLS.
     /// </summary>
     public ReferenceExpression ConnectionStringExpression
     {
         get
         {
-            var addresses = Join(node => ReferenceExpression.Create($"{node.RedisEndpoint.Property(EndpointProperty.HostAndPort)}"));
-            var security = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
+            var addresses = Join(node =>
+                ReferenceExpression.Create($"{node.RedisEndpoint.Property(EndpointProperty.HostAndPort)}"));
+            var security =
+                PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
             return ReferenceExpression.Create($"{addresses},password={PasswordParameter}{security}");
         }
     }

@@ -24,26 +24,33 @@ internal static class NodeApplication
 {
     private const int MaxUnsentHttpBytes = 64 << 10;
 
-    /// <summary>Builds the node that the environment, or <paramref name="args"/> (such as <c>--NODE_ID=leader</c>), describes.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is missing or out of its range.</exception>
+    /// <summary>
+    /// Builds the node that the environment, or <paramref name="args"/> (such as <c>--NODE_ID=leader</c>), describes.
+    /// </summary>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
+    /// A setting is missing or out of its range.
+    /// </exception>
     /// <exception cref="StorageException">The store cannot be opened, or is another node's.</exception>
     public static WebApplication Build(string[] args)
     {
-        // Options are bound once, so no file is watched: a watcher would also see every write below the working directory.
+        // Options are bound once, so no file is watched: a watcher would also see every write below the working
+        // directory.
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = NodeOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1; // Or any other byte in a header is refused without a word.
+            // Or any other byte in a header is refused without a word.
+            kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
         });
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.UseDefaultAddress(options);
         builder.Services.AddNode(options);
 
         var app = builder.Build();
-        app.Logger.StoreOpened(options.NodeId, app.Services.GetRequiredService<ReplicationLoop>().Status.StoreId, options.DataDirectory);
+        app.Logger.StoreOpened(
+            options.NodeId, app.Services.GetRequiredService<ReplicationLoop>().Status.StoreId, options.DataDirectory);
         app.Logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
         if (options.ClusterSecret is null)
         {
@@ -88,9 +95,12 @@ internal static class NodeApplication
         services.AddSingleton<PeerConnectionManager>();
         services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());
         services.AddSingleton<ClientConnections>();
-        services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(static (kestrel, clients) => kestrel.ConfigureEndpointDefaults(
-            endpoint => endpoint.Use(next => connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol))));
-        services.AddOptions<KestrelServerOptions>().Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
+        services.AddOptions<KestrelServerOptions>()
+            .Configure<ClientConnections>(static (kestrel, clients) => kestrel.ConfigureEndpointDefaults(
+                endpoint => endpoint.Use(next =>
+                    connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol))));
+        services.AddOptions<KestrelServerOptions>()
+            .Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
         services.AddSingleton<UserStore>();
         services.AddSingleton<PubSubBroker>();
         services.AddSingleton<ServerStatistics>();
@@ -119,7 +129,8 @@ internal static class NodeApplication
             https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
             https.OnAuthenticate = (connection, tls) =>
             {
-                (tls.ServerCertificateSelectionCallback, tls.ServerCertificateContext) = (null, certificates.LocalCertificate);
+                tls.ServerCertificateSelectionCallback = null;
+                tls.ServerCertificateContext = certificates.LocalCertificate;
                 tls.ClientCertificateRequired = true; // It is asked for; whoever shows none comes in as well.
                 tls.RemoteCertificateValidationCallback = (_, shown, chain, _) =>
                 {
@@ -137,7 +148,8 @@ internal static class NodeApplication
         var values = settings.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
         if (values.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
         {
-            builder.WebHost.UseUrls($"http://localhost:{8000 + options.Nodes.TakeWhile(node => node != options.NodeId).Count()}");
+            builder.WebHost.UseUrls(
+                $"http://localhost:{8000 + options.Nodes.TakeWhile(node => node != options.NodeId).Count()}");
         }
     }
 }

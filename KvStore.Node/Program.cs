@@ -47,10 +47,13 @@ static async Task<int> RunNodeAsync(string[] args)
     {
         return 0; // Told to stop while it was still starting.
     }
-    catch (Exception e) when (e is OptionsValidationException or StorageException or IOException or UnauthorizedAccessException)
+    catch (Exception e)
+        when (e is OptionsValidationException or StorageException or IOException or UnauthorizedAccessException)
     {
         // The person at the console can mend these; a stack trace would only hide what to do.
-        var faults = e is OptionsValidationException invalid ? string.Join(Environment.NewLine, invalid.Failures) : e.Message;
+        var faults = e is OptionsValidationException invalid
+            ? string.Join(Environment.NewLine, invalid.Failures)
+            : e.Message;
         await Console.Error.WriteLineAsync($"The node cannot start.{Environment.NewLine}{faults}");
         return 1;
     }

@@ -18,8 +18,9 @@ internal sealed class Election(RaftState state, Membership membership)
     public bool HasActiveMajority => FreshAnswers().Count() + 1 >= state.Quorums.Election;
 
     /// <summary>
-    /// What the others take the time to be. Each has read its clock at some moment between the question and the answer: at that which
-    /// agrees best with this node's, if that knows the time. Else at the first, since the answer may have waited here.
+    /// What the others take the time to be. Each has read its clock at some moment between the question and the answer:
+    /// at that which agrees best with this node's, if that knows the time. Else at the first, since the answer may have
+    /// waited here.
     /// </summary>
     public IEnumerable<ClockReading> Clocks =>
         from answer in _answers.Values
@@ -27,19 +28,24 @@ internal sealed class Election(RaftState state, Membership membership)
         let clock = answer.Response.Clock
         let least = clock.TimeMs + (long)(state.Now - answer.AnsweredAt).TotalMilliseconds
         let most = clock.TimeMs + (long)(state.Now - answer.AskedAt).TotalMilliseconds
-        select clock with { TimeMs = state.Clock.IsSynchronized ? Math.Clamp(state.Clock.GetTimeMs(state.Now), least, most) : most };
+        select clock with
+        {
+            TimeMs = state.Clock.IsSynchronized ? Math.Clamp(state.Clock.GetTimeMs(state.Now), least, most) : most
+        };
 
     public TimeSpan NextTimer => state.IsCandidate ? _voteEndsAt : _askAt ?? state.Now;
 
     // To ask again would have the snapshot begin anew, and a large one would never end.
     private bool IsFetching => state.Now - state.PartFetchedAt < 2 * AskPause;
 
-    // Rule 11. Nobody else stands on a founding CONFIG alone: else one cluster could begin while its founder, whose disk was lost,
-    // founds another.
+    // Rule 11. Nobody else stands on a founding CONFIG alone: else one cluster could begin while its founder, whose
+    // disk was lost, founds another.
     private bool IsFounder => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
 
     /// <summary>The leader of this term spoke.</summary>
-    /// <param name="hasMajority">Whether a majority follows it. If not, this node looks for another at once (Rule 4).</param>
+    /// <param name="hasMajority">
+    /// Whether a majority follows it. If not, this node looks for another at once (Rule 4).
+    /// </param>
     public void OnLeaderContact(bool hasMajority)
     {
         state.IsCandidate = false;
@@ -73,7 +79,11 @@ internal sealed class Election(RaftState state, Membership membership)
             state.Note(RaftEvent.StoppedLeading, $"This node leads no more: term {term} has begun");
         }
 
-        (state.Term, state.VotedFor, state.Leader, state.Follower, state.IsHardStateDirty) = (term, votedFor, null, null, true);
+        state.Term = term;
+        state.VotedFor = votedFor;
+        state.Leader = null;
+        state.Follower = null;
+        state.IsHardStateDirty = true;
         state.Clock.OnNewTerm();
         state.IsCandidate = false;
         LoseLeader();
@@ -90,7 +100,9 @@ internal sealed class Election(RaftState state, Membership membership)
             peer.LastContactAt += time;
         }
 
-        (state.LeaderHeardAt, _askAt, _voteEndsAt) = (state.LeaderHeardAt + time, _askAt + time, _voteEndsAt + time);
+        state.LeaderHeardAt = state.LeaderHeardAt + time;
+        _askAt = _askAt + time;
+        _voteEndsAt = _voteEndsAt + time;
         state.IsCandidate &= time < RaftState.ResponseTimeout; // Another node may long have been elected.
     }
 
@@ -136,12 +148,20 @@ internal sealed class Election(RaftState state, Membership membership)
         }
     }
 
-    /// <summary>Rule 2: yes means that I hear no leader either, your log is not older than mine, and my vote would count.</summary>
+    /// <summary>
+    /// Rule 2: yes means that I hear no leader either, your log is not older than mine, and my vote would count.
+    /// </summary>
     public void Take(Peer peer, PreVote ask)
     {
-        var (couldVote, isOlder) = (!state.HasActiveLeader && state.IsVoter, IsOlderThanMine(ask.LastPosition));
+        var couldVote = !state.HasActiveLeader && state.IsVoter;
+        var isOlder = IsOlderThanMine(ask.LastPosition);
         state.Send(peer, new PreVoteResponse(
-            couldVote && !isOlder, couldVote && isOlder, state.Log.LastPosition, state.LastIndex > 0, ask.RequestId, state.ClockReading));
+            couldVote && !isOlder,
+            couldVote && isOlder,
+            state.Log.LastPosition,
+            state.LastIndex > 0,
+            ask.RequestId,
+            state.ClockReading));
     }
 
     public void Take(Peer peer, PreVoteResponse response)
@@ -163,10 +183,13 @@ internal sealed class Election(RaftState state, Membership membership)
     /// <summary>Rule 3: one vote a term, on disk before the answer, and never for a log older than one's own.</summary>
     public void Take(Peer peer, RequestVote request)
     {
-        var isGranted = (state.VotedFor.Length == 0 || state.VotedFor == peer.Id) && state.Leader is null && !IsOlderThanMine(request.LastPosition);
+        var isGranted = (state.VotedFor.Length == 0 || state.VotedFor == peer.Id)
+            && state.Leader is null
+            && !IsOlderThanMine(request.LastPosition);
         if (isGranted && state.VotedFor.Length == 0)
         {
-            (state.VotedFor, state.IsHardStateDirty) = (peer.Id, true);
+            state.VotedFor = peer.Id;
+            state.IsHardStateDirty = true;
         }
 
         state.Respond(peer, new VoteResponse(isGranted, !state.IsVoter));
@@ -182,7 +205,8 @@ internal sealed class Election(RaftState state, Membership membership)
         }
 
         _votes[peer] = response;
-        var granted = _votes.Count(vote => vote.Value is { IsGranted: true, IsLearner: false } && Votes(vote.Key, vote.Value)) + 1;
+        var granted = _votes.Count(vote =>
+            vote.Value is { IsGranted: true, IsLearner: false } && Votes(vote.Key, vote.Value)) + 1;
         if (granted >= state.Quorums.Election)
         {
             state.IsCandidate = false;
@@ -197,11 +221,15 @@ internal sealed class Election(RaftState state, Membership membership)
         return false;
     }
 
-    /// <summary>Takes the next term and asks for votes. They are asked for when this node's own vote is on disk.</summary>
+    /// <summary>
+    /// Takes the next term and asks for votes. They are asked for when this node's own vote is on disk.
+    /// </summary>
     public void Campaign()
     {
         BecomeFollower(Math.Max(state.Term, _highestTerm) + 1, votedFor: state.Options.NodeId);
-        (state.IsCandidate, _isAsking, _voteEndsAt) = (true, false, state.Now + RaftState.ResponseTimeout);
+        state.IsCandidate = true;
+        _isAsking = false;
+        _voteEndsAt = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
         state.Note(RaftEvent.Standing, $"This node stands for election in term {state.Term}");
         var founding = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
@@ -216,7 +244,8 @@ internal sealed class Election(RaftState state, Membership membership)
         var answers = FreshAnswers().ToList();
         if (IsFounder)
         {
-            // Rule 11: all must be there, or a cluster that lost its first node's disk would be founded again beside itself.
+            // Rule 11: all must be there, or a cluster that lost its first node's disk would be founded again beside
+            // itself.
             if (answers.Count == state.Peers.Count && answers.TrueForAll(answer => !answer.Response.BelongsToCluster))
             {
                 membership.Bootstrap(answers.Select(answer => new Voter(answer.Peer.Id, answer.Response.StoreId)));
@@ -233,10 +262,13 @@ internal sealed class Election(RaftState state, Membership membership)
         {
             Campaign();
         }
-        else if (granted + newer.Count >= state.Quorums.Election && !IsFetching && !BugInjection.IsActive(InjectedBug.NoLogFetch))
+        else if (granted + newer.Count >= state.Quorums.Election
+            && !IsFetching
+            && !BugInjection.IsActive(InjectedBug.NoLogFetch))
         {
             // Rule 5: who could win but lacks entries fetches them first.
-            var (best, _) = newer.MaxBy(answer => (answer.Response.LastPosition.Term, answer.Response.LastPosition.Index));
+            var (best, _) =
+                newer.MaxBy(answer => (answer.Response.LastPosition.Term, answer.Response.LastPosition.Index));
             state.Note(
                 RaftEvent.Fetching,
                 $"This node could lead, but lacks what follows version {state.LastIndex}: it gets that from {best.Id} first");
@@ -252,11 +284,17 @@ internal sealed class Election(RaftState state, Membership membership)
 
     // Compares last term, then last index (Rule 3).
     private bool IsOlderThanMine(LogPosition end) =>
-        BugInjection.IsActive(InjectedBug.LongestLogWins) ? end.Index < state.LastIndex : end.IsOlderThan(state.Log.LastPosition);
+        BugInjection.IsActive(InjectedBug.LongestLogWins)
+            ? end.Index < state.LastIndex
+            : end.IsOlderThan(state.Log.LastPosition);
 
-    /// <summary>Rule 11: whether a disk's vote counts for this candidate. Its newest CONFIG says so, committed or not.</summary>
-    private bool Votes(Peer peer, Message response) => state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
-        || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
+    /// <summary>
+    /// Rule 11: whether a disk's vote counts for this candidate. Its newest CONFIG says so, committed or not.
+    /// </summary>
+    private bool Votes(Peer peer, Message response) =>
+        state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
+            || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
+            || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
 
     private void Ask(Peer peer)
     {
@@ -279,5 +317,9 @@ internal sealed class Election(RaftState state, Membership membership)
     }
 
     /// <summary>Nobody needs to be asked before that time, and a random while.</summary>
-    private void WaitFor(TimeSpan patience) => (_askAt, _isAsking) = (state.Now + patience + (state.Random.NextDouble() * AskPause), false);
+    private void WaitFor(TimeSpan patience)
+    {
+        _askAt = state.Now + patience + (state.Random.NextDouble() * AskPause);
+        _isAsking = false;
+    }
 }

@@ -20,7 +20,11 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     public int AcknowledgedBy(long index) => _visible.Count(upTo => upTo >= index);
 
     /// <summary>This node's log is not what the leader found it to be.</summary>
-    public void ForgetProbe() => (_isProbed, _responds) = (false, true);
+    public void ForgetProbe()
+    {
+        _isProbed = false;
+        _responds = true;
+    }
 
     /// <summary>Where the terms differ, the follower cuts its log (Rule 8).</summary>
     public void Take(Probe probe)
@@ -32,11 +36,15 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         }
 
         // Entries of the leader's own term are its own: a probe that lacks them is older than they are.
-        var (log, terms) = (state.Log, LogTerms.From(probe.Terms));
-        var match = log.Terms.LastTerm == state.Term ? log.LastIndex : log.Terms.FindMatchIndex(terms, log.LastIndex, probe.LastIndex);
+        var log = state.Log;
+        var terms = LogTerms.From(probe.Terms);
+        var match = log.Terms.LastTerm == state.Term
+            ? log.LastIndex
+            : log.Terms.FindMatchIndex(terms, log.LastIndex, probe.LastIndex);
         if (match > log.CommitIndex && log.Terms.LastTerm < state.Term && terms.TermAt(match) == 0)
         {
-            (_isProbed, _probeNumber) = (false, probe.Number); // The leader thought that this node knew more to be committed.
+            _isProbed = false;
+            _probeNumber = probe.Number; // The leader thought that this node knew more to be committed.
             return;
         }
 
@@ -50,7 +58,9 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             return;
         }
 
-        (_isProbed, _probeNumber, _hasGap) = (true, probe.Number, false);
+        _isProbed = true;
+        _probeNumber = probe.Number;
+        _hasGap = false;
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, probe.CommitIndex);
     }
 
@@ -60,11 +70,13 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         election.OnLeaderContact(entries.HasMajority);
         if (_isProbed && !state.WasProcessPaused)
         {
-            state.Clock.ObserveLeaderTime(entries.ClusterTimeMs, state.Now); // Else it may have been on its way for long.
+            // Else it may have been on its way for long.
+            state.Clock.ObserveLeaderTime(entries.ClusterTimeMs, state.Now);
         }
 
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, entries.CommitIndex);
-        (_round, _visible) = (Math.Max(_round, entries.Round), entries.VisibleIndexes);
+        _round = Math.Max(_round, entries.Round);
+        _visible = entries.VisibleIndexes;
         _responds |= entries.Count == 0 || !_isProbed;
         IsCaughtUp = entries.FirstIndex == state.LastIndex + 1;
         if (!_isProbed || entries.FirstIndex > state.LastIndex + 1)
@@ -80,7 +92,8 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     }
 
     /// <summary>The leader has compacted what comes next here: its state comes.</summary>
-    public void Take(InstallSnapshot part) => _responds |= !_isProbed || part.Index <= state.LastIndex || supply.Install(leader, part);
+    public void Take(InstallSnapshot part) =>
+        _responds |= !_isProbed || part.Index <= state.LastIndex || supply.Install(leader, part);
 
     /// <summary>Says how far this node is when the step is on disk.</summary>
     /// <param name="hasLagEnded">Whether something has become visible that the leader must hear of.</param>
@@ -101,16 +114,19 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         var entries = state.Visibility.Entries;
         List<long>? above = _probeNumber > 0 ? [.. entries.Above]
             : entries.Above.Count > 0 ? state.Visible.FindAll(index => index > state.VisibleIndex) : null;
-        state.Respond(leader, new AppendResponse(_isProbed ? state.LastIndex : 0, _isProbed ? entries.UpTo : 0, _isProbed ? above : null)
-        {
-            ProbeNumber = _probeNumber,
-            NeedsProbe = !_isProbed,
-            HasGap = _hasGap,
-            Round = _round,
-            WallClockMs = state.WallMs,
-            HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
-            IsDiskSlow = state.IsSlow,
-        });
-        (_responds, _probeNumber) = (false, 0);
+        state.Respond(
+            leader,
+            new AppendResponse(_isProbed ? state.LastIndex : 0, _isProbed ? entries.UpTo : 0, _isProbed ? above : null)
+            {
+                ProbeNumber = _probeNumber,
+                NeedsProbe = !_isProbed,
+                HasGap = _hasGap,
+                Round = _round,
+                WallClockMs = state.WallMs,
+                HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
+                IsDiskSlow = state.IsSlow,
+            });
+        _responds = false;
+        _probeNumber = 0;
     }
 }

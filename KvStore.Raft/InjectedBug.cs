@@ -1,8 +1,8 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Mistakes that one could make in the protocol, made on demand: tests show that the simulation notices each. In a release
-/// build <see cref="BugInjection.IsActive"/> is constant, and the compiler drops what hangs on it.
+/// Mistakes that one could make in the protocol, made on demand: tests show that the simulation notices each. In a
+/// release build <see cref="BugInjection.IsActive"/> is constant, and the compiler drops what hangs on it.
 /// </summary>
 public enum InjectedBug
 {
@@ -68,7 +68,9 @@ public enum InjectedBug
     /// <summary>A batch waits for all clients that wrote before, whether they write again or not.</summary>
     GroupCommitWaitsForAllClients,
 
-    /// <summary>A command that takes long is not decided anew when what it read has changed, and nobody answers it.</summary>
+    /// <summary>
+    /// A command that takes long is not decided anew when what it read has changed, and nobody answers it.
+    /// </summary>
     ExpensiveCommandNotReexecuted,
 }
 

@@ -10,8 +10,11 @@ public sealed class InvariantViolationException(string message) : Exception(mess
 public static class Invariant
 {
     /// <summary>Throws when a promise is broken.</summary>
-    /// <param name="message">An interpolated string: it is put together when it is needed, and not for every entry.</param>
-    public static void Check([DoesNotReturnIf(false)] bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Message message)
+    /// <param name="message">
+    /// An interpolated string: it is put together when it is needed, and not for every entry.
+    /// </param>
+    public static void Check(
+        [DoesNotReturnIf(false)] bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Message message)
     {
         if (!holds)
         {

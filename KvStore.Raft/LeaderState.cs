@@ -10,8 +10,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     private static readonly TimeSpan FirstHeartbeatPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan FirstHeartbeats = TimeSpan.FromSeconds(3);
 
-    // While so many entries are on their way to a follower, others gather: one large message costs it one fsync, where several small ones
-    // cost several. Higher: smaller messages.
+    // While so many entries are on their way to a follower, others gather: one large message costs it one fsync, where
+    // several small ones cost several. Higher: smaller messages.
     private const int GatherFrom = 8;
 
     // They gather until it has answered, or for so long. Lower: writes wait less for a follower that is far away.
@@ -36,11 +36,13 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     public TimeSpan NextTimer => new[] { _heartbeatAt, _gatheredAt, Transfer.NextTimer }.Min();
 
     /// <summary>Rule 4: whether so many nodes answer that no others could elect another leader.</summary>
-    public bool HasMajority => _followers.Count(follower => (follower.IsVoter || !follower.IsProbed) && MayFollow(follower.Peer)) + 1
-        >= state.Quorums.Election;
+    public bool HasMajority =>
+        _followers.Count(follower => (follower.IsVoter || !follower.IsProbed) && MayFollow(follower.Peer)) + 1
+            >= state.Quorums.Election;
 
     /// <summary>Rule 10: whether enough followers answer for an entry to be committed.</summary>
-    public bool CanCommit => _followers.Count(follower => follower.IsVoter && state.IsActive(follower.Peer)) >= state.Quorums.Commit;
+    public bool CanCommit =>
+        _followers.Count(follower => follower.IsVoter && state.IsActive(follower.Peer)) >= state.Quorums.Commit;
 
     /// <summary>Connections come and go: only for so long without them is it known that nobody answers.</summary>
     public bool IsAlone => !CanCommit && state.Now - _couldCommitAt >= AlonePatience;
@@ -58,7 +60,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         if (!state.Clock.InitializeAsLeader(clocks.Append(state.ClockReading), state.Now))
         {
             var time = DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetTimeMs(state.Now));
-            state.Note(RaftEvent.ClockSet, $"No node knew the cluster's time: it goes on at {time:O}, where most clocks are");
+            state.Note(
+                RaftEvent.ClockSet, $"No node knew the cluster's time: it goes on at {time:O}, where most clocks are");
         }
 
         state.ExclusionReason = null;
@@ -87,14 +90,16 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         return _round;
     }
 
-    public bool IsTermConfirmed(long round) => _followers.Count(follower => follower.IsVoter && follower.LastResponse?.Round >= round)
-        >= (BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit);
+    public bool IsTermConfirmed(long round) =>
+        _followers.Count(follower => follower.IsVoter && follower.LastResponse?.Round >= round)
+            >= (BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit);
 
     public void Pause(string followerId, bool isPaused)
     {
         if (Array.Find(_followers, follower => follower.Peer.Id == followerId) is { } follower)
         {
-            (follower.IsPaused, follower.CatchUpIndex) = (isPaused, state.LastIndex);
+            follower.IsPaused = isPaused;
+            follower.CatchUpIndex = state.LastIndex;
         }
     }
 
@@ -102,12 +107,14 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     public void Probe(Peer peer)
     {
         var follower = Of(peer);
-        (follower.IsProbed, peer.SnapshotIndex) = (false, 0);
+        follower.IsProbed = false;
+        peer.SnapshotIndex = 0;
         if (peer.IsConnected)
         {
             follower.ProbeSent = (++_probes, state.Now);
             var terms = state.Terms.StartsSince(peer.CommitIndex); // What is committed is the same everywhere.
-            state.Send(peer, new Probe(terms, state.LastIndex, _probes, HasMajority, state.Log.ConfigAt(state.CommitIndex)));
+            state.Send(
+                peer, new Probe(terms, state.LastIndex, _probes, HasMajority, state.Log.ConfigAt(state.CommitIndex)));
         }
     }
 
@@ -136,7 +143,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
             return;
         }
 
-        (follower.LastResponse, follower.WallOffsetMs) = (response, response.WallClockMs - (long)state.Now.TotalMilliseconds);
+        follower.LastResponse = response;
+        follower.WallOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
         AdvanceMatch(follower, response.MatchIndex);
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)
@@ -151,7 +159,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         _gatheredAt = TimeSpan.MaxValue;
         for (var i = 0; i < _followers.Length; i++)
         {
-            var (follower, peer) = (_followers[i], _followers[i].Peer);
+            var follower = _followers[i];
+            var peer = _followers[i].Peer;
             while (follower is { IsProbed: true, IsPaused: false } && peer is { IsConnected: true, SnapshotIndex: 0 }
                 && follower.NextIndex <= state.LastIndex && HasRoom(follower))
             {
@@ -162,7 +171,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
                 }
 
                 var gatheredAt = follower.SentAt + PauseFor(i);
-                if (state.Now < gatheredAt && EndOfNext(follower) == state.LastIndex) // Else there is enough for a whole message.
+                // Else there is enough for a whole message.
+                if (state.Now < gatheredAt && EndOfNext(follower) == state.LastIndex)
                 {
                     _gatheredAt = gatheredAt < _gatheredAt ? gatheredAt : _gatheredAt;
                     break;
@@ -174,8 +184,9 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     }
 
     /// <summary>
-    /// Rule 9: what the leader and S voters have on disk is committed, if it is of this leader's own term. An older entry could still
-    /// be cut by a node that has a newer one in its place; it is committed with the first one above it (figure 8 of the Raft paper).
+    /// Rule 9: what the leader and S voters have on disk is committed, if it is of this leader's own term. An older
+    /// entry could still be cut by a node that has a newer one in its place; it is committed with the first one above
+    /// it (figure 8 of the Raft paper).
     /// </summary>
     public void Commit()
     {
@@ -183,7 +194,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         Array.Sort(matches);
         var quorum = state.Quorums.Commit; // 0 in a cluster of two, where both must vote.
         var index = quorum == 0 ? state.PersistedIndex : Math.Min(state.PersistedIndex, matches[^quorum]);
-        if (index > state.CommitIndex && (state.Terms.TermAt(index) == state.Term || BugInjection.IsActive(InjectedBug.CommitsOldTermByCounting)))
+        if (index > state.CommitIndex
+            && (state.Terms.TermAt(index) == state.Term || BugInjection.IsActive(InjectedBug.CommitsOldTermByCounting)))
         {
             state.Commit(index);
             membership.Committed(_followers);
@@ -196,7 +208,10 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         if (state.Now >= _heartbeatAt)
         {
             _heartbeatAt = state.Now + (state.Now - _since < FirstHeartbeats ? FirstHeartbeatPause : HeartbeatPause);
-            var offsets = _followers.Where(follower => state.IsActive(follower.Peer)).Select(follower => follower.WallOffsetMs).OfType<long>();
+            var offsets = _followers
+                .Where(follower => state.IsActive(follower.Peer))
+                .Select(follower => follower.WallOffsetMs)
+                .OfType<long>();
             state.Clock.SlewTowards(
                 offsets.Select(offset => offset + (long)state.Now.TotalMilliseconds).Append(state.WallMs), state.Now);
             membership.PromoteLearner(_followers, _firstIndex);
@@ -218,15 +233,22 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         Transfer.Tick();
     }
 
-    // Fewer than all have elected it. The others have time to answer, or they would hear at once that nobody leads them.
-    private bool MayFollow(Peer peer) => state.IsActive(peer) || (peer.IsConnected && state.Now - _since < RaftState.ResponseTimeout);
+    // Fewer than all have elected it. The others have time to answer, or they would hear at once that nobody leads
+    // them.
+    private bool MayFollow(Peer peer) =>
+        state.IsActive(peer) || (peer.IsConnected && state.Now - _since < RaftState.ResponseTimeout);
 
     private Progress Of(Peer peer) => _followers[state.Peers.IndexOf(peer)];
 
     private void Beat(Progress follower) => state.Send(follower.Peer, Entries(follower.NextIndex, 0, null));
 
     private AppendEntries Entries(long first, int count, IReadOnlyList<int>? lagMs) =>
-        new(first, count, state.Terms.StartsBetween(first, first + count - 1), state.Log.ConfigsBetween(first, first + count - 1), lagMs)
+        new(
+            first,
+            count,
+            state.Terms.StartsBetween(first, first + count - 1),
+            state.Log.ConfigsBetween(first, first + count - 1),
+            lagMs)
         {
             Round = _round,
             HasMajority = HasMajority,
@@ -236,11 +258,13 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
 
     private void TakeProbed(Progress follower, AppendResponse response)
     {
-        follower.ProbeSent = (0, follower.ProbeSent.At); // The same answer, come once more and late, would look like an old copy.
+        // The same answer, come once more and late, would look like an old copy.
+        follower.ProbeSent = (0, follower.ProbeSent.At);
         if (response.StoreId != follower.StoreId)
         {
             // What the lost disk had counts for nothing.
-            (follower.StoreId, follower.MatchIndex) = (response.StoreId, 0);
+            follower.StoreId = response.StoreId;
+            follower.MatchIndex = 0;
             follower.Visible.Reset(0);
         }
 
@@ -252,19 +276,24 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
             return;
         }
 
-        (follower.IsProbed, follower.NextIndex, follower.CatchUpIndex) = (true, response.MatchIndex + 1, state.LastIndex);
+        follower.IsProbed = true;
+        follower.NextIndex = response.MatchIndex + 1;
+        follower.CatchUpIndex = state.LastIndex;
         membership.UpdateVoters(_followers);
     }
 
     // Between two messages to a follower.
     private TimeSpan PauseFor(int number) => IsSpare(number) ? SpareFollowerInterval
-        : _followers[number].NextIndex - 1 - _followers[number].MatchIndex < GatherFrom ? TimeSpan.Zero : BatchingInterval;
+        : _followers[number].NextIndex - 1 - _followers[number].MatchIndex < GatherFrom ? TimeSpan.Zero
+        : BatchingInterval;
 
-    // Enough others have at least as much of the log. It takes the place of one that falls behind. Where lags are simulated, nobody knows
-    // who will be the first.
+    // Enough others have at least as much of the log. It takes the place of one that falls behind. Where lags are
+    // simulated, nobody knows who will be the first.
     private bool IsSpare(int number)
     {
-        var (settings, match, ahead) = (state.Settings!, _followers[number].MatchIndex, 0);
+        var settings = state.Settings!;
+        var match = _followers[number].MatchIndex;
+        var ahead = 0;
         for (var i = 0; i < _followers.Length; i++)
         {
             var isAhead = _followers[i].MatchIndex > match || (_followers[i].MatchIndex == match && i < number);
@@ -277,16 +306,21 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     // Rule 12.
     private bool HasRoom(Progress follower)
     {
-        var (limits, log, last) = (state.Options.Limits, state.Log, follower.NextIndex - 1);
+        var limits = state.Options.Limits;
+        var log = state.Log;
+        var last = follower.NextIndex - 1;
         return log.BytesBetween(follower.MatchIndex, last) < limits.MaxInflightBytes
-            && log.BytesBetween(follower.Visible.UpTo, last) < limits.MaxPendingBytes && last - follower.Visible.UpTo < limits.MaxPendingEntries;
+            && log.BytesBetween(follower.Visible.UpTo, last) < limits.MaxPendingBytes
+            && last - follower.Visible.UpTo < limits.MaxPendingEntries;
     }
 
-    private long EndOfNext(Progress follower) => state.Log.LastIndexOfMessage(follower.NextIndex, state.Options.Limits.MaxMessageBytes);
+    private long EndOfNext(Progress follower) =>
+        state.Log.LastIndexOfMessage(follower.NextIndex, state.Options.Limits.MaxMessageBytes);
 
     private void SendNext(Progress follower)
     {
-        var (first, last) = (follower.NextIndex, EndOfNext(follower));
+        var first = follower.NextIndex;
+        var last = EndOfNext(follower);
         var settings = state.Settings!;
         var lagMs = settings.MaxDelayMs > 0 && last > follower.CatchUpIndex ? new int[last - first + 1] : null;
         for (var index = Math.Max(first, follower.CatchUpIndex + 1); lagMs is not null && index <= last; index++)
@@ -294,14 +328,16 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
             lagMs[index - first] = state.Random.Next(settings.MinDelayMs, settings.MaxDelayMs + 1);
         }
 
-        (follower.NextIndex, follower.SentAt) = (last + 1, state.Now);
+        follower.NextIndex = last + 1;
+        follower.SentAt = state.Now;
         state.Send(follower.Peer, Entries(first, (int)(last - first + 1), lagMs));
     }
 
     private void AdvanceMatch(Progress follower, long match)
     {
         Invariant.Check(
-            match <= state.LastIndex, $"SAME LOG: {follower.Peer.Id} has entry {match} of a log that ends at {state.LastIndex}.");
+            match <= state.LastIndex,
+            $"SAME LOG: {follower.Peer.Id} has entry {match} of a log that ends at {state.LastIndex}.");
         if (match <= follower.MatchIndex)
         {
             return;
@@ -311,7 +347,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         (follower.MatchIndex, follower.NextIndex) = (match, Math.Max(follower.NextIndex, match + 1));
         if (follower.Peer.SnapshotIndex > 0 && match >= follower.Peer.SnapshotIndex)
         {
-            (follower.Peer.SnapshotIndex, follower.CatchUpIndex) = (0, state.LastIndex);
+            follower.Peer.SnapshotIndex = 0;
+            follower.CatchUpIndex = state.LastIndex;
         }
 
         if (first <= match)

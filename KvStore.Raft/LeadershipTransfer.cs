@@ -1,8 +1,8 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Leadership transfer (section 3.10 of Ongaro's thesis, Rule 13): to the preferred leader when it could lead, and to the nearest follower
-/// when this node is about to stop, or its disk is slow.
+/// Leadership transfer (section 3.10 of Ongaro's thesis, Rule 13): to the preferred leader when it could lead, and to
+/// the nearest follower when this node is about to stop, or its disk is slow.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
@@ -21,7 +21,9 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     public TimeSpan NextTimer => _endsAt;
 
-    /// <summary>This node is about to stop. The follower that it picks may hang just then, so it tries up to three.</summary>
+    /// <summary>
+    /// This node is about to stop. The follower that it picks may hang just then, so it tries up to three.
+    /// </summary>
     public void Leave()
     {
         _tried = [];
@@ -31,11 +33,15 @@ internal sealed class LeadershipTransfer(RaftState state)
     /// <summary>Looks with each heartbeat whether another node should lead.</summary>
     public void Watch()
     {
-        if (state.Followers!.FirstOrDefault(follower => follower.Peer.Id == state.Settings?.PreferredLeader) is { } preferred)
+        if (state.Followers!.FirstOrDefault(follower =>
+            follower.Peer.Id == state.Settings?.PreferredLeader) is { } preferred)
         {
-            var keepsUp = CouldLead(preferred) && preferred.LastResponse?.HasActiveMajority == true && preferred.MatchIndex >= _lastIndexBefore;
+            var keepsUp = CouldLead(preferred)
+                && preferred.LastResponse?.HasActiveMajority == true
+                && preferred.MatchIndex >= _lastIndexBefore;
             preferred.KeepsUpSince = keepsUp ? preferred.KeepsUpSince ?? state.Now : null;
-            if (state.Now - preferred.KeepsUpSince >= state.FailbackBackoff.WaitOf(preferred.Peer.Id) && state.HasActiveLeader)
+            if (state.Now - preferred.KeepsUpSince >= state.FailbackBackoff.WaitOf(preferred.Peer.Id)
+                && state.HasActiveLeader)
             {
                 Begin(preferred);
             }
@@ -58,17 +64,21 @@ internal sealed class LeadershipTransfer(RaftState state)
 
         if (!_isSent && _target.IsProbed && _target.MatchIndex == state.LastIndex)
         {
-            (_isSent, _endsAt) = (true, state.Now + Patience);
+            _isSent = true;
+            _endsAt = state.Now + Patience;
             state.Send(_target.Peer, new TimeoutNow());
         }
         else if (state.Now >= _endsAt)
         {
             // No higher term has come: this node goes on leading.
-            state.Note(RaftEvent.TransferFailed, $"{_target.Peer.Id} did not take over; this node goes on leading term {state.Term}");
+            state.Note(
+                RaftEvent.TransferFailed,
+                $"{_target.Peer.Id} did not take over; this node goes on leading term {state.Term}");
             state.FailbackBackoff.Note(_target.Peer.Id, state.Now);
             _target.KeepsUpSince = null;
             _tried?.Add(_target);
-            (_target, _endsAt) = (null, TimeSpan.MaxValue);
+            _target = null;
+            _endsAt = TimeSpan.MaxValue;
             if (_tried?.Count < TriesMax)
             {
                 BeginToNearest();
@@ -87,22 +97,26 @@ internal sealed class LeadershipTransfer(RaftState state)
     }
 
     private bool CouldLead(Progress follower) =>
-        follower is { IsProbed: true, IsVoter: true, IsPaused: false, LastResponse: not { IsDiskSlow: true } } && state.IsActive(follower.Peer);
+        follower is { IsProbed: true, IsVoter: true, IsPaused: false, LastResponse: not { IsDiskSlow: true } }
+        && state.IsActive(follower.Peer);
 
     private void Begin(Progress target)
     {
         if (_target is null)
         {
-            (_target, _isSent, _endsAt) = (target, false, state.Now + Patience);
+            _target = target;
+            _isSent = false;
+            _endsAt = state.Now + Patience;
             state.Note(
-                RaftEvent.Transferring, $"{target.Peer.Id} has the whole log and takes the lead over from term {state.Term}");
+                RaftEvent.Transferring,
+                $"{target.Peer.Id} has the whole log and takes the lead over from term {state.Term}");
         }
     }
 }
 
 /// <summary>
-/// How long the preferred leader must have kept up before it leads again. A node that keeps dying must not take the cluster along: each
-/// return soon after the one before doubles the wait for the next.
+/// How long the preferred leader must have kept up before it leads again. A node that keeps dying must not take the
+/// cluster along: each return soon after the one before doubles the wait for the next.
 /// </summary>
 internal sealed class FailbackBackoff
 {

@@ -1,34 +1,42 @@
 namespace KvStore.Raft;
 
-/// <summary>Which cluster this node belongs to, and whose disks count there (Rule 11): what CONFIGs say, and who logs them.</summary>
+/// <summary>
+/// Which cluster this node belongs to, and whose disks count there (Rule 11): what CONFIGs say, and who logs them.
+/// </summary>
 internal sealed class Membership(RaftState state)
 {
-    private ClusterSettings? _startSettings; // W and the lag that this leader was started with, until the CONFIG that has them is committed.
+    // W and the lag that this leader was started with, until the CONFIG that has them is committed.
+    private ClusterSettings? _startSettings;
 
     // The newest that all nodes can read; 0 while one is away, which may come back older.
-    private int CommonFormat => state.Peers.Min(peer => peer.IsConnected ? Math.Min(peer.Format, state.Options.Format) : 0);
+    private int CommonFormat =>
+        state.Peers.Min(peer => peer.IsConnected ? Math.Min(peer.Format, state.Options.Format) : 0);
 
     /// <summary>The founding CONFIG stands before everything else, and holds at once.</summary>
     public void Bootstrap(IEnumerable<Voter> others)
     {
-        (state.ClusterId, state.BootstrapIndex, state.IsHardStateDirty) = (NewId(), state.LastIndex, true);
+        state.ClusterId = NewId();
+        state.BootstrapIndex = state.LastIndex;
+        state.IsHardStateDirty = true;
         state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(
             state.ClusterId, state.Options.Settings, [new Voter(state.Options.NodeId, state.StoreId), .. others],
             Math.Max(CommonFormat, state.Format)));
         state.Note(
-            RaftEvent.Founded, $"This node founds the cluster, with a store that ends at version {state.BootstrapIndex}");
+            RaftEvent.Founded,
+            $"This node founds the cluster, with a store that ends at version {state.BootstrapIndex}");
     }
 
     /// <summary>
-    /// This node's disk is an old copy of its own: what it has said to have counts for nothing any more, and neither does its vote, until a
-    /// CONFIG names it.
+    /// This node's disk is an old copy of its own: what it has said to have counts for nothing any more, and neither
+    /// does its vote, until a CONFIG names it.
     /// </summary>
     public void RenewDisk()
     {
         state.NextStoreId = NewId();
         state.Follower!.ForgetProbe();
         state.Note(
-            RaftEvent.DiskRenewed, "This node's disk is an old copy of its own: it counts as a new one now, and gets what it lacks");
+            RaftEvent.DiskRenewed,
+            "This node's disk is an old copy of its own: it counts as a new one now, and gets what it lacks");
     }
 
     /// <summary>Whether a message is of this node's cluster; else the sender is told why not.</summary>
@@ -47,14 +55,18 @@ internal sealed class Membership(RaftState state)
 
         if (message.ClusterId.Length == 0 || message is PreVote or PreVoteResponse)
         {
-            return message is PreVote or PreVoteResponse; // Whoever belongs to no cluster asks who does, and is told so.
+            // Whoever belongs to no cluster asks who does, and is told so.
+            return message is PreVote or PreVoteResponse;
         }
 
-        var isInvited = message is Probe or RequestVote { BootstrapConfig: not null } || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
+        var isInvited = message is Probe or RequestVote { BootstrapConfig: not null }
+            || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
         if (state.LastIndex == 0 && isInvited && (state.ClusterId.Length == 0 || message.Term >= state.Term))
         {
             // Nothing is lost here. A lower term is that of an earlier founding, whose messages are late.
-            (state.ClusterId, state.BootstrapIndex, state.IsHardStateDirty) = (message.ClusterId, 0, true);
+            state.ClusterId = message.ClusterId;
+            state.BootstrapIndex = 0;
+            state.IsHardStateDirty = true;
             state.Log.ResetConfig(0, (message as Probe)?.Config ?? (message as RequestVote)?.BootstrapConfig);
             return true;
         }
@@ -72,10 +84,14 @@ internal sealed class Membership(RaftState state)
         return false;
     }
 
-    /// <summary>A leader's first entry is a CONFIG, with its variables if they are not what they were when it was started last.</summary>
+    /// <summary>
+    /// A leader's first entry is a CONFIG, with its variables if they are not what they were when it was started last.
+    /// </summary>
     public void BeginLeading()
     {
-        var (config, before, now) = (state.Log.ConfigAt(state.LastIndex)!, state.StartSettings, state.Options.Settings);
+        var config = state.Log.ConfigAt(state.LastIndex)!;
+        var before = state.StartSettings;
+        var now = state.Options.Settings;
         _startSettings = config.Settings.PreferredLeader == now.PreferredLeader && before != now ? now : null;
         if (_startSettings is not null)
         {
@@ -93,7 +109,9 @@ internal sealed class Membership(RaftState state)
     {
         if (_startSettings is not null)
         {
-            (state.StartSettings, state.IsHardStateDirty, _startSettings) = (_startSettings, true, null);
+            state.StartSettings = _startSettings;
+            state.IsHardStateDirty = true;
+            _startSettings = null;
         }
 
         if (state.IsHardStateDirty)
@@ -105,18 +123,20 @@ internal sealed class Membership(RaftState state)
     /// <summary>The newest *committed* CONFIG says whose disks count.</summary>
     public void UpdateVoters(Progress[] followers)
     {
-        var config = state.Log.ConfigAt(BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit) ? state.LastIndex : state.CommitIndex);
+        var config = state.Log.ConfigAt(
+            BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit) ? state.LastIndex : state.CommitIndex);
         foreach (var follower in followers)
         {
             var isNamed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
             follower.IsVoter = (isNamed && !follower.IsStaleStore)
-                || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
+                || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
+                || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
         }
     }
 
     /// <summary>
-    /// A learner that has what was there when it came becomes a voter, one at a time, and none before an entry of this term is committed.
-    /// What the disk before it had helped to commit is among that.
+    /// A learner that has what was there when it came becomes a voter, one at a time, and none before an entry of this
+    /// term is committed. What the disk before it had helped to commit is among that.
     /// </summary>
     /// <param name="firstIndex">Where this term begins.</param>
     public void PromoteLearner(Progress[] followers, long firstIndex)
@@ -126,9 +146,12 @@ internal sealed class Membership(RaftState state)
             && Array.Find(followers, follower => follower.IsProbed && follower.MatchIndex >= follower.CatchUpIndex
                 && config.GetStoreId(follower.Peer.Id) != follower.StoreId) is { } learner)
         {
-            var voters = config.Voters.Select(voter => voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
+            var voters = config.Voters.Select(voter =>
+                voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
             var index = Configure(config with { Voters = [.. voters] });
-            state.Note(RaftEvent.VoterNamed, $"{learner.Peer.Id} has a new disk, which votes once version {index} is committed");
+            state.Note(
+                RaftEvent.VoterNamed,
+                $"{learner.Peer.Id} has a new disk, which votes once version {index} is committed");
             UpdateVoters(followers);
         }
     }
@@ -140,7 +163,8 @@ internal sealed class Membership(RaftState state)
         {
             Configure(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
             state.Note(
-                RaftEvent.FormatRaised, $"All nodes can read format {state.Format}, which is written from now on: older ones stay out");
+                RaftEvent.FormatRaised,
+                $"All nodes can read format {state.Format}, which is written from now on: older ones stay out");
         }
     }
 

@@ -49,5 +49,9 @@ public sealed class Progress(Peer peer)
     internal TimeSpan? KeepsUpSince { get; set; }
 
     /// <summary>Sends again what is not on its disk.</summary>
-    internal void GoBack() => (CatchUpIndex, NextIndex) = (Math.Max(CatchUpIndex, NextIndex - 1), MatchIndex + 1);
+    internal void GoBack()
+    {
+        CatchUpIndex = Math.Max(CatchUpIndex, NextIndex - 1);
+        NextIndex = MatchIndex + 1;
+    }
 }

@@ -12,6 +12,7 @@ public readonly record struct Quorums(int Election, int Commit)
     public static Quorums ForClusterSize(int nodeCount)
     {
         var election = (nodeCount / 2) + 1;
-        return new Quorums(BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : election, nodeCount - election);
+        return new Quorums(
+            BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : election, nodeCount - election);
     }
 }

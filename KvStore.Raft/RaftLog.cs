@@ -1,6 +1,8 @@
 namespace KvStore.Raft;
 
-/// <summary>What the core knows of its log: where it begins and ends, its terms, its CONFIGs, and how many bytes it has.</summary>
+/// <summary>
+/// What the core knows of its log: where it begins and ends, its terms, its CONFIGs, and how many bytes it has.
+/// </summary>
 internal sealed class RaftLog
 {
     /// <summary>About what a CONFIG takes on disk.</summary>
@@ -37,7 +39,9 @@ internal sealed class RaftLog
 
     public LogTerms Terms { get; private set; }
 
-    /// <summary>The newest CONFIG before the log, and those in it, without copies: each leader begins with one of the last.</summary>
+    /// <summary>
+    /// The newest CONFIG before the log, and those in it, without copies: each leader begins with one of the last.
+    /// </summary>
     public IReadOnlyList<ConfigEntry> Configs => _configs;
 
     /// <summary>Where the log ends.</summary>
@@ -49,12 +53,14 @@ internal sealed class RaftLog
     /// <param name="terms">Those that begin among them, and perhaps before; null for none.</param>
     /// <param name="configs">The CONFIGs among them, likewise.</param>
     /// <returns>Whether a new term or another CONFIG is among them, which must be saved.</returns>
-    public bool Append(long first, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<ConfigEntry>? configs)
+    public bool Append(
+        long first, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<ConfigEntry>? configs)
     {
         Invariant.Check(first == LastIndex + 1, $"SAME LOG: entry {first} follows entry {LastIndex}.");
         LastIndex += count;
         AddRow(LastIndex, bytes);
-        var (termsBefore, configsBefore) = (Terms, _configs.Count);
+        var termsBefore = Terms;
+        var configsBefore = _configs.Count;
         foreach (var start in terms ?? [])
         {
             Terms = Terms.Append(start);
@@ -72,17 +78,25 @@ internal sealed class RaftLog
     }
 
     /// <summary>The newest CONFIG up to an index; null before the cluster is founded.</summary>
-    public ClusterConfig? ConfigAt(long index) => CountConfigs(index) is > 0 and var count ? _configs[count - 1].Config : null;
+    public ClusterConfig? ConfigAt(long index) =>
+        CountConfigs(index) is > 0 and var count ? _configs[count - 1].Config : null;
 
-    /// <summary>The CONFIGs among some entries that are not copies of the one before; null for none, as nearly always.</summary>
+    /// <summary>
+    /// The CONFIGs among some entries that are not copies of the one before; null for none, as nearly always.
+    /// </summary>
     public IReadOnlyList<ConfigEntry>? ConfigsBetween(long first, long last) =>
-        (CountConfigs(first - 1), CountConfigs(last)) is var (from, upTo) && from < upTo ? _configs.GetRange(from, upTo - from) : null;
+        (CountConfigs(first - 1), CountConfigs(last)) is var (from, upTo) && from < upTo
+            ? _configs.GetRange(from, upTo - from)
+            : null;
 
     /// <summary>Cuts off what stands behind an index.</summary>
     public void Truncate(long lastIndex)
     {
-        Invariant.Check(lastIndex >= CommitIndex, $"COMMITTED STAYS: the log is cut after {lastIndex}, and committed up to {CommitIndex}.");
-        (LastIndex, PersistedIndex, Terms) = (lastIndex, Math.Min(PersistedIndex, lastIndex), Terms.Truncate(lastIndex));
+        Invariant.Check(
+            lastIndex >= CommitIndex,
+            $"COMMITTED STAYS: the log is cut after {lastIndex}, and committed up to {CommitIndex}.");
+        (LastIndex, PersistedIndex, Terms) =
+            (lastIndex, Math.Min(PersistedIndex, lastIndex), Terms.Truncate(lastIndex));
         _configs.RemoveAll(config => config.Index > lastIndex);
         var kept = RowOf(lastIndex + 1);
         _rows.RemoveRange(kept, _rows.Count - kept);
@@ -96,7 +110,11 @@ internal sealed class RaftLog
     public void Restore(long lastIndex, LogTerms terms, ClusterConfig config)
     {
         ResetConfig(lastIndex, config);
-        (FirstIndex, LastIndex, PersistedIndex, CommitIndex, AppliedIndex) = (lastIndex + 1, lastIndex, 0, lastIndex, lastIndex);
+        FirstIndex = lastIndex + 1;
+        LastIndex = lastIndex;
+        PersistedIndex = 0;
+        CommitIndex = lastIndex;
+        AppliedIndex = lastIndex;
         Terms = terms;
         _bytesBefore = Bytes;
         _rows.Clear();
@@ -105,7 +123,9 @@ internal sealed class RaftLog
     /// <summary>How many bytes stand behind an index, up to another. About: rows are not split.</summary>
     public long BytesBetween(long after, long upTo) => upTo <= after ? 0 : BytesAt(upTo) - BytesAt(after);
 
-    /// <summary>Where a message ends that begins with an entry and has about so many bytes; at least one row is taken.</summary>
+    /// <summary>
+    /// Where a message ends that begins with an entry and has about so many bytes; at least one row is taken.
+    /// </summary>
     public long LastIndexOfMessage(long first, int maxBytes)
     {
         var row = RowOf(first);
@@ -118,8 +138,11 @@ internal sealed class RaftLog
         return _rows[row].Last;
     }
 
-    /// <summary>Whether there is so much more than enough that cutting is worth it: many rows at once cost no more than one.</summary>
-    public bool ShouldCompact(long bytesKept) => _rows.Count > 0 && Bytes - _rows[0].Bytes >= bytesKept + (bytesKept / 16);
+    /// <summary>
+    /// Whether there is so much more than enough that cutting is worth it: many rows at once cost no more than one.
+    /// </summary>
+    public bool ShouldCompact(long bytesKept) =>
+        _rows.Count > 0 && Bytes - _rows[0].Bytes >= bytesKept + (bytesKept / 16);
 
     /// <summary>Cuts off the beginning, as far as there is more than enough of it behind the state.</summary>
     /// <param name="retainedBytes">How much is enough.</param>
@@ -151,7 +174,9 @@ internal sealed class RaftLog
         foreach (var (index, config) in configs)
         {
             if (_configs is not [.., var (newest, before)]
-                || (index > newest && (config with { Voters = before.Voters } != before || !config.Voters.SequenceEqual(before.Voters))))
+                || (index > newest
+                    && (config with { Voters = before.Voters } != before
+                        || !config.Voters.SequenceEqual(before.Voters))))
             {
                 _configs.Add(new ConfigEntry(index, config));
             }
@@ -172,7 +197,8 @@ internal sealed class RaftLog
 
     private void AddRow(long last, int bytes) => _rows.Add((last, Bytes + bytes));
 
-    private long BytesAt(long index) => index < FirstIndex ? _bytesBefore : BytesBefore(Math.Min(RowOf(index) + 1, _rows.Count));
+    private long BytesAt(long index) =>
+        index < FirstIndex ? _bytesBefore : BytesBefore(Math.Min(RowOf(index) + 1, _rows.Count));
 
     private long BytesBefore(int row) => row > 0 ? _rows[row - 1].Bytes : _bytesBefore;
 

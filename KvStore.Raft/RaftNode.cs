@@ -1,13 +1,14 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// The protocol of one node: Raft with two quorums, and a lag behind the log. Messages, proposals and times go in; what to do comes
-/// out as data. It does nothing itself, and knows places in the log, never values.
+/// The protocol of one node: Raft with two quorums, and a lag behind the log. Messages, proposals and times go in; what
+/// to do comes out as data. It does nothing itself, and knows places in the log, never values.
 /// </summary>
 /// <remarks>
 /// A step is: <see cref="Tick"/>; <see cref="Propose(int, int)"/> and <see cref="Step"/> for whatever has come;
-/// <see cref="Ready"/>, which is carried out; <see cref="Advance"/>. Properties are read between steps. One thread does all this.
-/// This class hands each message to the role that it is for. docs/replication.md has the rules that the comments name.
+/// <see cref="Ready"/>, which is carried out; <see cref="Advance"/>. Properties are read between steps. One thread does
+/// all this. This class hands each message to the role that it is for. docs/replication.md has the rules that the
+/// comments name.
 /// </remarks>
 public sealed class RaftNode : RaftState
 {
@@ -35,7 +36,9 @@ public sealed class RaftNode : RaftState
         _membership = new Membership(this);
         _election = new Election(this, _membership);
         _supply = new SnapshotTransfer(this, _election);
-        if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm) && VotedFor == options.NodeId && Terms.LastTerm == Term)
+        if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm)
+            && VotedFor == options.NodeId
+            && Terms.LastTerm == Term)
         {
             Lead();
         }
@@ -43,21 +46,30 @@ public sealed class RaftNode : RaftState
 
     /// <summary>When the next step is due at the latest.</summary>
     public TimeSpan NextTimer =>
-        new[] { IsHardStateDirty ? Now : Leader?.NextTimer ?? _election.NextTimer, Visibility.NextTimer, Now + TickPauseMax }.Min();
+        new[]
+        {
+            IsHardStateDirty ? Now : Leader?.NextTimer ?? _election.NextTimer,
+            Visibility.NextTimer,
+            Now + TickPauseMax
+        }.Min();
 
     /// <summary>Tells what time it is, before anything else of a step.</summary>
     /// <param name="now">Elapsed time, from any fixed instant.</param>
-    /// <param name="wallMs">The machine's wall clock, in milliseconds since 1970: only ever one voice among many.</param>
+    /// <param name="wallMs">
+    /// The machine's wall clock, in milliseconds since 1970: only ever one voice among many.
+    /// </param>
     public void Tick(TimeSpan now, long wallMs)
     {
         var pause = now - Now;
-        (WasProcessPaused, _hasTicked) = (pause > 2 * TickPauseMax && _hasTicked, true);
+        WasProcessPaused = pause > 2 * TickPauseMax && _hasTicked;
+        _hasTicked = true;
         if (WasProcessPaused)
         {
             _election.OnProcessPause(pause);
         }
 
-        (Now, WallMs) = (now, wallMs);
+        Now = now;
+        WallMs = wallMs;
         Clock.ObserveWallClock(wallMs, now);
     }
 
@@ -66,12 +78,17 @@ public sealed class RaftNode : RaftState
     public void SetConnected(string peerId, bool isConnected, int? format = null)
     {
         var peer = PeerOf(peerId);
-        (peer.IsConnected, peer.Format, peer.RejectionReason, peer.SnapshotIndex) = (isConnected, format ?? peer.Format, null, 0);
+        peer.IsConnected = isConnected;
+        peer.Format = format ?? peer.Format;
+        peer.RejectionReason = null;
+        peer.SnapshotIndex = 0;
         Leader?.Probe(peer);
         _election.Connected(peer);
     }
 
-    /// <summary>Puts entries of this leader's term at the end of the log, after <see cref="RaftState.LastIndex"/>.</summary>
+    /// <summary>
+    /// Puts entries of this leader's term at the end of the log, after <see cref="RaftState.LastIndex"/>.
+    /// </summary>
     /// <param name="count">How many.</param>
     /// <param name="bytes">How many bytes they have in the log.</param>
     public void Propose(int count, int bytes)
@@ -82,22 +99,31 @@ public sealed class RaftNode : RaftState
 
     /// <summary>Puts new settings at the end of this leader's log, as an entry without a value.</summary>
     /// <returns>Its index. The settings hold once it is on disk, and for good once it is committed.</returns>
-    public long Propose(ClusterSettings settings) => Append(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
+    public long Propose(ClusterSettings settings) =>
+        Append(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
 
     /// <summary>Stops or resumes sending entries to a follower. What it misses meanwhile comes without a lag.</summary>
     public void SetReplicationPaused(string follower, bool isPaused) => Leader?.Pause(follower, isPaused);
 
-    /// <summary>Asks all followers whether this leader's term is still the newest they know (section 6.4 of Ongaro's thesis).</summary>
+    /// <summary>
+    /// Asks all followers whether this leader's term is still the newest they know (section 6.4 of Ongaro's thesis).
+    /// </summary>
     /// <returns>The round, for <see cref="IsTermConfirmed"/>.</returns>
     public long ReadIndex() => Leader!.ReadIndex();
 
-    /// <summary>Whether nobody led a later term when a round began: every election needs one of those who have answered it.</summary>
+    /// <summary>
+    /// Whether nobody led a later term when a round began: every election needs one of those who have answered it.
+    /// </summary>
     public bool IsTermConfirmed(long round) => Leader?.IsTermConfirmed(round) ?? false;
 
-    /// <summary>Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.</summary>
+    /// <summary>
+    /// Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.
+    /// </summary>
     public void TransferLeadership() => Leader?.Transfer.Leave();
 
-    /// <summary>A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).</summary>
+    /// <summary>
+    /// A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).
+    /// </summary>
     public void ResetFailbackBackoff() => FailbackBackoff.Forget();
 
     /// <summary>The state has come so far; a follower that needs it gets it as it is then.</summary>
@@ -113,7 +139,9 @@ public sealed class RaftNode : RaftState
             return; // Rule 16. It is sent nothing either.
         }
 
-        (peer.LastContactAt, peer.StoreId, peer.CommitIndex) = (Now, message.StoreId, message.CommitIndex);
+        peer.LastContactAt = Now;
+        peer.StoreId = message.StoreId;
+        peer.CommitIndex = message.CommitIndex;
         if (!_membership.Admits(peer, message) || !(ChangesNoTerm(message) || IsOfThisTerm(peer, message)))
         {
             return;
@@ -125,7 +153,8 @@ public sealed class RaftNode : RaftState
             case PreVoteResponse response: _election.Take(peer, response); break;
             case RequestVote request: _election.Take(peer, request); break;
             case VoteResponse response when _election.Take(peer, response): Lead(); break;
-            case TimeoutNow when IsLeader(peer) && IsVoter: _election.Campaign(); break; // Without asking, as its leader wants.
+            // Without asking, as its leader wants.
+            case TimeoutNow when IsLeader(peer) && IsVoter: _election.Campaign(); break;
             case Probe probe: Follow(peer).Take(probe); break;
             case AppendEntries entries: Follow(peer).Take(entries); break;
             case AppendResponse response: Leader?.Take(peer, response); break;
@@ -157,19 +186,23 @@ public sealed class RaftNode : RaftState
     }
 
     /// <summary>What the last <see cref="Ready"/> says is done, and on disk.</summary>
-    /// <param name="syncTime">How long the fsync took, which tells whether the disk is fit for a leader; null when there was none.</param>
+    /// <param name="syncTime">
+    /// How long the fsync took, which tells whether the disk is fit for a leader; null when there was none.
+    /// </param>
     /// <param name="durableIndex">Up to here the state is on disk, so that the log is no longer needed for it.</param>
     public void Advance(TimeSpan? syncTime, long durableIndex)
     {
         _syncTime += ((syncTime ?? _syncTime) - _syncTime) / 4;
-        (IsSlow, _durableIndex) = (_syncTime > SlowSync, durableIndex);
+        IsSlow = _syncTime > SlowSync;
+        _durableIndex = durableIndex;
         EndStep();
         Leader?.Commit(); // Rule 6: the leader's own copy counts from now on.
     }
 
     // What only asks or gives: whoever cannot be elected must not disturb a leader.
     private static bool ChangesNoTerm(Message message) =>
-        message is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse or InstallSnapshot { RequesterPosition: not null };
+        message is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse
+            or InstallSnapshot { RequesterPosition: not null };
 
     // Rule 1: a higher term is stored before its answer leaves, and a lower one is rejected.
     private bool IsOfThisTerm(Peer peer, Message message)
@@ -220,7 +253,8 @@ public sealed class RaftNode : RaftState
         }
 
         var neededAfter = Math.Min(_supply.NeededAfter ?? long.MaxValue, Leader?.NeededAfter ?? long.MaxValue);
-        var isBounded = Log.BytesBetween(neededAfter, LastIndex) <= NeededLogs * bytes; // Whoever is slower begins anew (BOUNDED).
+        // Whoever is slower begins anew (BOUNDED).
+        var isBounded = Log.BytesBetween(neededAfter, LastIndex) <= NeededLogs * bytes;
         return Log.Compact(bytes, isBounded ? Math.Min(_durableIndex, neededAfter) : _durableIndex);
     }
 

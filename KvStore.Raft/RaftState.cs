@@ -16,8 +16,9 @@ public enum Role
 }
 
 /// <summary>
-/// What a node knows in every role, as in figure 2 of the Raft paper: its term and vote, its log, the other nodes and the time; and what
-/// this step has decided. The roles share it, and <see cref="RaftNode"/> hands them what comes in. Others read it between steps.
+/// What a node knows in every role, as in figure 2 of the Raft paper: its term and vote, its log, the other nodes and
+/// the time; and what this step has decided. The roles share it, and <see cref="RaftNode"/> hands them what comes in.
+/// Others read it between steps.
 /// </summary>
 public abstract class RaftState(RaftOptions options, string storeId, HardState saved, LogBounds bounds, Random random)
 {
@@ -54,7 +55,9 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>Whether this node leads, and enough followers answer for an entry to be committed.</summary>
     public bool CanCommit => Leader?.CanCommit ?? false;
 
-    /// <summary>Whether this node leads, but for a while too few have answered for it to know that no other node does.</summary>
+    /// <summary>
+    /// Whether this node leads, but for a while too few have answered for it to know that no other node does.
+    /// </summary>
     public bool IsIsolated => Leader?.IsAlone ?? false;
 
     /// <summary>Whether new proposals must wait, since leadership is being transferred.</summary>
@@ -71,7 +74,8 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
 
     /// <summary>Rule 11: whether this node's own disk votes and stands.</summary>
     public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId
-        || BugInjection.IsActive(InjectedBug.WipedStoreVotes) || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
+        || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
+        || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
 
     /// <summary>The settings that hold here; null before the cluster is founded.</summary>
     public ClusterSettings? Settings => Log.ConfigAt(Leader is null ? CommitIndex : PersistedIndex)?.Settings;
@@ -113,7 +117,9 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>What the leader knows of its followers; null elsewhere.</summary>
     public IReadOnlyList<Progress>? Followers => Leader?.Followers;
 
-    /// <summary>The cluster's time since 1970, less the elapsed time that <see cref="RaftNode.Tick"/> is told.</summary>
+    /// <summary>
+    /// The cluster's time since 1970, less the elapsed time that <see cref="RaftNode.Tick"/> is told.
+    /// </summary>
     public TimeSpan ClockOffset => Clock.Offset;
 
     /// <summary>When the newest part came of a snapshot that this node fetches; null when it fetches none.</summary>
@@ -147,7 +153,9 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>Who has this node's vote in the term; empty for nobody.</summary>
     internal string VotedFor { get; set; } = saved.VotedFor;
 
-    /// <summary>When it last heard a leader whom a majority follows; null when the connection to it has closed since.</summary>
+    /// <summary>
+    /// When it last heard a leader whom a majority follows; null when the connection to it has closed since.
+    /// </summary>
     internal TimeSpan? LeaderHeardAt { get; set; }
 
     /// <summary>Where the founding CONFIG stands.</summary>
@@ -166,7 +174,9 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
 
     internal long WallMs { get; set; }
 
-    /// <summary>Whether what comes in this step may have waited here to be read, since the whole machine stood still.</summary>
+    /// <summary>
+    /// Whether what comes in this step may have waited here to be read, since the whole machine stood still.
+    /// </summary>
     internal bool WasProcessPaused { get; set; }
 
     /// <summary>Whether this node's disk is so slow that another should lead.</summary>
@@ -175,25 +185,29 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>Whether the next <see cref="Ready"/> has a <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }
 
-    internal bool IsPreferredLeader => (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
+    internal bool IsPreferredLeader =>
+        (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
 
     internal ClockReading ClockReading => Clock.IsSynchronized ? new(Clock.GetTimeMs(Now), true) : new(WallMs, false);
 
     /// <summary>Whether another node answers.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
 
-    /// <summary>Whether an entry is in the log. False when it is lost for good, and null while this node cannot know.</summary>
+    /// <summary>
+    /// Whether an entry is in the log. False when it is lost for good, and null while this node cannot know.
+    /// </summary>
     public bool? ContainsEntry(LogPosition at) =>
         at.Index <= LastIndex && Terms.TermAt(at.Index) == at.Term ? true
-        : at.Index <= CommitIndex || Terms.TermAt(CommitIndex) > at.Term ? false // Its own end of the log may be what is cut.
+        // Its own end of the log may be what is cut.
+        : at.Index <= CommitIndex || Terms.TermAt(CommitIndex) > at.Term ? false
         : null;
 
     /// <summary>Whether an entry is on disk here and readers see it.</summary>
     public bool IsVisible(long index) => Visibility.Entries.Contains(index);
 
     /// <summary>
-    /// How many followers have an entry on disk and show it. Whoever does not lead goes by what the leader has said last, and only for
-    /// what is committed.
+    /// How many followers have an entry on disk and show it. Whoever does not lead goes by what the leader has said
+    /// last, and only for what is committed.
     /// </summary>
     public int CountAcknowledgements(long index) =>
         Leader?.AcknowledgedBy(index) ?? (index <= CommitIndex ? Follower?.AcknowledgedBy(index) ?? 0 : 0);
@@ -206,7 +220,8 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
 
     internal void Note(RaftEvent what, string text) => _events.Add((what, text));
 
-    internal void Progressed(string follower, long from, long to, bool isVisible) => _progress.Add(new(follower, from, to, isVisible));
+    internal void Progressed(string follower, long from, long to, bool isVisible) =>
+        _progress.Add(new(follower, from, to, isVisible));
 
     /// <summary>A change of the log on disk.</summary>
     internal void Change(LogChange change) => _changes.Add(change);
@@ -226,7 +241,11 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     {
         var first = LastIndex + 1;
         IsHardStateDirty |= Log.Append(
-            first, count, bytes, Terms.LastTerm == Term ? null : [new(Term, first)], config is null ? null : [new(first, config)]);
+            first,
+            count,
+            bytes,
+            Terms.LastTerm == Term ? null : [new(Term, first)],
+            config is null ? null : [new(first, config)]);
         Visibility.Add(first, count, null, 0, Now);
         return first;
     }
@@ -234,7 +253,8 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>Appends what of some entries is new here.</summary>
     internal void Append(EntriesMessage message, IReadOnlyList<int>? lagMs)
     {
-        var (first, count) = (LastIndex + 1, (int)(message.LastIndex - LastIndex));
+        var first = LastIndex + 1;
+        var count = (int)(message.LastIndex - LastIndex);
         if (count > 0)
         {
             Change(new LogChange.Append(message, first));
@@ -249,9 +269,12 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     {
         if (lastIndex < CommitIndex)
         {
-            ExclusionReason = $"{by} lacks what was committed here up to version {CommitIndex}: its disk, and others, are old copies. "
-                + $"Stop all nodes, and found a new cluster with the data of {Options.NodeId}.";
-            Note(RaftEvent.CommittedLost, $"{by} lacks what was committed here up to version {CommitIndex}: disks have been put back");
+            ExclusionReason =
+                $"{by} lacks what was committed here up to version {CommitIndex}: its disk, and others, are old copies. "
+                    + $"Stop all nodes, and found a new cluster with the data of {Options.NodeId}.";
+            Note(
+                RaftEvent.CommittedLost,
+                $"{by} lacks what was committed here up to version {CommitIndex}: disks have been put back");
             return false;
         }
 
@@ -262,8 +285,10 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
             Visibility.Truncate(lastIndex);
             IsHardStateDirty = true;
             Change(new LogChange.Truncate(lastIndex, by));
-            Note(RaftEvent.Truncated, $"What this node had after version {lastIndex} was never committed, and {by} lacks it: "
-                + "it is saved to the folder 'cut', and cut from the log");
+            Note(
+                RaftEvent.Truncated,
+                $"What this node had after version {lastIndex} was never committed, and {by} lacks it: "
+                    + "it is saved to the folder 'cut', and cut from the log");
         }
 
         return true;
@@ -284,7 +309,14 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     private protected Ready MakeReady(long? firstIndex)
     {
         var state = !IsHardStateDirty ? null : new HardState(
-            Term, VotedFor, ClusterId, BootstrapIndex, CommitIndex, Clock.IsSynchronized ? Clock.GetTimeMs(Now) : 0, StartSettings, Format)
+            Term,
+            VotedFor,
+            ClusterId,
+            BootstrapIndex,
+            CommitIndex,
+            Clock.IsSynchronized ? Clock.GetTimeMs(Now) : 0,
+            StartSettings,
+            Format)
         {
             Terms = Terms.Starts,
             Configs = [.. Log.Configs],
@@ -295,7 +327,10 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
     /// <summary>That is done, and on disk.</summary>
     private protected void EndStep()
     {
-        (Log.PersistedIndex, StoreId, NextStoreId, IsHardStateDirty) = (LastIndex, NextStoreId ?? StoreId, null, false);
+        Log.PersistedIndex = LastIndex;
+        StoreId = NextStoreId ?? StoreId;
+        NextStoreId = null;
+        IsHardStateDirty = false;
         _events.Clear();
         _changes.Clear();
         _progress.Clear();
@@ -306,7 +341,8 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
 
     private void Add(List<(string To, Message Message)> messages, Peer peer, Message message)
     {
-        (message.ClusterId, message.Term, message.StoreId, message.CommitIndex) = (ClusterId, Term, StoreId, CommitIndex);
+        (message.ClusterId, message.Term, message.StoreId, message.CommitIndex) =
+            (ClusterId, Term, StoreId, CommitIndex);
         if (peer.Format >= Format)
         {
             messages.Add((peer.Id, message));

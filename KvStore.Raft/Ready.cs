@@ -4,15 +4,25 @@ namespace KvStore.Raft;
 
 /// <summary>What must be on disk beside the log.</summary>
 /// <param name="VotedFor">In this term; empty for nobody.</param>
-/// <param name="BootstrapIndex">Where the founding CONFIG stands; the node belongs to its cluster once its log goes beyond.</param>
+/// <param name="BootstrapIndex">
+/// Where the founding CONFIG stands; the node belongs to its cluster once its log goes beyond.
+/// </param>
 /// <param name="Configs">The newest CONFIG before the log, and all in it.</param>
-/// <param name="StartupSettings">W and the lag that this node was started with when it led last as the preferred leader.</param>
+/// <param name="StartupSettings">
+/// W and the lag that this node was started with when it led last as the preferred leader.
+/// </param>
 /// <param name="CommitIndex">Up to here the log was known to be committed when this was saved.</param>
 /// <param name="ClusterTimeMs">The cluster's time then.</param>
 /// <param name="Format">What log and state may hold: whoever cannot read that must leave them alone.</param>
 public sealed record HardState(
-    long Term = 0, string VotedFor = "", string ClusterId = "", [property: JsonPropertyName("FoundingIndex")] long BootstrapIndex = 0, long CommitIndex = 0, [property: JsonPropertyName("ClockMs")] long ClusterTimeMs = 0,
-    [property: JsonPropertyName("StartSettings")] ClusterSettings? StartupSettings = null, int Format = 0)
+    long Term = 0,
+    string VotedFor = "",
+    string ClusterId = "",
+    [property: JsonPropertyName("FoundingIndex")] long BootstrapIndex = 0,
+    long CommitIndex = 0,
+    [property: JsonPropertyName("ClockMs")] long ClusterTimeMs = 0,
+    [property: JsonPropertyName("StartSettings")] ClusterSettings? StartupSettings = null,
+    int Format = 0)
 {
     /// <summary>Where each term of the log began.</summary>
     public IReadOnlyList<TermStart> Terms { get; init; } = [];
@@ -26,7 +36,8 @@ public sealed record HardState(
 /// <param name="AppliedIndex">Where the state is: all before is committed.</param>
 /// <param name="TimeMs">The cluster's time at the last entry; 0 for none.</param>
 /// <param name="Batches">What was appended at once: the last entry of each, and its bytes.</param>
-public sealed record LogBounds(long FirstIndex, long LastIndex, long AppliedIndex, long TimeMs, IReadOnlyList<(long Last, int Bytes)> Batches);
+public sealed record LogBounds(
+    long FirstIndex, long LastIndex, long AppliedIndex, long TimeMs, IReadOnlyList<(long Last, int Bytes)> Batches);
 
 /// <summary>A change of the log on disk. They are made in their order.</summary>
 public abstract record LogChange
@@ -78,12 +89,20 @@ public enum RaftEvent
 /// <param name="LogChanges">Changes of the log, which are written now, and durable with the fsync.</param>
 /// <param name="FirstIndex">The log's oldest entry from now on; null when nothing is compacted.</param>
 /// <param name="ProgressUpdates">How far followers have come.</param>
-/// <param name="Messages">What leaves before the fsync. Entries and parts of a snapshot get their payload from who sends them.</param>
+/// <param name="Messages">
+/// What leaves before the fsync. Entries and parts of a snapshot get their payload from who sends them.
+/// </param>
 /// <param name="NewStoreId">The disk's new id, from that fsync on; null when it keeps the one that it has.</param>
 /// <param name="HardState">What the same fsync saves beside the log; null when it has not changed.</param>
 /// <param name="NewlyVisible">Entries that readers of this node see from now on, since they are on its disk.</param>
 /// <param name="MessagesAfterSync">What leaves only now: it says what is on disk (DURABLE).</param>
 public sealed record Ready(
-    IReadOnlyList<(RaftEvent What, string Text)> Events, IReadOnlyList<LogChange> LogChanges, long? FirstIndex,
-    IReadOnlyList<ProgressUpdate> ProgressUpdates, IReadOnlyList<(string To, Message Message)> Messages, string? NewStoreId, HardState? HardState,
-    IReadOnlyList<long> NewlyVisible, IReadOnlyList<(string To, Message Message)> MessagesAfterSync);
+    IReadOnlyList<(RaftEvent What, string Text)> Events,
+    IReadOnlyList<LogChange> LogChanges,
+    long? FirstIndex,
+    IReadOnlyList<ProgressUpdate> ProgressUpdates,
+    IReadOnlyList<(string To, Message Message)> Messages,
+    string? NewStoreId,
+    HardState? HardState,
+    IReadOnlyList<long> NewlyVisible,
+    IReadOnlyList<(string To, Message Message)> MessagesAfterSync);

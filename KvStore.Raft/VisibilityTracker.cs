@@ -1,8 +1,8 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// The simulated lag (Rule 7): an entry on disk is hidden from this node's readers until its lag is over. So entries may become
-/// visible out of order, but the log never has a hole.
+/// The simulated lag (Rule 7): an entry on disk is hidden from this node's readers until its lag is over. So entries
+/// may become visible out of order, but the log never has a hole.
 /// </summary>
 internal sealed class VisibilityTracker
 {

@@ -10,7 +10,8 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     /// <summary>Makes a request of its words.</summary>
     public static Arguments Create(params ReadOnlySpan<ReadOnlyMemory<byte>> words)
     {
-        var (bytes, ranges) = (new ArrayBufferWriter<byte>(), new (int, int)[words.Length]);
+        var bytes = new ArrayBufferWriter<byte>();
+        var ranges = new (int, int)[words.Length];
         for (var i = 0; i < words.Length; i++)
         {
             ranges[i] = (bytes.WrittenCount, words[i].Length);
@@ -46,7 +47,9 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
 
     /// <exception cref="CommandException">It is no whole number, or too small.</exception>
     public long GetInteger(int index, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
-        ParseInteger(this[index].Span, error) is var number && number >= min ? number : throw new CommandException(error);
+        ParseInteger(this[index].Span, error) is var number && number >= min
+            ? number
+            : throw new CommandException(error);
 
     /// <summary>Reads options, behind which nothing else stands.</summary>
     /// <inheritdoc cref="RequestOptions(Arguments, int, ReadOnlySpan{string})"/>
@@ -64,12 +67,14 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     /// <param name="invalidCountError">What a client is told that says a number below 1, or none.</param>
     /// <param name="step">How far it is from one key to the next.</param>
     /// <exception cref="CommandException">They are not there, or one is no key.</exception>
-    public ReadOnlyMemory<byte>[] GetKeys(int countIndex, string invalidCountError, string tooManyError = CommandException.Syntax, int step = 1)
+    public ReadOnlyMemory<byte>[] GetKeys(
+        int countIndex, string invalidCountError, string tooManyError = CommandException.Syntax, int step = 1)
     {
         var keys = GetInteger(countIndex, invalidCountError, min: 1);
         CommandException.ThrowIf(keys > (count - countIndex - 1) / step, tooManyError);
         var request = this;
-        ReadOnlyMemory<byte>[] found = [.. Enumerable.Range(0, (int)keys).Select(i => request[countIndex + 1 + (i * step)])];
+        ReadOnlyMemory<byte>[] found =
+            [.. Enumerable.Range(0, (int)keys).Select(i => request[countIndex + 1 + (i * step)])];
         Array.ForEach(found, key => CommandException.ThrowIfInvalidKey(key.Span));
         return found;
     }
@@ -81,7 +86,8 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
     {
         number = 0;
-        return text is [(byte)'0'] or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..] or [>= (byte)'1' and <= (byte)'9', ..]
+        return text
+                is [(byte)'0'] or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..] or [>= (byte)'1' and <= (byte)'9', ..]
             && Utf8Parser.TryParse(text, out number, out var read) && read == text.Length;
     }
 
@@ -99,7 +105,9 @@ internal readonly record struct IndexRange(long First, long Last)
     /// <summary>Whether both count from the end, and the last is before the first: then nothing is meant.</summary>
     public bool IsInverted => First < 0 && Last < First;
 
-    /// <summary>The same as <see cref="Resolve"/> of a string, where an end that is before the first byte means that one.</summary>
+    /// <summary>
+    /// The same as <see cref="Resolve"/> of a string, where an end that is before the first byte means that one.
+    /// </summary>
     public (long From, long To) ResolveForString(long length) =>
         (this with { Last = Last < 0 ? Math.Max(Last, -length) : Last }).Resolve(length);
 }

@@ -16,7 +16,8 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
     public const string BadPayload = "ERR DUMP payload version or checksum are wrong";
     public const string StringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
-    private static readonly string InvalidKey = $"ERR a key is text in UTF-8 without U+0000, of 1 to {Limits.MaxKeyBytes} bytes";
+    private static readonly string InvalidKey =
+        $"ERR a key is text in UTF-8 without U+0000, of 1 to {Limits.MaxKeyBytes} bytes";
 
     public Reply Reply => Reply.Error(Message);
 
@@ -34,7 +35,8 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
     {
         if (condition)
         {
-            throw new CommandException($"ERR wrong number of arguments for '{request.GetString(0).ToLowerInvariant()}' command");
+            throw new CommandException(
+                $"ERR wrong number of arguments for '{request.GetString(0).ToLowerInvariant()}' command");
         }
     }
 }

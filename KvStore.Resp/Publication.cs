@@ -17,7 +17,8 @@ internal enum PublicationKind : byte
 
 /// <summary>Something for the clients of other nodes.</summary>
 /// <param name="Channel">Of a question and its answer: the same number.</param>
-internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body) : Message
+internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body)
+    : Message
 {
     private const int OverheadBytes = 200;
 

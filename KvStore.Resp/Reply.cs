@@ -3,7 +3,8 @@ using System.Buffers.Text;
 namespace KvStore.Resp;
 
 /// <summary>
-/// The kinds of replies, by the signs that RESP3 has for them. RESP2 knows the first five, and gets the others as what comes closest.
+/// The kinds of replies, by the signs that RESP3 has for them. RESP2 knows the first five, and gets the others as what
+/// comes closest.
 /// </summary>
 internal enum ReplyKind : byte
 {
@@ -37,7 +38,8 @@ internal enum ReplyKind : byte
 /// <param name="Number">Of an integer.</param>
 /// <param name="Text">Of a status, an error or a string.</param>
 /// <param name="Items">Of an array, a set or a map, whose keys and values take turns.</param>
-internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyMemory<byte> Text = default, Reply[]? Items = null)
+internal readonly record struct Reply(
+    ReplyKind Kind, long Number = 0, ReadOnlyMemory<byte> Text = default, Reply[]? Items = null)
 {
     /// <summary>Whose replies these are; clients decide by it what they may ask for.</summary>
     public const string RedisVersion = "8.8.0";
@@ -52,12 +54,15 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyM
     /// <summary>Not a word.</summary>
     public static readonly Reply None = new(ReplyKind.Sequence, Items: []);
 
-    /// <summary>What others are to be told once the command is done, and before its client has the reply; null for nothing.</summary>
+    /// <summary>
+    /// What others are to be told once the command is done, and before its client has the reply; null for nothing.
+    /// </summary>
     public IReadOnlyList<Publication>? Publications { get; init; }
 
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
-    public static implicit operator Reply(ReadOnlyMemory<byte>? value) => value is { } bytes ? new(ReplyKind.Bulk, Text: bytes) : Null;
+    public static implicit operator Reply(ReadOnlyMemory<byte>? value) =>
+        value is { } bytes ? new(ReplyKind.Bulk, Text: bytes) : Null;
 
     public static implicit operator Reply(ReadOnlyMemory<byte> value) => new(ReplyKind.Bulk, Text: value);
 
@@ -70,12 +75,16 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyM
     public static Reply Status(string text) => new(ReplyKind.Status, Text: Encoding.UTF8.GetBytes(text));
 
     /// <param name="text">Begins with a word that clients know it by, such as <c>ERR</c>.</param>
-    public static Reply Error(string text) => new(ReplyKind.Error, Text: Encoding.UTF8.GetBytes(text.ReplaceLineEndings(" ")));
+    public static Reply Error(string text) =>
+        new(ReplyKind.Error, Text: Encoding.UTF8.GetBytes(text.ReplaceLineEndings(" ")));
 
-    /// <summary>Makes an array of replies as they come, or an error where they need too much memory (BOUNDED).</summary>
+    /// <summary>
+    /// Makes an array of replies as they come, or an error where they need too much memory (BOUNDED).
+    /// </summary>
     public static Reply Array(IEnumerable<Reply> replies)
     {
-        var (items, bytes) = (new List<Reply>(), 0L);
+        var items = new List<Reply>();
+        var bytes = 0L;
         foreach (var reply in replies)
         {
             items.Add(reply);
@@ -114,16 +123,20 @@ internal readonly record struct Reply(ReplyKind Kind, long Number = 0, ReadOnlyM
         span[0] = (byte)Kind;
         output.Advance(Kind switch
         {
-            ReplyKind.Null or ReplyKind.NullArray => Put(span, 0, isResp3 ? "_"u8 : Kind == ReplyKind.Null ? "$-1"u8 : "*-1"u8),
+            ReplyKind.Null or ReplyKind.NullArray =>
+                Put(span, 0, isResp3 ? "_"u8 : Kind == ReplyKind.Null ? "$-1"u8 : "*-1"u8),
             ReplyKind.Integer or ReplyKind.ReceiverCount => PutHead(span, ReplyKind.Integer, Number),
             ReplyKind.Status or ReplyKind.Error => Put(span, 1, Text.Span),
-            ReplyKind.Verbatim when isResp3 => Put(span, Put(span, PutHead(span, Kind, Text.Length + 4), "txt:"u8) - 2, Text.Span),
+            ReplyKind.Verbatim when isResp3 =>
+                Put(span, Put(span, PutHead(span, Kind, Text.Length + 4), "txt:"u8) - 2, Text.Span),
             ReplyKind.Double when isResp3 => Put(span, 1, Text.Span),
-            ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => Put(span, PutHead(span, ReplyKind.Bulk, Text.Length), Text.Span),
+            ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double =>
+                Put(span, PutHead(span, ReplyKind.Bulk, Text.Length), Text.Span),
             ReplyKind.MapOrPairs => PutHead(span, isResp3 ? ReplyKind.Map : ReplyKind.Array, Items!.Length / 2),
             ReplyKind.Sequence => 0,
             ReplyKind.Pairs => PutHead(span, ReplyKind.Array, Items!.Length / (isResp3 ? 2 : 1)),
-            _ => PutHead(span, isResp3 ? Kind : ReplyKind.Array, Items!.Length / (isResp3 && Kind == ReplyKind.Map ? 2 : 1)),
+            _ => PutHead(
+                span, isResp3 ? Kind : ReplyKind.Array, Items!.Length / (isResp3 && Kind == ReplyKind.Map ? 2 : 1)),
         });
         for (var i = 0; i < Items?.Length; i++)
         {

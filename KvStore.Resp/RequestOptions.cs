@@ -1,6 +1,8 @@
 namespace KvStore.Resp;
 
-/// <summary>What a request says in words of any order, some with arguments behind them: <c>LIMIT 0 10 ALPHA</c>.</summary>
+/// <summary>
+/// What a request says in words of any order, some with arguments behind them: <c>LIMIT 0 10 ALPHA</c>.
+/// </summary>
 internal readonly struct RequestOptions
 {
     private readonly Arguments _request;
@@ -10,8 +12,11 @@ internal readonly struct RequestOptions
     /// <param name="known">In capitals, each with how many arguments it has, if any: <c>LIMIT 2</c>.</param>
     public RequestOptions(Arguments request, int from, params ReadOnlySpan<string> known)
     {
-        (_request, NextIndex) = (request, from);
-        while (NextIndex < request.Count && Find(request[NextIndex].Span, known) is { } option && NextIndex + option.Arguments < request.Count)
+        _request = request;
+        NextIndex = from;
+        while (NextIndex < request.Count
+            && Find(request[NextIndex].Span, known) is { } option
+            && NextIndex + option.Arguments < request.Count)
         {
             (_found ??= []).Add((option.Word, NextIndex + 1));
             NextIndex += 1 + option.Arguments;
@@ -24,8 +29,11 @@ internal readonly struct RequestOptions
     /// <summary>The words in their order, and where the arguments of each begin.</summary>
     public IReadOnlyList<(string Word, int At)> All => _found ?? [];
 
-    /// <summary>The first argument of a word; null when the word is not there. If it is there twice, the last one counts.</summary>
-    public ReadOnlyMemory<byte>? this[string word] => ArgumentIndex(word) is > 0 and var at ? _request[at] : (ReadOnlyMemory<byte>?)null;
+    /// <summary>
+    /// The first argument of a word; null when the word is not there. If it is there twice, the last one counts.
+    /// </summary>
+    public ReadOnlyMemory<byte>? this[string word] =>
+        ArgumentIndex(word) is > 0 and var at ? _request[at] : (ReadOnlyMemory<byte>?)null;
 
     public bool Has(string word) => ArgumentIndex(word) > 0;
 
@@ -45,7 +53,9 @@ internal readonly struct RequestOptions
             var length = option.IndexOf(' ', StringComparison.Ordinal) is > 0 and var end ? end : option.Length;
             if (Ascii.EqualsIgnoreCase(text, option.AsSpan(0, length)))
             {
-                return (option[..length], length == option.Length ? 0 : int.Parse(option.AsSpan(length), CultureInfo.InvariantCulture));
+                return (
+                    option[..length],
+                    length == option.Length ? 0 : int.Parse(option.AsSpan(length), CultureInfo.InvariantCulture));
             }
         }
 

@@ -1,8 +1,9 @@
 namespace KvStore.Resp;
 
 /// <summary>
-/// Takes requests out of what a client sends: arrays of bulk strings (RESP), or the words of a line, as a person types them. It goes on
-/// where it stopped when the rest of a request comes, so one in many pieces costs no more than one in a few.
+/// Takes requests out of what a client sends: arrays of bulk strings (RESP), or the words of a line, as a person types
+/// them. It goes on where it stopped when the rest of a request comes, so one in many pieces costs no more than one in
+/// a few.
 /// </summary>
 internal sealed class RequestReader
 {
@@ -39,9 +40,12 @@ internal sealed class RequestReader
                 continue;
             }
 
-            var (whole, places, count) = (input.Slice(0, rest.Position), _places, _count);
+            var whole = input.Slice(0, rest.Position);
+            var places = _places;
+            var count = _count;
             input = input.Slice(rest.Position);
-            (_position, _count) = (0, 0);
+            _position = 0;
+            _count = 0;
             if (count > 0)
             {
                 request = new Arguments(whole.IsSingleSegment ? whole.First : whole.ToArray(), places, count);
@@ -68,7 +72,8 @@ internal sealed class RequestReader
 
             Add(_position, _bulkLength);
             rest.Advance(_bulkLength + 2);
-            (_bulkLength, _missing) = (-1, _missing - 1);
+            _bulkLength = -1;
+            _missing = _missing - 1;
             return true;
         }
 
@@ -93,15 +98,19 @@ internal sealed class RequestReader
         if (_missing > 0)
         {
             var bytes = 0L;
-            Error = line is not [(byte)'$', .. var size] ? $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'"
-                : !Arguments.TryParseInteger(size, out bytes) || bytes < 0 || bytes > BytesMax - _position ? "invalid bulk length"
+            Error = line is not [(byte)'$', .. var size]
+                    ? $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'"
+                : !Arguments.TryParseInteger(size, out bytes) || bytes < 0 || bytes > BytesMax - _position
+                    ? "invalid bulk length"
                 : IsUnauthenticated && bytes > StrangersBytesMax - _position ? "unauthenticated bulk length"
                 : null;
             _bulkLength = (int)bytes;
         }
         else if (line is [(byte)'*', .. var count])
         {
-            Error = !Arguments.TryParseInteger(count, out var arguments) || arguments > ArgumentsMax ? "invalid multibulk length" : null;
+            Error = !Arguments.TryParseInteger(count, out var arguments) || arguments > ArgumentsMax
+                ? "invalid multibulk length"
+                : null;
             _missing = (int)Math.Max(0, arguments);
         }
         else

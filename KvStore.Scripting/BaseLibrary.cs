@@ -13,10 +13,13 @@ internal static class BaseLibrary
     // What the library has serves for these.
     private static readonly string[] Taken = ["next", "rawequal", "type"];
 
-    private static readonly LuaFunction Next = BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
+    private static readonly LuaFunction Next =
+        BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
 
     private static readonly LuaFunction NextItem = LuaCall.CreateFunction("ipairs", static call =>
-        call.GetTable(0).TryGetValue(call.GetNumber(1) + 1, out var item) ? call.Return(call.GetNumber(1) + 1, item) : call.Return(LuaValue.Nil));
+        call.GetTable(0).TryGetValue(call.GetNumber(1) + 1, out var item)
+            ? call.Return(call.GetNumber(1) + 1, item)
+            : call.Return(LuaValue.Nil));
 
     private static readonly LuaTable Redis = LuaCall.CreateLibrary(RedisLibrary.Members);
 
@@ -40,18 +43,31 @@ internal static class BaseLibrary
             .. BasicLibrary.Instance.Functions.Where(function => Taken.Contains(function.Name))
                 .Select(function => ((LuaValue)function.Name, (LuaValue)function)),
             .. LuaCall.CreateFunctions(
-                ("assert", Assert), ("collectgarbage", static call => call.Return(0)), ("error", RaiseError),
-                ("getmetatable", GetMetatable), ("load", Load), ("loadstring", Load),
+                ("assert", Assert),
+                ("collectgarbage", static call => call.Return(0)),
+                ("error", RaiseError),
+                ("getmetatable", GetMetatable),
+                ("load", Load),
+                ("loadstring", Load),
                 ("pcall", static call => Try(call, handler: LuaValue.Nil, call.Arguments[Math.Min(call.Count, 1)..])),
                 ("ipairs", static call => call.Return(NextItem, call.GetTable(0), 0)),
                 ("pairs", static call => call.Return(Next, call.GetTable(0), LuaValue.Nil)),
-                ("rawget", RawGet), ("rawset", RawSet), ("select", Select), ("setmetatable", SetMetatable), ("tonumber", ToNumber),
+                ("rawget", RawGet),
+                ("rawset", RawSet),
+                ("select", Select),
+                ("setmetatable", SetMetatable),
+                ("tonumber", ToNumber),
                 ("tostring", static call => call.ReturnText(Describe(call, call.WithAtLeast(1)[0]))),
-                ("unpack", Unpack), ("xpcall", static call => Try(call.WithAtLeast(2), call[1], []))),
-            ("_VERSION", "Lua 5.1"), ("string", LuaCall.CreateLibrary(StringLibrary.Members)), ("table", LuaCall.CreateLibrary(TableLibrary.Members)),
+                ("unpack", Unpack),
+                ("xpcall", static call => Try(call.WithAtLeast(2), call[1], []))),
+            ("_VERSION", "Lua 5.1"),
+            ("string", LuaCall.CreateLibrary(StringLibrary.Members)),
+            ("table", LuaCall.CreateLibrary(TableLibrary.Members)),
             ("math", LuaCall.CreateLibrary(MathLibrary.Members)), ("bit", LuaCall.CreateLibrary(BitLibrary.Members)),
-            ("cjson", LuaCall.CreateLibrary(JsonLibrary.Members)), ("cmsgpack", LuaCall.CreateLibrary(MessagePackLibrary.Members)),
-            ("struct", LuaCall.CreateLibrary(StructLibrary.Members)), ("redis", Redis), ("server", Redis), // As Valkey calls it.
+            ("cjson", LuaCall.CreateLibrary(JsonLibrary.Members)),
+            ("cmsgpack", LuaCall.CreateLibrary(MessagePackLibrary.Members)),
+            // As Valkey calls it.
+            ("struct", LuaCall.CreateLibrary(StructLibrary.Members)), ("redis", Redis), ("server", Redis),
         ]);
         globals.Metatable = ReadOnlyTable.MetatableFor(LuaCall.CreateFunction("index", static call =>
             throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'")));
@@ -61,7 +77,8 @@ internal static class BaseLibrary
     // What a value is called in text.
     private static string Describe(LuaCall call, LuaValue value)
     {
-        if (value.TryRead<LuaTable>(out var table) && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
+        if (value.TryRead<LuaTable>(out var table)
+            && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
         {
             return call.Invoke(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
                 : throw call.Error("'tostring' must return a string to 'print'");
@@ -71,9 +88,12 @@ internal static class BaseLibrary
     }
 
     private static int Assert(LuaCall call) =>
-        call.WithAtLeast(1)[0].ToBoolean() ? call.Return(call.Arguments) : throw call.Error(call.GetString(1, "assertion failed!"));
+        call.WithAtLeast(1)[0].ToBoolean()
+            ? call.Return(call.Arguments)
+            : throw call.Error(call.GetString(1, "assertion failed!"));
 
-    private static int RaiseError(LuaCall call) => throw new LuaRuntimeException(call.State, call[0], call.GetInt32(1, 1));
+    private static int RaiseError(LuaCall call) =>
+        throw new LuaRuntimeException(call.State, call[0], call.GetInt32(1, 1));
 
     private static int GetMetatable(LuaCall call) => call.Return(
         !call.WithAtLeast(1)[0].TryRead<LuaTable>(out var table) || table.Metatable is not { } metatable ? LuaValue.Nil
@@ -82,7 +102,8 @@ internal static class BaseLibrary
 
     private static int SetMetatable(LuaCall call)
     {
-        var (table, metatable) = (call.OwnTable(0), call.WithAtLeast(2)[1].Type == LuaValueType.Nil ? null : call.GetTable(1));
+        var table = call.OwnTable(0);
+        var metatable = call.WithAtLeast(2)[1].Type == LuaValueType.Nil ? null : call.GetTable(1);
         var isProtected = table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil };
         table.Metatable = isProtected ? throw call.Error("cannot change a protected metatable") : metatable;
         return call.Return(call[0]);
@@ -134,7 +155,10 @@ internal static class BaseLibrary
             var error = ErrorOf(e);
             return call.Return(
                 handler.Type != LuaValueType.Nil ? [false, .. call.Invoke(handler, error)]
-                : [false, error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var text) ? text : error]);
+                : [
+                    false,
+                    error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var text) ? text : error
+                ]);
         }
     }
 
@@ -151,7 +175,8 @@ internal static class BaseLibrary
         }
 
         // As C's strtoul: the number is one of 64 bits without a sign.
-        var (text, sum) = (call.GetString(0).Trim().ToLowerInvariant(), 0.0);
+        var text = call.GetString(0).Trim().ToLowerInvariant();
+        var sum = 0.0;
         var isNegative = text.StartsWith('-');
         text = text is ['-' or '+', .. var unsigned] ? unsigned : text;
         text = radix == 16 && text is ['0', 'x', .. var digits] ? digits : text;
@@ -172,7 +197,8 @@ internal static class BaseLibrary
 
     private static int Unpack(LuaCall call)
     {
-        var (table, first) = (call.GetTable(0), call.Place(1, 1));
+        var table = call.GetTable(0);
+        var first = call.Place(1, 1);
         var count = (long)call.Place(2, TableLibrary.LengthOf(table)) - first + 1;
         return count > ResultsMax ? throw call.Error("too many results to unpack")
             : call.Return([.. Enumerable.Range(0, (int)Math.Max(count, 0)).Select(i => table[(long)first + i])]);

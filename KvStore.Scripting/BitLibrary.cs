@@ -11,13 +11,18 @@ internal static class BitLibrary
         .. new (string Name, Func<LuaCall, int> Body)[]
         {
             ("tobit", static call => Bits(call, 0)), ("bnot", static call => ~Bits(call, 0)),
-            ("band", static call => Combine(call, static (a, b) => a & b)), ("bor", static call => Combine(call, static (a, b) => a | b)),
-            ("bxor", static call => Combine(call, static (a, b) => a ^ b)), ("lshift", static call => Bits(call, 0) << Bits(call, 1)),
-            ("rshift", static call => Bits(call, 0) >>> Bits(call, 1)), ("arshift", static call => Bits(call, 0) >> Bits(call, 1)),
+            ("band", static call => Combine(call, static (a, b) => a & b)),
+            ("bor", static call => Combine(call, static (a, b) => a | b)),
+            ("bxor", static call => Combine(call, static (a, b) => a ^ b)),
+            ("lshift", static call => Bits(call, 0) << Bits(call, 1)),
+            ("rshift", static call => Bits(call, 0) >>> Bits(call, 1)),
+            ("arshift", static call => Bits(call, 0) >> Bits(call, 1)),
             ("rol", static call => (int)BitOperations.RotateLeft((uint)Bits(call, 0), Bits(call, 1))),
             ("ror", static call => (int)BitOperations.RotateRight((uint)Bits(call, 0), Bits(call, 1))),
             ("bswap", static call => BinaryPrimitives.ReverseEndianness(Bits(call, 0))),
-        }.Select(member => ((LuaValue)member.Name, (LuaValue)LuaCall.CreateFunction(member.Name, call => call.Return(member.Body(call))))),
+        }.Select(member =>
+            ((LuaValue)member.Name,
+                (LuaValue)LuaCall.CreateFunction(member.Name, call => call.Return(member.Body(call))))),
         ("tohex", LuaCall.CreateFunction("tohex", ToHex)),
     ];
 
@@ -26,7 +31,8 @@ internal static class BitLibrary
         unchecked((int)BitConverter.DoubleToInt64Bits(call.GetNumber(index) + (3L << 51)));
 
     private static int Combine(LuaCall call, Func<int, int, int> combine) =>
-        Enumerable.Range(1, Math.Max(call.Count - 1, 0)).Aggregate(Bits(call, 0), (bits, i) => combine(bits, Bits(call, i)));
+        Enumerable.Range(1, Math.Max(call.Count - 1, 0))
+            .Aggregate(Bits(call, 0), (bits, i) => combine(bits, Bits(call, i)));
 
     // Below zero digits there are capitals.
     private static int ToHex(LuaCall call)

@@ -19,8 +19,10 @@ internal static class JsonLibrary
             ("encode", Encode), ("decode", Decode), ("encode_sparse_array", SetSparse),
             ("encode_number_precision", static call =>
                 call.Return(Json(call).Digits = Math.Clamp(call.GetInt32(0, Json(call).Digits), 1, 17))),
-            ("encode_max_depth", static call => call.Return(Json(call).EncodeDepth = DepthOf(call, Json(call).EncodeDepth))),
-            ("decode_max_depth", static call => call.Return(Json(call).DecodeDepth = DepthOf(call, Json(call).DecodeDepth))),
+            ("encode_max_depth",
+                static call => call.Return(Json(call).EncodeDepth = DepthOf(call, Json(call).EncodeDepth))),
+            ("decode_max_depth",
+                static call => call.Return(Json(call).DecodeDepth = DepthOf(call, Json(call).DecodeDepth))),
             ("encode_invalid_numbers", static call =>
                 call.Return(Json(call).TakesInvalid = call.Count > 0 ? call[0].ToBoolean() : Json(call).TakesInvalid)),
             ("encode_keep_buffer", Ignore), ("decode_invalid_numbers", Ignore)),
@@ -36,11 +38,13 @@ internal static class JsonLibrary
     {
         var options = Json(call);
         options.MakesSparseObjects = call.Count > 0 ? call[0].ToBoolean() : options.MakesSparseObjects;
-        (options.SparseRatio, options.SparseFrom) = (call.GetInt32(1, options.SparseRatio), call.GetInt32(2, options.SparseFrom));
+        (options.SparseRatio, options.SparseFrom) =
+            (call.GetInt32(1, options.SparseRatio), call.GetInt32(2, options.SparseFrom));
         return call.Return(options.MakesSparseObjects, options.SparseRatio, options.SparseFrom);
     }
 
-    private static int Encode(LuaCall call) => call.ReturnText(Encode(WithOne(call), new StringBuilder(), call[0], depth: 0).ToString());
+    private static int Encode(LuaCall call) =>
+        call.ReturnText(Encode(WithOne(call), new StringBuilder(), call[0], depth: 0).ToString());
 
     private static LuaCall WithOne(LuaCall call) => call.Count == 1 ? call
         : throw call.Error($"bad argument #1 to '{call.State.GetCurrentFrame().Function.Name}' (expected 1 argument)");
@@ -56,7 +60,8 @@ internal static class JsonLibrary
                     ? NumberFormat.General(value.Read<double>(), Json(call).Digits)
                     : throw call.Error("Cannot serialise number: must not be NaN or Inf")),
             LuaValueType.Boolean => to.Append(value.Read<bool>() ? "true" : "false"),
-            LuaValueType.Table when depth < Json(call).EncodeDepth => EncodeTable(call, to, value.Read<LuaTable>(), depth + 1),
+            LuaValueType.Table when depth < Json(call).EncodeDepth =>
+                EncodeTable(call, to, value.Read<LuaTable>(), depth + 1),
             LuaValueType.Table => throw call.Error($"Cannot serialise, excessive depth ({depth + 1})"),
             _ when value == LuaValue.Nil || value == Null => to.Append("null"),
             _ => throw call.Error($"Cannot serialise {value.TypeToString()}: type not supported"),
@@ -80,7 +85,8 @@ internal static class JsonLibrary
         var sign = '{';
         foreach (var (key, value) in table)
         {
-            var name = LuaCall.TextOf(key) ?? throw call.Error("Cannot serialise table: table key must be a number or string");
+            var name = LuaCall.TextOf(key)
+                ?? throw call.Error("Cannot serialise table: table key must be a number or string");
             Encode(call, EncodeText(to.Append(sign), name).Append(':'), value, depth);
             sign = ',';
         }
@@ -91,7 +97,9 @@ internal static class JsonLibrary
     // Of an array; 0 for an object.
     private static int LengthOf(LuaCall call, LuaTable table)
     {
-        var (length, count, options) = (0, 0, Json(call));
+        var length = 0;
+        var count = 0;
+        var options = Json(call);
         foreach (var (key, _) in table)
         {
             if (key.Type != LuaValueType.Number || !key.TryRead<int>(out var index) || index < 1)
@@ -99,7 +107,8 @@ internal static class JsonLibrary
                 return 0;
             }
 
-            (length, count) = (Math.Max(length, index), count + 1);
+            length = Math.Max(length, index);
+            count = count + 1;
         }
 
         if (options.SparseRatio <= 0 || length <= options.SparseFrom || length <= (long)count * options.SparseRatio)
@@ -117,7 +126,8 @@ internal static class JsonLibrary
         {
             _ = sign is '"' or '\\' or '/' ? to.Append('\\').Append(sign)
                 : sign is >= ' ' and not '\x7F' ? to.Append(sign)
-                : "\b\f\n\r\t".IndexOf(sign, StringComparison.Ordinal) is >= 0 and var at ? to.Append('\\').Append("bfnrt"[at])
+                : "\b\f\n\r\t".IndexOf(sign, StringComparison.Ordinal) is >= 0 and var at
+                    ? to.Append('\\').Append("bfnrt"[at])
                 : to.Append($"\\u{(int)sign:x4}");
         }
 
@@ -128,7 +138,8 @@ internal static class JsonLibrary
     {
         var text = WithOne(call).GetString(0);
         call.CheckLength(text.Length);
-        var reader = new Utf8JsonReader(Encoding.Latin1.GetBytes(text), new JsonReaderOptions { MaxDepth = Json(call).DecodeDepth });
+        var reader = new Utf8JsonReader(
+            Encoding.Latin1.GetBytes(text), new JsonReaderOptions { MaxDepth = Json(call).DecodeDepth });
         try
         {
             reader.Read();

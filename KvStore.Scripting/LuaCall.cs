@@ -6,7 +6,9 @@ namespace KvStore.Scripting;
 /// <returns>How many values it returns, which <see cref="LuaCall.Return"/> says.</returns>
 internal delegate int HostFunction(LuaCall call);
 
-/// <summary>What a script gives to a function. A Lua string is bytes, and is kept as text with one character for each of them.</summary>
+/// <summary>
+/// What a script gives to a function. A Lua string is bytes, and is kept as text with one character for each of them.
+/// </summary>
 internal readonly struct LuaCall(LuaFunctionExecutionContext context)
 {
     private const int MaxCallDepth = 200; // These calls nest on the thread's stack, whose end is the process's.
@@ -24,11 +26,14 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
     public ReadOnlySpan<LuaValue> Arguments => context.Arguments;
 
     /// <summary>Makes a function that scripts can call.</summary>
-    public static LuaFunction CreateFunction(string name, HostFunction body) => new(name, (context, _) => new(body(new LuaCall(context))));
+    public static LuaFunction CreateFunction(string name, HostFunction body) =>
+        new(name, (context, _) => new(body(new LuaCall(context))));
 
     /// <summary>Makes several of them.</summary>
-    public static (LuaValue Name, LuaValue Value)[] CreateFunctions(params (string Name, HostFunction Body)[] functions) =>
-        Array.ConvertAll(functions, function => ((LuaValue)function.Name, (LuaValue)CreateFunction(function.Name, function.Body)));
+    public static (LuaValue Name, LuaValue Value)[] CreateFunctions(
+        params (string Name, HostFunction Body)[] functions) =>
+        Array.ConvertAll(
+            functions, function => ((LuaValue)function.Name, (LuaValue)CreateFunction(function.Name, function.Body)));
 
     /// <summary>Makes a library out of functions and values, which no script can change.</summary>
     public static LuaTable CreateLibrary((LuaValue Name, LuaValue Value)[] members) =>
@@ -99,7 +104,8 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
     /// <summary>An argument that is text, or a number.</summary>
     public string GetString(int index) => TextOf(this[index]) ?? throw BadArgument(index, "string");
 
-    public string GetString(int index, string fallback) => this[index].Type == LuaValueType.Nil ? fallback : GetString(index);
+    public string GetString(int index, string fallback) =>
+        this[index].Type == LuaValueType.Nil ? fallback : GetString(index);
 
     public double GetNumber(int index) => NumberOf(this[index]) ?? throw BadArgument(index, "number");
 
@@ -112,10 +118,12 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
     public int Place(int index, int fallback) =>
         this[index].Type == LuaValueType.Nil ? fallback : unchecked((int)NumberFormat.Whole(GetNumber(index)));
 
-    public LuaTable GetTable(int index) => this[index].TryRead<LuaTable>(out var table) ? table : throw BadArgument(index, "table");
+    public LuaTable GetTable(int index) =>
+        this[index].TryRead<LuaTable>(out var table) ? table : throw BadArgument(index, "table");
 
     /// <summary>A table that is about to be changed.</summary>
-    public LuaTable OwnTable(int index) => GetTable(index) is var table && !ReadOnlyTable.IsOne(table) ? table : throw Error(ReadOnlyTable.Refusal);
+    public LuaTable OwnTable(int index) =>
+        GetTable(index) is var table && !ReadOnlyTable.IsOne(table) ? table : throw Error(ReadOnlyTable.Refusal);
 
     /// <summary>The same call, if it has so many arguments: some functions take nil for one, but not none.</summary>
     public LuaCall WithAtLeast(int count) => Count >= count ? this
@@ -124,13 +132,15 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
     public LuaRuntimeException BadArgument(int index, string expected)
     {
         var found = index < Count ? this[index].TypeToString() : "no value";
-        return Error($"bad argument #{index + 1} to '{State.GetCurrentFrame().Function.Name}' ({expected} expected, got {found})");
+        return Error(
+            $"bad argument #{index + 1} to '{State.GetCurrentFrame().Function.Name}' ({expected} expected, got {found})");
     }
 
     public LuaRuntimeException Error(string text) => new(State, text);
 
     /// <summary>Reads a number, and no text that looks like one.</summary>
-    public static bool IsNumber(LuaValue value, out double number) => value.TryRead(out number) && value.Type == LuaValueType.Number;
+    public static bool IsNumber(LuaValue value, out double number) =>
+        value.TryRead(out number) && value.Type == LuaValueType.Number;
 
     /// <summary>Text, or a number as text; null for anything else.</summary>
     public static string? TextOf(LuaValue value) => value.Type switch
@@ -153,7 +163,8 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
         var isHex = text.StartsWith("0x", StringComparison.OrdinalIgnoreCase);
         if (isHex)
         {
-            return ulong.TryParse(text.AsSpan(2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var hex) ? hex : null;
+            return ulong.TryParse(
+                text.AsSpan(2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var hex) ? hex : null;
         }
 
         return text.TrimStart('+', '-').ToLowerInvariant() switch

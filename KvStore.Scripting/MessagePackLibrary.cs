@@ -11,8 +11,9 @@ internal static class MessagePackLibrary
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
         ("pack", Pack), ("unpack", static call => Unpack(call, 0, int.MaxValue, tellsEnd: false)),
         ("unpack_one", static call => Unpack(call, call.GetInt32(1, 0), 1, tellsEnd: true)),
-        ("unpack_limit", static call => (call.GetInt32(2, 0), call.GetInt32(1)) is var (offset, limit) && (offset, limit) != (0, 0)
-            ? Unpack(call, offset, limit, tellsEnd: true) : Unpack(call, 0, int.MaxValue, tellsEnd: false)));
+        ("unpack_limit",
+            static call => (call.GetInt32(2, 0), call.GetInt32(1)) is var (offset, limit) && (offset, limit) != (0, 0)
+                ? Unpack(call, offset, limit, tellsEnd: true) : Unpack(call, 0, int.MaxValue, tellsEnd: false)));
 
     private static int Pack(LuaCall call)
     {
@@ -31,7 +32,8 @@ internal static class MessagePackLibrary
         call.CheckGrowing(to.Length);
         return value.Type switch
         {
-            LuaValueType.String => PackHead(to, value.Read<string>().Length, 0xA0, 32, [0xD9, 0xDA, 0xDB]).Append(value.Read<string>()),
+            LuaValueType.String =>
+                PackHead(to, value.Read<string>().Length, 0xA0, 32, [0xD9, 0xDA, 0xDB]).Append(value.Read<string>()),
             LuaValueType.Number => PackNumber(to, value.Read<double>()),
             LuaValueType.Boolean => to.AppendBytes(value.Read<bool>() ? 0xC3UL : 0xC2, 1),
             LuaValueType.Table when depth < DepthMax => PackTable(call, to, value.Read<LuaTable>(), depth + 1),
@@ -55,7 +57,8 @@ internal static class MessagePackLibrary
     }
 
     // The length stands in the first byte if it is short, else in one, two or four behind it.
-    private static StringBuilder PackHead(StringBuilder to, int length, int shortSign, int shortEnd, ReadOnlySpan<byte> signs)
+    private static StringBuilder PackHead(
+        StringBuilder to, int length, int shortSign, int shortEnd, ReadOnlySpan<byte> signs)
     {
         var size = length <= byte.MaxValue && signs[0] != 0 ? 0 : length <= ushort.MaxValue ? 1 : 2;
         return length < shortEnd ? to.AppendBytes((ulong)(shortSign | length), 1)
@@ -73,14 +76,18 @@ internal static class MessagePackLibrary
             _ => 3,
         };
         return isWhole && number is >= -32 and <= 127 ? to.AppendBytes((ulong)(long)number, 1)
-            : isWhole ? to.AppendBytes((ulong)((number < 0 ? 0xD0 : 0xCC) + size), 1).AppendBytes((ulong)(long)number, 1 << size)
-            : (float)number == number ? to.AppendBytes(0xCA, 1).AppendBytes(BitConverter.SingleToUInt32Bits((float)number), 4)
+            : isWhole
+                ? to.AppendBytes((ulong)((number < 0 ? 0xD0 : 0xCC) + size), 1)
+                    .AppendBytes((ulong)(long)number, 1 << size)
+            : (float)number == number
+                ? to.AppendBytes(0xCA, 1).AppendBytes(BitConverter.SingleToUInt32Bits((float)number), 4)
             : to.AppendBytes(0xCB, 1).AppendBytes(BitConverter.DoubleToUInt64Bits(number), 8);
     }
 
     private static int Unpack(LuaCall call, int offset, int limit, bool tellsEnd)
     {
-        var (text, values) = (call.GetString(0), new List<LuaValue>());
+        var text = call.GetString(0);
+        var values = new List<LuaValue>();
         if (offset < 0 || limit < 0 || offset > text.Length)
         {
             throw call.Error(limit < 0 ? $"Invalid request to unpack with offset of {offset} and limit of {limit}."
@@ -90,10 +97,12 @@ internal static class MessagePackLibrary
         var reader = new Reader(call, text) { At = offset };
         while (reader.At < text.Length && values.Count < limit)
         {
-            values.Add(values.Count < BaseLibrary.ResultsMax ? reader.Read() : throw call.Error("too many results to unpack"));
+            values.Add(
+                values.Count < BaseLibrary.ResultsMax ? reader.Read() : throw call.Error("too many results to unpack"));
         }
 
-        return call.Return([.. tellsEnd ? [reader.At == text.Length ? -1 : reader.At] : Array.Empty<LuaValue>(), .. values]);
+        return call.Return(
+            [.. tellsEnd ? [reader.At == text.Length ? -1 : reader.At] : Array.Empty<LuaValue>(), .. values]);
     }
 
     private sealed class Reader(LuaCall call, string text)

@@ -1,6 +1,8 @@
 namespace KvStore.Scripting;
 
-/// <summary>Numbers as C writes them, which scripts and their clients rely on: in digits, and in the bytes of a Lua string.</summary>
+/// <summary>
+/// Numbers as C writes them, which scripts and their clients rely on: in digits, and in the bytes of a Lua string.
+/// </summary>
 internal static class NumberFormat
 {
     /// <summary>The shorter of both forms, without zeros at the end: <c>%.14g</c>.</summary>
@@ -14,7 +16,9 @@ internal static class NumberFormat
     /// <summary><c>%.3e</c></summary>
     public static string Scientific(double number, int decimals)
     {
-        var text = double.IsFinite(number) ? number.ToString($"e{decimals}", CultureInfo.InvariantCulture) : NameOf(number);
+        var text = double.IsFinite(number)
+            ? number.ToString($"e{decimals}", CultureInfo.InvariantCulture)
+            : NameOf(number);
         // The exponent has three digits here, and two or more in C.
         return text is [.., 'e', _, '0', _, _] ? text.Remove(text.Length - 3, 1) : text;
     }
@@ -24,7 +28,8 @@ internal static class NumberFormat
         double.IsFinite(number) ? number.ToString($"F{decimals}", CultureInfo.InvariantCulture) : NameOf(number);
 
     /// <summary>A number without its fraction. What has no room becomes the least one, as in C.</summary>
-    public static long Whole(double number) => number is >= long.MinValue and < long.MaxValue ? (long)number : long.MinValue;
+    public static long Whole(double number) =>
+        number is >= long.MinValue and < long.MaxValue ? (long)number : long.MinValue;
 
     /// <summary>Appends the lowest bytes of a number.</summary>
     public static StringBuilder AppendBytes(this StringBuilder to, ulong bits, int count, bool isLittleEndian = false)

@@ -3,7 +3,8 @@ using Lua;
 namespace KvStore.Scripting;
 
 /// <summary>
-/// Finds a pattern of Lua in text. The library's own has no bound: a short pattern can take hours, and nothing could end it.
+/// Finds a pattern of Lua in text. The library's own has no bound: a short pattern can take hours, and nothing could
+/// end it.
 /// </summary>
 internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 {
@@ -36,7 +37,10 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 
     /// <summary>The values of the match that was found: its captures, or else itself.</summary>
     public LuaValue[] Values((int Start, int End) match, bool withWhole = true) =>
-        [.. Enumerable.Range(0, withWhole ? Math.Max(_captures.Count, 1) : _captures.Count).Select(i => Value(i, match))];
+        [
+            .. Enumerable.Range(0, withWhole ? Math.Max(_captures.Count, 1) : _captures.Count)
+                .Select(i => Value(i, match))
+        ];
 
     public string Whole((int Start, int End) match) => Part(match.Start, match.End - match.Start);
 
@@ -48,7 +52,9 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         }
 
         var (start, length) = _captures[index];
-        return length == Position ? start + 1 : length >= 0 ? Part(start, length) : throw call.Error("unfinished capture");
+        return length == Position ? start + 1
+            : length >= 0 ? Part(start, length)
+            : throw call.Error("unfinished capture");
     }
 
     /// <returns>Where the match ends; -1 for none.</returns>
@@ -72,7 +78,9 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
             switch (pattern[from])
             {
                 case '(':
-                    return pattern.AsSpan(from + 1).StartsWith(")") ? Begin(at, from + 2, Position) : Begin(at, from + 1, Open);
+                    return pattern.AsSpan(from + 1).StartsWith(")")
+                        ? Begin(at, from + 2, Position)
+                        : Begin(at, from + 1, Open);
                 case ')':
                     return End(at, from + 1);
                 case '$' when from + 1 == pattern.Length:
@@ -87,7 +95,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
                         return Repeat(at, from, next);
                     }
 
-                    (at, from) = (IsMatch(at, from, next) ? at + 1 : -1, next);
+                    at = IsMatch(at, from, next) ? at + 1 : -1;
+                    from = next;
                     break;
             }
 
@@ -102,7 +111,9 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 
     private int Repeat(int at, int from, int next)
     {
-        var (least, most, isShortest) = (pattern[next] == '+' ? 1 : 0, pattern[next] == '?' ? 1 : int.MaxValue, pattern[next] == '-');
+        var least = pattern[next] == '+' ? 1 : 0;
+        var most = pattern[next] == '?' ? 1 : int.MaxValue;
+        var isShortest = pattern[next] == '-';
         var count = 0;
         while (!isShortest && count < most && IsMatch(at + count, from, next))
         {
@@ -181,7 +192,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         }
 
         var next = EndOfItem(from);
-        var isOne = !IsInSet(at == 0 ? '\0' : text[at - 1], from, next) && IsInSet(at < text.Length ? text[at] : '\0', from, next);
+        var isOne = !IsInSet(at == 0 ? '\0' : text[at - 1], from, next)
+            && IsInSet(at < text.Length ? text[at] : '\0', from, next);
         return (isOne ? at : -1, next);
     }
 
@@ -235,7 +247,8 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 
     private bool IsInSet(char sign, int from, int next)
     {
-        var (isOther, isFound) = (pattern[from + 1] == '^', false);
+        var isOther = pattern[from + 1] == '^';
+        var isFound = false;
         for (var i = from + (isOther ? 2 : 1); i < next - 1 && !isFound; i++)
         {
             var isRange = pattern[i] != '%' && pattern[i + 1] == '-' && i + 2 < next - 1;

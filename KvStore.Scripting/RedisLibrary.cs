@@ -12,13 +12,23 @@ internal static class RedisLibrary
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
     [
-        ("LOG_DEBUG", 0), ("LOG_VERBOSE", 1), ("LOG_NOTICE", 2), ("LOG_WARNING", 3), ("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2),
+        ("LOG_DEBUG", 0),
+        ("LOG_VERBOSE", 1),
+        ("LOG_NOTICE", 2),
+        ("LOG_WARNING", 3),
+        ("REPL_NONE", 0),
+        ("REPL_AOF", 1),
+        ("REPL_SLAVE", 2),
         ("REPL_REPLICA", 2), ("REPL_ALL", 3), ("REDIS_VERSION", Reply.RedisVersion), ("REDIS_VERSION_NUM", 0x080800),
         .. LuaCall.CreateFunctions(
-            ("call", static call => Execute(call, raises: true)), ("pcall", static call => Execute(call, raises: false)),
+            ("call", static call => Execute(call, raises: true)),
+            ("pcall", static call => Execute(call, raises: false)),
             ("error_reply", static call => call.Return(ErrorOf(call.GetString(0)))),
             ("status_reply", static call => call.Return(Field("ok", call.GetString(0)))),
-            ("register_function", Register), ("sha1hex", Hash), ("log", Log), ("setresp", SetProtocol),
+            ("register_function", Register),
+            ("sha1hex", Hash),
+            ("log", Log),
+            ("setresp", SetProtocol),
             ("replicate_commands", static call => call.Return(true)),
             ("set_repl", static call => call.Return())), // What a script changes is in the log, and never the script.
     ];
@@ -47,9 +57,12 @@ internal static class RedisLibrary
         return table["err"].TryRead<string>(out var error) ? Line(ReplyKind.Error, error)
             : table["ok"].TryRead<string>(out var status) ? Line(ReplyKind.Status, status)
             : LuaCall.IsNumber(table["double"], out var number) ? Reply.Double(Score.Format(number))
-            : table["map"].TryRead<LuaTable>(out var map) ? Reply.Map([.. map.SelectMany(pair => new[] { Of(pair.Key), Of(pair.Value) })])
+            : table["map"].TryRead<LuaTable>(out var map)
+                ? Reply.Map([.. map.SelectMany(pair => new[] { Of(pair.Key), Of(pair.Value) })])
             : table["set"].TryRead<LuaTable>(out var set) ? Reply.Set([.. set.Select(pair => Of(pair.Key))])
-            : Enumerable.Range(1, int.MaxValue).Select(i => table[i]).TakeWhile(static item => item.Type != LuaValueType.Nil)
+            : Enumerable.Range(1, int.MaxValue)
+                .Select(i => table[i])
+                .TakeWhile(static item => item.Type != LuaValueType.Nil)
                 .Select(Of).ToArray();
 
         Reply Of(LuaValue value) => ToReply(run, value, depth);
@@ -66,8 +79,10 @@ internal static class RedisLibrary
             ReplyKind.Null or ReplyKind.NullArray => isResp3 ? LuaValue.Nil : false,
             ReplyKind.Double when isResp3 => Field("double", LuaCall.NumberOf(text) ?? 0),
             ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => text,
-            ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 => Field("map", LuaCall.CreateTable(Items().Chunk(2).Select(pair => (pair[0], pair[1])))),
-            ReplyKind.Set when isResp3 => Field("set", LuaCall.CreateTable(Items().Select(item => (item, (LuaValue)true)))),
+            ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 =>
+                Field("map", LuaCall.CreateTable(Items().Chunk(2).Select(pair => (pair[0], pair[1])))),
+            ReplyKind.Set when isResp3 =>
+                Field("set", LuaCall.CreateTable(Items().Select(item => (item, (LuaValue)true)))),
             ReplyKind.Pairs when isResp3 => Pairs(),
             ReplyKind.MapOrPairs => Pairs(),
             _ => ArrayOf(Items()),
@@ -89,15 +104,21 @@ internal static class RedisLibrary
 
     // One word alone is no code that clients know errors by.
     private static LuaTable ErrorOf(string text) =>
-        Field("err", text.StartsWith('-') ? text[1..] : text.Contains(' ', StringComparison.Ordinal) ? text : $"ERR {text}");
+        Field(
+            "err",
+            text.StartsWith('-') ? text[1..] : text.Contains(' ', StringComparison.Ordinal) ? text : $"ERR {text}");
 
     // Either a name and a function, or a table that has these and more.
     private static int Register(LuaCall call)
     {
-        var functions = call.ScriptRun.RegisteredFunctions ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
+        var functions = call.ScriptRun.RegisteredFunctions
+            ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
         if (call.Count == 2)
         {
-            return Register(call, functions, new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], null, []));
+            return Register(
+                call,
+                functions,
+                new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], null, []));
         }
 
         if (call.Count != 1 || !call[0].TryRead<LuaTable>(out var table))
@@ -106,12 +127,16 @@ internal static class RedisLibrary
                 : "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).");
         }
 
-        var unknown = table.Any(static pair => LuaCall.TextOf(pair.Key) is not ("function_name" or "callback" or "description" or "flags"));
+        var unknown = table.Any(static pair =>
+            LuaCall.TextOf(pair.Key) is not ("function_name" or "callback" or "description" or "flags"));
         return unknown ? throw call.Error("unknown argument given to redis.register_function")
             : Register(call, functions, new LibraryFunction(
-                LuaCall.TextOf(table["function_name"]) ?? throw call.Error("redis.register_function must get a function name argument"),
+                LuaCall.TextOf(table["function_name"])
+                    ?? throw call.Error("redis.register_function must get a function name argument"),
                 table["callback"], LuaCall.TextOf(table["description"]),
-                table["flags"].TryRead<LuaTable>(out var flags) ? [.. flags.Select(static pair => LuaCall.TextOf(pair.Value) ?? "")] : []));
+                table["flags"].TryRead<LuaTable>(out var flags)
+                    ? [.. flags.Select(static pair => LuaCall.TextOf(pair.Value) ?? "")]
+                    : []));
     }
 
     private static int Register(LuaCall call, List<LibraryFunction> functions, LibraryFunction function)
@@ -138,15 +163,20 @@ internal static class RedisLibrary
             : ReadArguments(call) is { } request ? call.ScriptRun.Execute(request)
             : Reply.Error("ERR Lua redis lib command arguments must be strings or integers");
         var result = ToLua(reply, call.ScriptRun.IsResp3);
-        return reply.Kind == ReplyKind.Error && raises ? throw new LuaRuntimeException(call.State, result) : call.Return(result);
+        return reply.Kind == ReplyKind.Error && raises
+            ? throw new LuaRuntimeException(call.State, result)
+            : call.Return(result);
     }
 
     private static Arguments? ReadArguments(LuaCall call)
     {
-        var (bytes, places) = (new ArrayBufferWriter<byte>(64), new (int, int)[call.Count]);
+        var bytes = new ArrayBufferWriter<byte>(64);
+        var places = new (int, int)[call.Count];
         for (var i = 0; i < places.Length; i++)
         {
-            if ((LuaCall.IsNumber(call[i], out var number) ? NumberFormat.General(number, 17) : LuaCall.TextOf(call[i])) is not { } text)
+            if ((LuaCall.IsNumber(call[i], out var number)
+                ? NumberFormat.General(number, 17)
+                : LuaCall.TextOf(call[i])) is not { } text)
             {
                 return null;
             }
@@ -172,7 +202,9 @@ internal static class RedisLibrary
 
     private static int SetProtocol(LuaCall call)
     {
-        call.ScriptRun.IsResp3 = call.GetNumber(0) is 2 or 3 ? call.GetNumber(0) == 3 : throw call.Error("RESP version must be 2 or 3.");
+        call.ScriptRun.IsResp3 = call.GetNumber(0) is 2 or 3
+            ? call.GetNumber(0) == 3
+            : throw call.Error("RESP version must be 2 or 3.");
         return call.Return();
     }
 }

@@ -10,8 +10,9 @@ using Lua.Runtime;
 namespace KvStore.Scripting;
 
 /// <summary>
-/// A compiled script. In it <c>a .. b</c> is a call of <see cref="StringLibrary.Join"/>: Lua-CSharp's own has no bound, and would write
-/// numbers as .NET does. And <c>#a</c> is one of <see cref="TableLibrary.Length"/>, since its own goes through the whole table.
+/// A compiled script. In it <c>a .. b</c> is a call of <see cref="StringLibrary.Join"/>: Lua-CSharp's own has no bound,
+/// and would write numbers as .NET does. And <c>#a</c> is one of <see cref="TableLibrary.Length"/>, since its own goes
+/// through the whole table.
 /// </summary>
 /// <param name="Name">What clients call it by: its SHA1, or the name of a library.</param>
 /// <param name="IsReadOnly">Whether it says that it writes nothing.</param>
@@ -31,7 +32,8 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     public const string ReadOnlyFlag = "no-writes";
 
     /// <summary>All that scripts and functions can say; the others stand for states that no node is in.</summary>
-    public static readonly string[] KnownFlags = [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+    public static readonly string[] KnownFlags =
+        [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
     private static readonly ConcurrentDictionary<ByteString, Script> Kept = new(KeyComparer.Instance);
     private static readonly ConcurrentDictionary<ByteString, Script>.AlternateLookup<ReadOnlySpan<byte>> KeptBySource =
@@ -53,12 +55,14 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         try
         {
             var text = Encoding.Latin1.GetString(source);
-            script = isLibrary ? new Script(LibraryNameOf(text), Compile(text, "@user_function"), IsReadOnly: false, isLibrary)
+            script = isLibrary
+                ? new Script(LibraryNameOf(text), Compile(text, "@user_function"), IsReadOnly: false, isLibrary)
                 : new Script(ComputeSha1(source), Compile(text), FlagsOf(text).Contains(ReadOnlyFlag), isLibrary);
         }
         catch (LuaCompileException e)
         {
-            throw new CommandException($"ERR Error compiling {(isLibrary ? "function" : "script (new function)")}: {Describe(e)}");
+            throw new CommandException(
+                $"ERR Error compiling {(isLibrary ? "function" : "script (new function)")}: {Describe(e)}");
         }
 
         if (Interlocked.Add(ref _keptBytes, Math.Max(source.Length, KeptBytesMin)) > KeptBytesMax)
@@ -74,7 +78,8 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     public static string ComputeSha1(ReadOnlySpan<byte> source) => Convert.ToHexStringLower(SHA1.HashData(source));
 
     /// <exception cref="LuaCompileException">It is none.</exception>
-    public static Prototype Compile(string source, string name = "@user_script") => Rewrite(LuaState.Create().Load(source, name).Proto);
+    public static Prototype Compile(string source, string name = "@user_script") =>
+        Rewrite(LuaState.Create().Load(source, name).Proto);
 
     /// <summary>What is wrong with a source. The library names some of the words with signs of its own.</summary>
     public static string Describe(LuaCompileException e) =>
@@ -90,7 +95,8 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         }
 
         var words = HeadOf(source);
-        CommandException.ThrowIf(words is not ["lua", ..], $"ERR Unexpected engine in script shebang: {words.FirstOrDefault()}");
+        CommandException.ThrowIf(
+            words is not ["lua", ..], $"ERR Unexpected engine in script shebang: {words.FirstOrDefault()}");
         var unknown = words.Skip(1).FirstOrDefault(static word => !word.StartsWith(Option, StringComparison.Ordinal));
         CommandException.ThrowIf(unknown is not null, $"ERR Unknown lua shebang option: {unknown}");
         string[] flags = [.. words.Skip(1).SelectMany(static word => word[Option.Length..].Split(','))];
@@ -108,20 +114,26 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         CommandException.ThrowIf(words is not ["lua", ..], $"ERR Engine '{words.FirstOrDefault()}' not found");
         var unknown = words.Skip(1).FirstOrDefault(static word => !word.StartsWith(Option, StringComparison.Ordinal));
         CommandException.ThrowIf(unknown is not null, $"ERR Invalid metadata value given: {unknown}");
-        CommandException.ThrowIf(words.Length > 2, "ERR Invalid metadata value, name argument was given multiple times");
+        CommandException.ThrowIf(
+            words.Length > 2, "ERR Invalid metadata value, name argument was given multiple times");
         CommandException.ThrowIf(words.Length < 2, "ERR Library name was not given");
-        return IsValidName(words[1][Option.Length..]) ? words[1][Option.Length..] : throw new CommandException($"ERR {InvalidNameError}");
+        return IsValidName(words[1][Option.Length..])
+            ? words[1][Option.Length..]
+            : throw new CommandException($"ERR {InvalidNameError}");
     }
 
     /// <summary>Whether a library or a function can be called so.</summary>
-    public static bool IsValidName(string name) => name.Length > 0 && name.All(static sign => char.IsAsciiLetterOrDigit(sign) || sign == '_');
+    public static bool IsValidName(string name) =>
+        name.Length > 0 && name.All(static sign => char.IsAsciiLetterOrDigit(sign) || sign == '_');
 
     private static string[] HeadOf(string source) =>
         source[2..].Split('\n')[0].Split(' ', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
 
     private static Prototype Rewrite(Prototype from)
     {
-        var (code, lines, places) = (new List<Instruction>(), new List<int>(), new int[from.Code.Length + 1]);
+        var code = new List<Instruction>();
+        var lines = new List<int>();
+        var places = new int[from.Code.Length + 1];
         for (var i = 0; i < from.Code.Length; i++)
         {
             places[i] = code.Count;
@@ -141,9 +153,16 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         }
 
         return new Prototype(
-            from.ChunkName, from.LineDefined, from.LastLineDefined, from.ParameterCount, from.MaxStackSize + 2, from.HasVariableArguments,
-            [.. from.Constants, StringLibrary.Join, TableLibrary.Length], [.. code],
-            [.. from.ChildPrototypes.ToArray().Select(Rewrite)], [.. lines],
+            from.ChunkName,
+            from.LineDefined,
+            from.LastLineDefined,
+            from.ParameterCount,
+            from.MaxStackSize + 2,
+            from.HasVariableArguments,
+            [.. from.Constants, StringLibrary.Join, TableLibrary.Length],
+            [.. code],
+            [.. from.ChildPrototypes.ToArray().Select(Rewrite)],
+            [.. lines],
             [.. from.LocalVariables.ToArray().Select(variable =>
                 variable with { StartPc = places[variable.StartPc], EndPc = places[variable.EndPc] })],
             from.UpValues.ToArray());
@@ -153,22 +172,27 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
         new("user_script", new SourcePosition { Line = function.LineDefined }, 0, "function too long", nearToken: null);
 
     // A call that ends a function is one like any other here, since errors are to name its line.
-    private static IEnumerable<Instruction> Replace(Instruction instruction, int functions, int free) => instruction.OpCode switch
-    {
-        OpCode.Concat => CallJoin(instruction, functions),
-        OpCode.Len =>
-        [
-            Instruction.CreateABx(OpCode.LoadK, free, functions + 1), Instruction.CreateABC(OpCode.Move, free + 1, instruction.B, 0),
-            Instruction.CreateABC(OpCode.Call, free, 2, 2), Instruction.CreateABC(OpCode.Move, instruction.A, free, 0),
-        ],
-        OpCode.TailCall => [Instruction.CreateABC(OpCode.Call, instruction.A, instruction.B, 0)],
-        _ => [instruction],
-    };
+    private static IEnumerable<Instruction> Replace(Instruction instruction, int functions, int free) =>
+        instruction.OpCode switch
+        {
+            OpCode.Concat => CallJoin(instruction, functions),
+            OpCode.Len =>
+            [
+                Instruction.CreateABx(OpCode.LoadK, free, functions + 1),
+                Instruction.CreateABC(OpCode.Move, free + 1, instruction.B, 0),
+                Instruction.CreateABC(OpCode.Call, free, 2, 2),
+                Instruction.CreateABC(OpCode.Move, instruction.A, free, 0),
+            ],
+            OpCode.TailCall => [Instruction.CreateABC(OpCode.Call, instruction.A, instruction.B, 0)],
+            _ => [instruction],
+        };
 
-    // The operands stand in registers B to C, which nothing needs afterwards. They move up by one, for the function to stand before them.
+    // The operands stand in registers B to C, which nothing needs afterwards. They move up by one, for the function to
+    // stand before them.
     private static IEnumerable<Instruction> CallJoin(Instruction concat, int join)
     {
-        var (first, last) = (concat.B, concat.C);
+        var first = concat.B;
+        var last = concat.C;
         for (var i = last; i >= first; i--)
         {
             yield return Instruction.CreateABC(OpCode.Move, i + 1, i, 0);

@@ -8,7 +8,9 @@ namespace KvStore.Scripting;
 /// <summary>Carries out a command for a script.</summary>
 internal delegate Reply ScriptCommandExecutor(Transaction keys, Arguments request, bool isReadOnly);
 
-/// <summary>One run of a script: what it reads and changes, what it has set for itself, and what it has taken so far.</summary>
+/// <summary>
+/// One run of a script: what it reads and changes, what it has set for itself, and what it has taken so far.
+/// </summary>
 /// <param name="execute">Carries out a command for the script.</param>
 internal sealed class ScriptContext(Transaction keys, ScriptCommandExecutor execute)
 {
@@ -66,7 +68,8 @@ internal sealed class ScriptContext(Transaction keys, ScriptCommandExecutor exec
 
         if (GC.GetAllocatedBytesForCurrentThread() - _allocatedBefore > BytesMax)
         {
-            throw new ScriptLimitException($"ERR the script takes more than {BytesMax} bytes of memory. Nothing was changed.");
+            throw new ScriptLimitException(
+                $"ERR the script takes more than {BytesMax} bytes of memory. Nothing was changed.");
         }
     }
 
@@ -82,7 +85,8 @@ internal sealed class ScriptContext(Transaction keys, ScriptCommandExecutor exec
                 reply = 0; // Nobody has heard it yet.
             }
 
-            return keys.WrittenBytes <= Transaction.MaxWrittenBytes && keys.Writes.Count + Publications.Count <= ChangesMax ? reply
+            return keys.WrittenBytes <= Transaction.MaxWrittenBytes
+                && keys.Writes.Count + Publications.Count <= ChangesMax ? reply
                 : throw new ScriptLimitException(
                     $"ERR a script writes at most {ChangesMax} rows and {Transaction.MaxWrittenBytes} bytes. Nothing was changed.");
         }

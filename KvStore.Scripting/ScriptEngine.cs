@@ -9,8 +9,9 @@ using Lua.Standard;
 namespace KvStore.Scripting;
 
 /// <summary>
-/// Runs scripts, one after another, each as if it were the first. It is Lua-CSharp, since that is fast, keeps any bytes, and ends an
-/// endless script whatever that catches; what it does not bound is replaced by the libraries beside this.
+/// Runs scripts, one after another, each as if it were the first. It is Lua-CSharp, since that is fast, keeps any
+/// bytes, and ends an endless script whatever that catches; what it does not bound is replaced by the libraries beside
+/// this.
 /// </summary>
 internal sealed class ScriptEngine
 {
@@ -49,14 +50,22 @@ internal sealed class ScriptEngine
     /// <summary>Runs a script, or a function of a library. An error ends it, and what it wrote before stays.</summary>
     /// <param name="execute">Carries out a command for the script.</param>
     /// <param name="request">Its keys and arguments, behind their number.</param>
-    /// <param name="function">Its name, in capitals or not; null for a script. Its library begins anew each time.</param>
+    /// <param name="function">
+    /// Its name, in capitals or not; null for a script. Its library begins anew each time.
+    /// </param>
     /// <exception cref="ScriptLimitException">It takes too much.</exception>
     /// <exception cref="OffloadRequiredException">It takes too long for this thread.</exception>
     public static Reply Run(
-        Script script, ScriptCommandExecutor execute, Transaction keys, Arguments request, int keyCount, bool isReadOnly, string? function = null)
+        Script script,
+        ScriptCommandExecutor execute,
+        Transaction keys,
+        Arguments request,
+        int keyCount,
+        bool isReadOnly,
+        string? function = null)
     {
-        var (names, values) = (
-            RedisLibrary.ArrayOf(request, 3, keyCount), RedisLibrary.ArrayOf(request, 3 + keyCount, request.Count - 3 - keyCount));
+        var names = RedisLibrary.ArrayOf(request, 3, keyCount);
+        var values = RedisLibrary.ArrayOf(request, 3 + keyCount, request.Count - 3 - keyCount);
         var run = new ScriptContext(keys, execute)
         {
             Globals = function is null ? GlobalsOf(("KEYS", names), ("ARGV", values)) : GlobalsOf(),
@@ -65,7 +74,10 @@ internal sealed class ScriptEngine
         try
         {
             return Use(run, engine => RedisLibrary.ToReply(
-                run, function is null ? engine.Run(script.Code, run) : engine.Call(script, run, function, names, values))) with
+                run,
+                function is null
+                    ? engine.Run(script.Code, run)
+                    : engine.Call(script, run, function, names, values))) with
             {
                 Publications = run.Publications,
             };
@@ -81,7 +93,10 @@ internal sealed class ScriptEngine
     /// <inheritdoc cref="Run"/>
     public static List<LibraryFunction> LoadLibrary(Script library, Transaction keys)
     {
-        var run = new ScriptContext(keys, static (_, _, _) => throw new UnreachableException()) { Globals = GlobalsOf() };
+        var run = new ScriptContext(keys, static (_, _, _) => throw new UnreachableException())
+        {
+            Globals = GlobalsOf()
+        };
         try
         {
             return Use(run, engine => engine.Load(library, run));
@@ -146,18 +161,23 @@ internal sealed class ScriptEngine
 
     private LuaValue Call(Script library, ScriptContext run, string name, LuaTable keys, LuaTable values)
     {
-        var function = Load(library, run).Find(function => function.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+        var function = Load(library, run)
+                .Find(function => function.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException("ERR Function not found");
         var isReader = function.Flags.Contains(Script.ReadOnlyFlag);
-        CommandException.ThrowIf(run.IsReadOnly && !isReader, "ERR Can not execute a script with write flag using *_ro command.");
+        CommandException.ThrowIf(
+            run.IsReadOnly && !isReader, "ERR Can not execute a script with write flag using *_ro command.");
         run.IsReadOnly = isReader;
         return Scripting.LuaCall.Now(_state.CallAsync(function.Callback, [keys, values])).FirstOrDefault();
     }
 
     private static Reply Describe(LuaRuntimeException e, Script script, string? function)
     {
-        var (error, place) = (BaseLibrary.ErrorOf(e), script.IsLibrary ? "user_function" : "user_script");
-        var text = error.TryRead<LuaTable>(out var table) ? Scripting.LuaCall.TextOf(table["err"]) ?? "ERR unknown error" : $"ERR {error}";
+        var error = BaseLibrary.ErrorOf(e);
+        var place = script.IsLibrary ? "user_function" : "user_script";
+        var text = error.TryRead<LuaTable>(out var table)
+            ? Scripting.LuaCall.TextOf(table["err"]) ?? "ERR unknown error"
+            : $"ERR {error}";
         var line = e.Message.Split(':') is [_, var where, var number, ..] && where == $" {place}" ? $":{number}" : "";
         return RedisLibrary.Line(ReplyKind.Error, $"{text} script: {function ?? script.Name}, on @{place}{line}.");
     }

@@ -8,10 +8,12 @@ internal static class StringLibrary
     /// <summary>Joins texts and numbers: <c>a .. b .. c</c>.</summary>
     public static readonly LuaFunction Join = LuaCall.CreateFunction("concat", static call =>
     {
-        var (parts, length) = (new string[call.Count], 0L);
+        var parts = new string[call.Count];
+        var length = 0L;
         for (var i = 0; i < parts.Length; i++)
         {
-            parts[i] = LuaCall.TextOf(call[i]) ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
+            parts[i] = LuaCall.TextOf(call[i])
+                ?? throw call.Error($"attempt to concatenate a {call[i].TypeToString()} value");
             length += parts[i].Length;
         }
 
@@ -20,11 +22,21 @@ internal static class StringLibrary
     });
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
-        ("byte", Byte), ("char", Char), ("find", static call => Find(call, isFind: true)), ("format", Format),
-        ("gfind", MatchAll), ("gmatch", MatchAll), ("gsub", Replace), ("len", static call => call.Return(call.GetString(0).Length)),
+        ("byte", Byte),
+        ("char", Char),
+        ("find", static call => Find(call, isFind: true)),
+        ("format", Format),
+        ("gfind", MatchAll),
+        ("gmatch", MatchAll),
+        ("gsub", Replace),
+        ("len", static call => call.Return(call.GetString(0).Length)),
         ("lower", static call => Map(call, static sign => char.IsAsciiLetterUpper(sign) ? (char)(sign | 0x20) : sign)),
-        ("match", static call => Find(call, isFind: false)), ("rep", Repeat), ("reverse", Reverse), ("sub", Part),
-        ("upper", static call => Map(call, static sign => char.IsAsciiLetterLower(sign) ? (char)(sign & ~0x20) : sign)));
+        ("match", static call => Find(call, isFind: false)),
+        ("rep", Repeat),
+        ("reverse", Reverse),
+        ("sub", Part),
+        ("upper",
+            static call => Map(call, static sign => char.IsAsciiLetterLower(sign) ? (char)(sign & ~0x20) : sign)));
 
     private static readonly SearchValues<char> PatternSigns = SearchValues.Create("^$*+?.([%-");
     private static readonly SearchValues<char> FormatOptions = SearchValues.Create("-+ #0123456789.");
@@ -46,10 +58,12 @@ internal static class StringLibrary
 
     private static int Byte(LuaCall call)
     {
-        var (text, first) = (call.GetString(0), call.GetInt32(1, 1));
+        var text = call.GetString(0);
+        var first = call.GetInt32(1, 1);
         var (start, length) = RangeOf(text, first, call.GetInt32(2, first));
         return length > BaseLibrary.ResultsMax ? throw call.Error("string slice too long")
-            : call.Return([.. text.Substring(length == 0 ? 0 : start, length).Select(static sign => (LuaValue)(int)sign)]);
+            : call.Return(
+                [.. text.Substring(length == 0 ? 0 : start, length).Select(static sign => (LuaValue)(int)sign)]);
     }
 
     private static int Char(LuaCall call) => call.Return(string.Concat(Enumerable.Range(0, call.Count).Select(i =>
@@ -68,15 +82,19 @@ internal static class StringLibrary
 
     private static int Repeat(LuaCall call)
     {
-        var (text, count) = (call.GetString(0), Math.Max(call.GetInt32(1), 0));
+        var text = call.GetString(0);
+        var count = Math.Max(call.GetInt32(1), 0);
         call.CheckLength((long)text.Length * count);
         return call.Return(new StringBuilder().Insert(0, text, text.Length == 0 ? 0 : count).ToString());
     }
 
     private static int Find(LuaCall call, bool isFind)
     {
-        var (text, pattern, start) = (call.GetString(0), call.GetString(1), call.GetInt32(2, 1));
-        start = Math.Clamp(start < 0 ? text.Length + start : start - 1, 0, text.Length); // Later versions find nothing behind the end.
+        var text = call.GetString(0);
+        var pattern = call.GetString(1);
+        var start = call.GetInt32(2, 1);
+        // Later versions find nothing behind the end.
+        start = Math.Clamp(start < 0 ? text.Length + start : start - 1, 0, text.Length);
         if (isFind && (call[3].ToBoolean() || !pattern.AsSpan().ContainsAny(PatternSigns)))
         {
             call.ScriptRun.Charge(text.Length / 1_000);
@@ -86,12 +104,17 @@ internal static class StringLibrary
 
         var search = new PatternMatcher(call, text, pattern);
         return search.Find(start) is not { } match ? call.Return(LuaValue.Nil)
-            : call.Return(isFind ? [match.Start + 1, match.End, .. search.Values(match, withWhole: false)] : search.Values(match));
+            : call.Return(
+                isFind
+                    ? [match.Start + 1, match.End, .. search.Values(match, withWhole: false)]
+                    : search.Values(match));
     }
 
     private static int MatchAll(LuaCall call)
     {
-        var (text, pattern, start) = (call.GetString(0), call.GetString(1), 0);
+        var text = call.GetString(0);
+        var pattern = call.GetString(1);
+        var start = 0;
         return call.Return(LuaCall.CreateFunction("gmatch", next =>
         {
             var search = new PatternMatcher(next, text, pattern);
@@ -107,13 +130,19 @@ internal static class StringLibrary
 
     private static int Replace(LuaCall call)
     {
-        var (text, pattern, by, left) = (call.GetString(0), call.GetString(1), call[2], call.GetInt32(3, int.MaxValue));
+        var text = call.GetString(0);
+        var pattern = call.GetString(1);
+        var by = call[2];
+        var left = call.GetInt32(3, int.MaxValue);
         if (by.Type is not (LuaValueType.Function or LuaValueType.Table) && LuaCall.TextOf(by) is null)
         {
             throw call.BadArgument(2, "string/function/table");
         }
 
-        var (search, result, count, at) = (new PatternMatcher(call, text, pattern), new StringBuilder(), 0, 0);
+        var search = new PatternMatcher(call, text, pattern);
+        var result = new StringBuilder();
+        var count = 0;
+        var at = 0;
         while (count < left && at <= text.Length && search.Find(at) is { } match)
         {
             count++;
@@ -163,7 +192,8 @@ internal static class StringLibrary
             }
             else
             {
-                result.Append(text[i] == '0' ? search.Whole(match) : LuaCall.TextOf(search.Value(text[i] - '1', match)));
+                result.Append(
+                    text[i] == '0' ? search.Whole(match) : LuaCall.TextOf(search.Value(text[i] - '1', match)));
                 call.CheckGrowing(result.Length);
             }
         }
@@ -173,7 +203,9 @@ internal static class StringLibrary
 
     private static int Format(LuaCall call)
     {
-        var (format, result, next) = (call.GetString(0), new StringBuilder(), 1);
+        var format = call.GetString(0);
+        var result = new StringBuilder();
+        var next = 1;
         for (var i = 0; i < format.Length; i++)
         {
             if (format[i] != '%' || format.AsSpan(i + 1).StartsWith("%"))
@@ -204,15 +236,19 @@ internal static class StringLibrary
             throw call.Error("invalid format (width or precision too long)");
         }
 
-        var (width, isNumber) = (int.Parse($"0{sizes[0]}", CultureInfo.InvariantCulture), kind is not ('c' or 's' or 'q'));
+        var width = int.Parse($"0{sizes[0]}", CultureInfo.InvariantCulture);
+        var isNumber = kind is not ('c' or 's' or 'q');
         int? precision = sizes.Length == 1 ? null : int.Parse($"0{sizes[1]}", CultureInfo.InvariantCulture);
         var text = kind switch
         {
-            'd' or 'i' => NumberFormat.Whole(call.GetNumber(index)).ToString($"D{precision}", CultureInfo.InvariantCulture),
-            'u' => ((ulong)NumberFormat.Whole(call.GetNumber(index))).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'd' or 'i' =>
+                NumberFormat.Whole(call.GetNumber(index)).ToString($"D{precision}", CultureInfo.InvariantCulture),
+            'u' => ((ulong)NumberFormat.Whole(call.GetNumber(index)))
+                .ToString($"D{precision}", CultureInfo.InvariantCulture),
             'o' => Convert.ToString(NumberFormat.Whole(call.GetNumber(index)), 8).PadLeft(precision ?? 0, '0'),
             'x' or 'X' => (Has('#') ? $"0{kind}" : "")
-                + NumberFormat.Whole(call.GetNumber(index)).ToString($"{kind}{precision}", CultureInfo.InvariantCulture),
+                + NumberFormat.Whole(call.GetNumber(index))
+                    .ToString($"{kind}{precision}", CultureInfo.InvariantCulture),
             'f' => NumberFormat.Fixed(call.GetNumber(index), precision ?? 6),
             'e' => NumberFormat.Scientific(call.GetNumber(index), precision ?? 6),
             'E' => NumberFormat.Scientific(call.GetNumber(index), precision ?? 6).ToUpperInvariant(),

@@ -10,7 +10,8 @@ internal static class StructLibrary
 
     private static int Pack(LuaCall call)
     {
-        var (result, next) = (new StringBuilder(), 1);
+        var result = new StringBuilder();
+        var next = 1;
         foreach (var field in FieldsOf(call, call.GetString(0)))
         {
             result.Append('\0', field.PaddingAt(result.Length));
@@ -41,7 +42,9 @@ internal static class StructLibrary
 
     private static int Unpack(LuaCall call)
     {
-        var (text, at, values) = (call.GetString(1), call.GetInt32(2, 1) - 1, new List<LuaValue>());
+        var text = call.GetString(1);
+        var at = call.GetInt32(2, 1) - 1;
+        var values = new List<LuaValue>();
         foreach (var field in FieldsOf(call, call.GetString(0)))
         {
             at += field.PaddingAt(at);
@@ -84,12 +87,16 @@ internal static class StructLibrary
         _ => NumberFormat.Signed(NumberFormat.ReadBytes(bytes, field.IsLittleEndian), Math.Min(field.Size, 8)),
     };
 
-    private static int SizeOf(LuaCall call) => call.Return(FieldsOf(call, call.GetString(0)).Aggregate(0, (size, field) =>
-        field.Size > 0 ? size + field.PaddingAt(size) + field.Size : throw call.Error("variable-size format in 'size'")));
+    private static int SizeOf(LuaCall call) =>
+        call.Return(FieldsOf(call, call.GetString(0)).Aggregate(0, (size, field) =>
+            field.Size > 0
+                ? size + field.PaddingAt(size) + field.Size
+                : throw call.Error("variable-size format in 'size'")));
 
     private static IEnumerable<Field> FieldsOf(LuaCall call, string format)
     {
-        var (isLittleEndian, alignment) = (true, 1);
+        var isLittleEndian = true;
+        var alignment = 1;
         for (var i = 0; i < format.Length;)
         {
             var kind = format[i++];
@@ -134,6 +141,7 @@ internal static class StructLibrary
 
     private readonly record struct Field(char Kind, int Size, bool IsLittleEndian, int Alignment)
     {
-        public int PaddingAt(int at) => Kind is 'c' or 's' || Math.Min(Size, Alignment) <= 1 ? 0 : -at & (Math.Min(Size, Alignment) - 1);
+        public int PaddingAt(int at) =>
+            Kind is 'c' or 's' || Math.Min(Size, Alignment) <= 1 ? 0 : -at & (Math.Min(Size, Alignment) - 1);
     }
 }

@@ -13,23 +13,33 @@ internal static class TableLibrary
         : throw call.Error($"attempt to get length of a {call[0].TypeToString()} value")));
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
-        ("concat", Concat), ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
+        ("concat", Concat),
+        ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
         ("foreachi", static call => ForEach(
-            call, Enumerable.Range(1, LengthOf(call, call.GetTable(0))).Select(i => ((LuaValue)i, call.GetTable(0)[i])))),
-        ("getn", static call => call.Return(LengthOf(call.GetTable(0)))), ("insert", Insert), ("maxn", MaxN), ("remove", Remove),
+            call,
+            Enumerable.Range(1, LengthOf(call, call.GetTable(0))).Select(i => ((LuaValue)i, call.GetTable(0)[i])))),
+        ("getn", static call => call.Return(LengthOf(call.GetTable(0)))),
+        ("insert", Insert),
+        ("maxn", MaxN),
+        ("remove", Remove),
         ("sort", Sort));
 
-    /// <summary>The last place of a table that holds something; where some are empty, perhaps the last one before these.</summary>
+    /// <summary>
+    /// The last place of a table that holds something; where some are empty, perhaps the last one before these.
+    /// </summary>
     public static int LengthOf(LuaTable table)
     {
         var array = table.GetArraySpan();
-        var (full, empty) = (0, array.Length);
+        var full = 0;
+        var empty = array.Length;
         if (empty == 0 || array[^1].Type != LuaValueType.Nil)
         {
-            (full, empty) = (empty, empty + 1);
+            full = empty;
+            empty = empty + 1;
             while (table.HashMapCount > 0 && table[empty].Type != LuaValueType.Nil)
             {
-                (full, empty) = (empty, 2 * empty);
+                full = empty;
+                empty = 2 * empty;
             }
         }
 
@@ -52,8 +62,11 @@ internal static class TableLibrary
 
     private static int Concat(LuaCall call)
     {
-        var (table, between, result) = (call.GetTable(0), call.GetString(1, ""), new StringBuilder());
-        var (first, last) = (call.Place(2, 1), call.Place(3, LengthOf(call, table)));
+        var table = call.GetTable(0);
+        var between = call.GetString(1, "");
+        var result = new StringBuilder();
+        var first = call.Place(2, 1);
+        var last = call.Place(3, LengthOf(call, table));
         for (long i = first; i <= last; i++)
         {
             result.Append(LuaCall.TextOf(table[i])
@@ -74,8 +87,11 @@ internal static class TableLibrary
             return call.Return();
         }
 
-        var (length, at) = (LengthOf(call, table), call.GetInt32(1));
-        table.Insert(at >= 1 && at <= length + 1 ? at : throw call.Error("bad argument #2 to 'insert' (position out of bounds)"), call[2]);
+        var length = LengthOf(call, table);
+        var at = call.GetInt32(1);
+        table.Insert(
+            at >= 1 && at <= length + 1 ? at : throw call.Error("bad argument #2 to 'insert' (position out of bounds)"),
+            call[2]);
         return call.Return();
     }
 
@@ -121,11 +137,16 @@ internal static class TableLibrary
     }
 
     private static int MaxN(LuaCall call) =>
-        call.Return(call.GetTable(0).Select(static pair => LuaCall.IsNumber(pair.Key, out var index) ? index : 0).Append(0).Max());
+        call.Return(call
+            .GetTable(0)
+            .Select(static pair => LuaCall.IsNumber(pair.Key, out var index) ? index : 0)
+            .Append(0)
+            .Max());
 
     private static int Sort(LuaCall call)
     {
-        var (table, isLess) = (call.OwnTable(0), call[1]);
+        var table = call.OwnTable(0);
+        var isLess = call[1];
         CheckFunction(call, isOptional: true);
         var items = Enumerable.Range(1, LengthOf(call, table)).Select(i => table[i]).ToArray();
         call.ScriptRun.Charge(items.Length / 50);
@@ -145,9 +166,11 @@ internal static class TableLibrary
 
         return call.Return();
 
-        bool IsLess(LuaValue a, LuaValue b) => isLess.Type != LuaValueType.Nil ? call.Invoke(isLess, a, b) is [var is1, ..] && is1.ToBoolean()
-            : LuaCall.IsNumber(a, out var number) && LuaCall.IsNumber(b, out var other) ? number < other
-            : a.TryRead<string>(out var text) && b.TryRead<string>(out var second) ? string.CompareOrdinal(text, second) < 0
-            : throw call.Error($"attempt to compare {a.TypeToString()} with {b.TypeToString()}");
+        bool IsLess(LuaValue a, LuaValue b) =>
+            isLess.Type != LuaValueType.Nil ? call.Invoke(isLess, a, b) is [var is1, ..] && is1.ToBoolean()
+                : LuaCall.IsNumber(a, out var number) && LuaCall.IsNumber(b, out var other) ? number < other
+                : a.TryRead<string>(out var text) && b.TryRead<string>(out var second)
+                    ? string.CompareOrdinal(text, second) < 0
+                : throw call.Error($"attempt to compare {a.TypeToString()} with {b.TypeToString()}");
     }
 }

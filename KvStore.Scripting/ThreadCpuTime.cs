@@ -2,7 +2,9 @@ using System.Runtime.InteropServices;
 
 namespace KvStore.Scripting;
 
-/// <summary>For how long this thread has computed. What others take of a busy machine does not count, where that can be known.</summary>
+/// <summary>
+/// For how long this thread has computed. What others take of a busy machine does not count, where that can be known.
+/// </summary>
 internal static unsafe partial class ThreadCpuTime
 {
     private const int OfThisThread = 3; // CLOCK_THREAD_CPUTIME_ID, as <time.h> of Linux has it.

@@ -18,8 +18,8 @@ internal interface IKeySource
     List<StateRow> Scan(in RowRange range, bool cacheOnly = false);
 
     /// <summary>
-    /// The keys from one on, in the order of their bytes, ended ones too, and what stands with them, but not their whole values. Others may
-    /// come and go while they are read.
+    /// The keys from one on, in the order of their bytes, ended ones too, and what stands with them, but not their
+    /// whole values. Others may come and go while they are read.
     /// </summary>
     /// <inheritdoc cref="Scan"/>
     IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool cacheOnly = false);
@@ -29,6 +29,7 @@ internal interface IKeySource
 }
 
 /// <summary>
-/// What is asked for takes longer than others can wait for this thread: many steps, or a look at the disk. It can begin anew on another.
+/// What is asked for takes longer than others can wait for this thread: many steps, or a look at the disk. It can begin
+/// anew on another.
 /// </summary>
 internal sealed class OffloadRequiredException() : OperationCanceledException("The command takes too long here.");

@@ -3,10 +3,14 @@ namespace KvStore.Storage;
 /// <summary>The column families of a node's store.</summary>
 internal enum ColumnFamily
 {
-    /// <summary>Index of the last entry and how many there are (8 and 4 bytes, big-endian) → a batch of entries, as it came.</summary>
+    /// <summary>
+    /// Index of the last entry and how many there are (8 and 4 bytes, big-endian) → a batch of entries, as it came.
+    /// </summary>
     Log,
 
-    /// <summary>Key → version, when it ends, and value (<see cref="StateRow"/>). After a zero byte: when a key ends, and it.</summary>
+    /// <summary>
+    /// Key → version, when it ends, and value (<see cref="StateRow"/>). After a zero byte: when a key ends, and it.
+    /// </summary>
     StateA,
 
     /// <summary>The same. One of the two is the state; the other is empty, or takes in a snapshot.</summary>
@@ -17,8 +21,8 @@ internal enum ColumnFamily
 }
 
 /// <summary>
-/// The narrow ordered key-value engine that a replica stands on. RocksDB in production; in the simulation an ordered map whose
-/// disk forgets what was not synced. Keys are ordered bytewise, unsigned.
+/// The narrow ordered key-value engine that a replica stands on. RocksDB in production; in the simulation an ordered
+/// map whose disk forgets what was not synced. Keys are ordered bytewise, unsigned.
 /// </summary>
 internal interface IStorageEngine : IDisposable
 {
@@ -31,27 +35,32 @@ internal interface IStorageEngine : IDisposable
 
     /// <summary>The rows of a family as they are now; later commits do not change them.</summary>
     /// <param name="fillCache">Whether what is read stays in memory, in place of what was read before.</param>
-    /// <param name="cacheOnly">Whether it ends with a <see cref="OffloadRequiredException"/> where only the disk knows.</param>
+    /// <param name="cacheOnly">
+    /// Whether it ends with a <see cref="OffloadRequiredException"/> where only the disk knows.
+    /// </param>
     IStorageView OpenView(ColumnFamily family, bool fillCache = false, bool cacheOnly = false);
 
     /// <summary>An empty batch; it takes effect in <see cref="Commit"/> and not before.</summary>
     IStorageBatch CreateBatch();
 
     /// <summary>
-    /// An empty batch for many rows of one family, which must come in the order of their keys. It costs a fraction of the other one, and is
-    /// durable after its <see cref="Commit"/> in any case, with all that was committed before; but each takes a few milliseconds.
+    /// An empty batch for many rows of one family, which must come in the order of their keys. It costs a fraction of
+    /// the other one, and is durable after its <see cref="Commit"/> in any case, with all that was committed before;
+    /// but each takes a few milliseconds.
     /// </summary>
     IStorageBatch CreateSortedBatch(ColumnFamily family);
 
     /// <summary>Applies the batch as a whole. Nothing of it is visible to a reader before that.</summary>
     /// <param name="sync">
-    /// Whether it is fsynced when this returns (DURABLE). Else it is durable with the next synced one; a crash before that may
-    /// take it away, but never together with keeping a batch that came later.
+    /// Whether it is fsynced when this returns (DURABLE). Else it is durable with the next synced one; a crash before
+    /// that may take it away, but never together with keeping a batch that came later.
     /// </param>
     /// <exception cref="StorageException">Nobody knows whether it is on disk: the process must end.</exception>
     void Commit(IStorageBatch batch, bool sync = true);
 
-    /// <summary>Deletes the files that hold nothing but keys before <paramref name="end"/>, at once and for good.</summary>
+    /// <summary>
+    /// Deletes the files that hold nothing but keys before <paramref name="end"/>, at once and for good.
+    /// </summary>
     void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end);
 }
 

@@ -1,9 +1,10 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Tells any thread whether a key may have changed since a moment: so many keys can be read as of one moment without holding up the
-/// loop, which changes them. It is a sequence lock for each of many groups of keys; whoever shares a group with a key that changes
-/// reads once more than needed. What many keys have changed at once is kept apart, or it would spoil the groups for everybody.
+/// Tells any thread whether a key may have changed since a moment: so many keys can be read as of one moment without
+/// holding up the loop, which changes them. It is a sequence lock for each of many groups of keys; whoever shares a
+/// group with a key that changes reads once more than needed. What many keys have changed at once is kept apart, or it
+/// would spoil the groups for everybody.
 /// </summary>
 internal sealed class KeyChangeTracker
 {
@@ -16,8 +17,14 @@ internal sealed class KeyChangeTracker
     private volatile (long At, int[] Hashes)[] _blocks = []; // The newest entries with many keys.
     private bool _hasCollections;
 
-    /// <summary>Whether any key may hold a collection. While none does, a write need not look what it replaces.</summary>
-    public bool HasCollections { get => Volatile.Read(ref _hasCollections); private set => Volatile.Write(ref _hasCollections, value); }
+    /// <summary>
+    /// Whether any key may hold a collection. While none does, a write need not look what it replaces.
+    /// </summary>
+    public bool HasCollections
+    {
+        get => Volatile.Read(ref _hasCollections);
+        private set => Volatile.Write(ref _hasCollections, value);
+    }
 
     /// <summary>The moment after the last change that is complete.</summary>
     public long Sequence => Volatile.Read(ref _sequence);
@@ -41,10 +48,13 @@ internal sealed class KeyChangeTracker
         return Volatile.Read(ref _changedAt[hash % StripeCount]) <= since && Volatile.Read(ref _allChangedAt) <= since;
     }
 
-    /// <summary>The same for who asks again and again: what is unchanged by now was read now, so a later look is short.</summary>
+    /// <summary>
+    /// The same for who asks again and again: what is unchanged by now was read now, so a later look is short.
+    /// </summary>
     public bool IsUnchanged(int hash, ref long since)
     {
-        var (now, before) = (Sequence, Volatile.Read(ref since));
+        var now = Sequence;
+        var before = Volatile.Read(ref since);
         var isUnchanged = IsUnchanged(hash, before);
         if (isUnchanged && _blocks is [.., var newest] && newest.At > before)
         {

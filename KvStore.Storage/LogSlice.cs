@@ -1,8 +1,8 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Consecutive entries as they stand in the log: an encoded <see cref="Store.Batch"/>. That is its entries one after the other, so a slice
-/// at their borders is a batch, and so are two in a row: nobody decodes them for that.
+/// Consecutive entries as they stand in the log: an encoded <see cref="Store.Batch"/>. That is its entries one after
+/// the other, so a slice at their borders is a batch, and so are two in a row: nobody decodes them for that.
 /// </summary>
 internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
 {
@@ -11,7 +11,8 @@ internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString 
     /// <summary>Those of its entries that are between two indexes.</summary>
     public LogSlice Slice(long first, long last)
     {
-        (first, last) = (Math.Max(first, FirstIndex), Math.Min(last, LastIndex));
+        first = Math.Max(first, FirstIndex);
+        last = Math.Min(last, LastIndex);
         var count = (int)(last - first + 1);
         if (count == Count)
         {

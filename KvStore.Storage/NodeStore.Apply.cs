@@ -1,8 +1,9 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// How the log moves into the state: the newest versions up to an index, in bulk, and durable with the next <see cref="Commit"/>. Many rows
-/// become files of the engine, which takes a part of the time, and any thread may write them.
+/// How the log moves into the state: the newest versions up to an index, in bulk, and durable with the next
+/// <see cref="Commit"/>. Many rows become files of the engine, which takes a part of the time, and any thread may write
+/// them.
 /// </content>
 internal sealed partial class NodeStore
 {
@@ -11,7 +12,9 @@ internal sealed partial class NodeStore
 
     private Application? _application;
 
-    /// <summary>From how many rows on they become files; with fewer, those cost more than they save. Tests make it small.</summary>
+    /// <summary>
+    /// From how many rows on they become files; with fewer, those cost more than they save. Tests make it small.
+    /// </summary>
     public int MinIngestRows { get; set; } = 10_000;
 
     /// <summary>The bytes of entries with many rows that are not in the state yet.</summary>
@@ -26,13 +29,19 @@ internal sealed partial class NodeStore
     {
         Invariant.Check(_pending is null && target > AppliedIndex && target <= LastIndex,
             $"SAME LOG: applying up to {target}, from {AppliedIndex} on, in a log that ends at {LastIndex}.");
-        var (upTo, bytes, rows, entries, batch) = (AppliedIndex, 0L, 0, new List<Entry>(), _engine.CreateBatch());
+        var upTo = AppliedIndex;
+        var bytes = 0L;
+        var rows = 0;
+        var entries = new List<Entry>();
+        var batch = _engine.CreateBatch();
         while (upTo < target && entries.Count < maxEntries && bytes < (rows > 0 ? MaxIngestBytes : MaxBatchBytes))
         {
             var entry = Unapplied.GetEntry(++upTo)!;
             entries.Add(entry);
             rows += entry.Block?.Count ?? 0;
-            bytes += entry.Mutations.Count == 0 ? entry.Value.Length + entry.PackedRows.Length : entry.Mutations.Sum(part => part.Value.Length);
+            bytes += entry.Mutations.Count == 0
+                ? entry.Value.Length + entry.PackedRows.Length
+                : entry.Mutations.Sum(part => part.Value.Length);
             if (entry.IdempotencyKey.Length > 0)
             {
                 ApplyIdempotency(batch, IdempotencyKeys.CreateRow(entry));
@@ -40,7 +49,8 @@ internal sealed partial class NodeStore
         }
 
         isBulk = rows >= MinIngestRows;
-        var application = _application = new Application(_view, upTo, batch, isBulk ? _engine.CreateSortedBatch(_view.Active) : null);
+        var application =
+            _application = new Application(_view, upTo, batch, isBulk ? _engine.CreateSortedBatch(_view.Active) : null);
         return () => Write(application, entries);
     }
 
@@ -52,7 +62,8 @@ internal sealed partial class NodeStore
         {
             if (sorted is not null)
             {
-                // A crash may come between the rows and *applied*. Then the next start finds how far they are, and ends this.
+                // A crash may come between the rows and *applied*. Then the next start finds how far they are, and ends
+                // this.
                 using var begun = _engine.CreateBatch();
                 begun.Put(ColumnFamily.Meta, ApplyingRow, BigEndian(upTo));
                 _engine.Commit(begun);
@@ -81,10 +92,12 @@ internal sealed partial class NodeStore
     private void Write(Application application, List<Entry> entries)
     {
         var (view, upTo, batch, sorted) = application;
-        var (family, rows, buffer) = (view.Active, sorted ?? batch, new ArrayBufferWriter<byte>());
+        var family = view.Active;
+        var rows = sorted ?? batch;
+        var buffer = new ArrayBufferWriter<byte>();
 
-        // In the order of the keys: the engine's memory is a sorted list, and each place is found near the one before. Halves what
-        // that search takes of a follower's CPU, from 17 % to 9.
+        // In the order of the keys: the engine's memory is a sorted list, and each place is found near the one before.
+        // Halves what that search takes of a follower's CPU, from 17 % to 9.
         foreach (var row in UnappliedEntries.Merge(entries))
         {
             if (sorted is null)
@@ -103,7 +116,8 @@ internal sealed partial class NodeStore
             }
         }
 
-        foreach (var id in entries.Where(entry => entry.DroppedCollectionIds.Count > 0).SelectMany(entry => entry.DroppedCollectionIds))
+        foreach (var id in entries.Where(entry => entry.DroppedCollectionIds.Count > 0)
+            .SelectMany(entry => entry.DroppedCollectionIds))
         {
             var elements = ElementRow.GetRange(id.Span);
             batch.DeleteRange(family, elements.Start.Span, elements.End.Span);
@@ -113,7 +127,8 @@ internal sealed partial class NodeStore
     }
 
     /// <param name="ends">Takes when it ends, which stands before all keys: sorted rows could not.</param>
-    private void PutState(IStorageBatch rows, IStorageBatch ends, ColumnFamily family, in StateRow row, ArrayBufferWriter<byte> buffer)
+    private void PutState(
+        IStorageBatch rows, IStorageBatch ends, ColumnFamily family, in StateRow row, ArrayBufferWriter<byte> buffer)
     {
         Changes.ObserveType(row.Type);
         buffer.ResetWrittenCount();
@@ -126,11 +141,14 @@ internal sealed partial class NodeStore
         }
     }
 
-    // As far as that is known without a look at the disk, which would hold up the loop; FindExpired finds the others. Only stores whose
-    // values end pay for it.
+    // As far as that is known without a look at the disk, which would hold up the loop; FindExpired finds the others.
+    // Only stores whose values end pay for it.
     private void DeleteExpiryRow(IStorageBatch batch, ReadOnlySpan<byte> key)
     {
-        if (_hasExpiryRows && !ElementRow.IsElementKey(key) && _engine.TryGet(_view.Active, key, out var row) && row is not null
+        if (_hasExpiryRows
+            && !ElementRow.IsElementKey(key)
+            && _engine.TryGet(_view.Active, key, out var row)
+            && row is not null
             && StateRow.Decode(default, row).NextExpiryMs is > 0 and var atMs)
         {
             batch.Delete(_view.Active, CreateExpiryKey(atMs, key));

@@ -3,20 +3,25 @@ using System.Text.Json;
 namespace KvStore.Storage;
 
 /// <content>
-/// The log. A row's key is the index of its last entry and how many it has, so the first row at or behind an index is the
-/// one that has it. Beside it stands what the core saves: one row as JSON, which is small and changes with elections and settings alone, and
-/// one for each term of the log. Where two logs have the same term, they are the same up to there (SAME LOG): so an election changes the
-/// newest rows alone.
+/// The log. A row's key is the index of its last entry and how many it has, so the first row at or behind an index is
+/// the one that has it. Beside it stands what the core saves: one row as JSON, which is small and changes with
+/// elections and settings alone, and one for each term of the log. Where two logs have the same term, they are the same
+/// up to there (SAME LOG): so an election changes the newest rows alone.
 /// </content>
 internal sealed partial class NodeStore
 {
-    private static readonly Comparer<LogSlice> ByLast = Comparer<LogSlice>.Create((a, b) => a.LastIndex.CompareTo(b.LastIndex));
+    private static readonly Comparer<LogSlice> ByLast =
+        Comparer<LogSlice>.Create((a, b) => a.LastIndex.CompareTo(b.LastIndex));
     private static readonly byte[] TermRow = "term/"u8.ToArray(); // And its place among them.
 
-    private readonly List<LogSlice> _recentLogRows = []; // Above *applied*, so that what is sent as soon as it is written is not read.
+    // Above *applied*, so that what is sent as soon as it is written is not read.
+    private readonly List<LogSlice> _recentLogRows = [];
     private int _termRowCount;
 
-    /// <summary>Takes an entry, whose bytes follow with <see cref="AppendRow"/>. Nobody sees it before <see cref="MakeVisible"/>.</summary>
+    /// <summary>
+    /// Takes an entry, whose bytes follow with <see cref="AppendRow"/>. Nobody sees it before
+    /// <see cref="MakeVisible"/>.
+    /// </summary>
     public void Add(Entry entry)
     {
         Changes.BeginChange(entry);
@@ -25,10 +30,13 @@ internal sealed partial class NodeStore
         Idempotency.Add(entry);
     }
 
-    /// <summary>Appends the bytes of entries that were added; they are durable with the next <see cref="Commit"/>.</summary>
+    /// <summary>
+    /// Appends the bytes of entries that were added; they are durable with the next <see cref="Commit"/>.
+    /// </summary>
     public void AppendRow(LogSlice slice)
     {
-        Invariant.Check(slice.LastIndex == LastIndex, $"SAME LOG: a row ends at {slice.LastIndex}, and the log at {LastIndex}.");
+        Invariant.Check(
+            slice.LastIndex == LastIndex, $"SAME LOG: a row ends at {slice.LastIndex}, and the log at {LastIndex}.");
         Pending.Put(ColumnFamily.Log, KeyOf(slice.LastIndex, slice.Count), slice.Batch.Span);
         _recentLogRows.Add(slice);
     }
@@ -64,7 +72,9 @@ internal sealed partial class NodeStore
     }
 
     /// <summary>Finds entries from an index on, as many as stand in one row.</summary>
-    /// <returns>What reads them, on any thread, since it takes a disk's time; null when the log no longer has them then.</returns>
+    /// <returns>
+    /// What reads them, on any thread, since it takes a disk's time; null when the log no longer has them then.
+    /// </returns>
     public Func<IEnumerable<Entry>?> PrepareEntryRead(long from)
     {
         var row = FindRecentRow(from);
@@ -72,13 +82,15 @@ internal sealed partial class NodeStore
     }
 
     /// <summary>The entry at an index; null when it is not in the log.</summary>
-    public Entry? ReadEntry(long index) => index > LastIndex ? null : Unapplied.GetEntry(index) ?? EntriesOf(RowAt(index), index).First();
+    public Entry? ReadEntry(long index) =>
+        index > LastIndex ? null : Unapplied.GetEntry(index) ?? EntriesOf(RowAt(index), index).First();
 
     /// <summary>Saves what stands behind an entry to a file, and cuts it from the log.</summary>
     public void Truncate(long lastIndex)
     {
         Invariant.Check(
-            lastIndex >= AppliedIndex, $"COMMITTED STAYS: the log is cut after {lastIndex}, and the state is at {AppliedIndex}.");
+            lastIndex >= AppliedIndex,
+            $"COMMITTED STAYS: the log is cut after {lastIndex}, and the state is at {AppliedIndex}.");
         var row = RowAt(lastIndex + 1);
         Changes.BeginChangeAll();
         var cut = Unapplied.Truncate(lastIndex);
@@ -90,22 +102,28 @@ internal sealed partial class NodeStore
         _recentLogRows.RemoveAll(row => row.LastIndex > lastIndex);
         if (row.FirstIndex <= lastIndex)
         {
-            AppendRow(row.Slice(row.FirstIndex, lastIndex)); // The cut goes through a row: its beginning is written anew.
+            // The cut goes through a row: its beginning is written anew.
+            AppendRow(row.Slice(row.FirstIndex, lastIndex));
         }
     }
 
-    /// <summary>Cuts the beginning of the log, file by file: to delete each row would have the engine write the whole log again.</summary>
+    /// <summary>
+    /// Cuts the beginning of the log, file by file: to delete each row would have the engine write the whole log again.
+    /// </summary>
     public void Compact(long firstIndex) => _engine.DeleteFiles(ColumnFamily.Log, KeyOf(firstIndex, 0));
 
     private LogBounds LoadLog()
     {
-        var (firstIndex, next, rows) = (AppliedIndex + 1, 0L, new List<(long Last, int Bytes)>());
+        var firstIndex = AppliedIndex + 1;
+        var next = 0L;
+        var rows = new List<(long Last, int Bytes)>();
         using var log = _engine.OpenView(ColumnFamily.Log);
         foreach (var row in log.Rows().Select(RowOf))
         {
             if (next == 0 || (row.FirstIndex > next && row.FirstIndex <= AppliedIndex + 1))
             {
-                (firstIndex, next) = (row.FirstIndex, row.FirstIndex); // What stands before a gap was cut, and its file was not deleted yet.
+                firstIndex = row.FirstIndex;
+                next = row.FirstIndex; // What stands before a gap was cut, and its file was not deleted yet.
                 rows.Clear();
             }
 
@@ -118,7 +136,8 @@ internal sealed partial class NodeStore
             rows.Add((row.LastIndex, row.Batch.Length));
             if (row.LastIndex > AppliedIndex)
             {
-                foreach (var entry in EntryBatch.Parser.ParseFrom(row.Batch).Entries.Where(entry => entry.Index > AppliedIndex))
+                foreach (var entry in EntryBatch.Parser.ParseFrom(row.Batch)
+                    .Entries.Where(entry => entry.Index > AppliedIndex))
                 {
                     Add(entry);
                     MakeVisible(entry.Index); // A restart ends every lag.
@@ -128,18 +147,25 @@ internal sealed partial class NodeStore
 
         var timeMs = rows is [.., var newest] ? ReadEntry(newest.Last)!.TimeMs : 0;
         return next > 0 && next <= AppliedIndex
-            ? new LogBounds(AppliedIndex + 1, LastIndex, AppliedIndex, timeMs, []) // The same with a gap at the end: all was cut.
+            // The same with a gap at the end: all was cut.
+            ? new LogBounds(AppliedIndex + 1, LastIndex, AppliedIndex, timeMs, [])
             : new LogBounds(firstIndex, LastIndex, AppliedIndex, timeMs, rows);
     }
 
     private HardState LoadSaved()
     {
         var row = _engine.Get(ColumnFamily.Meta, RaftRow);
-        var saved = row is null ? new HardState() : JsonSerializer.Deserialize(row, StoreJsonContext.Default.HardState)!;
+        var saved = row is null
+            ? new HardState()
+            : JsonSerializer.Deserialize(row, StoreJsonContext.Default.HardState)!;
         RequireReadable(saved.Format, "The store");
         using var meta = _engine.OpenView(ColumnFamily.Meta);
-        var terms = meta.Rows(TermRow).TakeWhile(row => row.Key.AsSpan().StartsWith(TermRow)).Select(row => new TermStart(
-            BinaryPrimitives.ReadInt64BigEndian(row.Value), BinaryPrimitives.ReadInt64BigEndian(row.Value.AsSpan(sizeof(long))))).ToList();
+        var terms = meta
+            .Rows(TermRow)
+            .TakeWhile(row => row.Key.AsSpan().StartsWith(TermRow))
+            .Select(row => new TermStart(
+                BinaryPrimitives.ReadInt64BigEndian(row.Value),
+                BinaryPrimitives.ReadInt64BigEndian(row.Value.AsSpan(sizeof(long))))).ToList();
         _termRowCount = terms.Count;
         return terms.Count > 0 ? saved with { Terms = terms } : saved; // Older stores have the terms in the JSON.
     }
@@ -158,15 +184,19 @@ internal sealed partial class NodeStore
         }
 
         Pending.Put(
-            ColumnFamily.Meta, RaftRow, JsonSerializer.SerializeToUtf8Bytes(saved with { Terms = [] }, StoreJsonContext.Default.HardState));
-        (Saved, _termRowCount) = (saved, terms.Count);
+            ColumnFamily.Meta,
+            RaftRow,
+            JsonSerializer.SerializeToUtf8Bytes(saved with { Terms = [] }, StoreJsonContext.Default.HardState));
+        Saved = saved;
+        _termRowCount = terms.Count;
 
         static byte[] KeyOf(long number) => [.. TermRow, .. BigEndian(number)];
     }
 
     private LogSlice RowAt(long index)
     {
-        Invariant.Check(index <= LastIndex, $"SAME LOG: entry {index} is looked for in a log that ends at {LastIndex}.");
+        Invariant.Check(
+            index <= LastIndex, $"SAME LOG: entry {index} is looked for in a log that ends at {LastIndex}.");
         return FindRecentRow(index) ?? ReadRow(index) ?? throw Damaged($"entry {index} is missing from the log");
     }
 
@@ -194,7 +224,10 @@ internal sealed partial class NodeStore
     private static LogSlice RowOf((byte[] Key, byte[] Value) row)
     {
         var count = BinaryPrimitives.ReadInt32BigEndian(row.Key.AsSpan(sizeof(long)));
-        return new LogSlice(BinaryPrimitives.ReadInt64BigEndian(row.Key) - count + 1, count, UnsafeByteOperations.UnsafeWrap(row.Value));
+        return new LogSlice(
+            BinaryPrimitives.ReadInt64BigEndian(row.Key) - count + 1,
+            count,
+            UnsafeByteOperations.UnsafeWrap(row.Value));
     }
 
     private static byte[] KeyOf(long last, int count) => [.. BigEndian(last), .. BigEndian(count).AsSpan(sizeof(int))];

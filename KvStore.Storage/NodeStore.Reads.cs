@@ -1,8 +1,8 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// Reading. What is newer than the state is looked for in memory, then the rows that were read last, then the engine: whatever leaves the
-/// first is in the last by then.
+/// Reading. What is newer than the state is looked for in memory, then the rows that were read last, then the engine:
+/// whatever leaves the first is in the last by then.
 /// </content>
 internal sealed partial class NodeStore
 {
@@ -16,7 +16,9 @@ internal sealed partial class NodeStore
     /// <param name="prefixOnly">Whether the view ends there.</param>
     /// <param name="nowMs">The time by which values expire.</param>
     public StateView OpenView(long visibleIndex, bool prefixOnly, long nowMs) =>
-        new(_engine.OpenView(_view.Active), _view.Newer.Copy(includeHidden: false).Where(entry => !prefixOnly || entry.Index <= visibleIndex))
+        new(
+            _engine.OpenView(_view.Active),
+            _view.Newer.Copy(includeHidden: false).Where(entry => !prefixOnly || entry.Index <= visibleIndex))
         {
             Index = visibleIndex,
             Terms = Terms,
@@ -35,21 +37,27 @@ internal sealed partial class NodeStore
 
         public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
         {
-            var (view, since) = (store._view, Changes.Sequence);
+            var view = store._view;
+            var since = Changes.Sequence;
             var found = view.Newer.Find(key, includeHidden) is { } newer ? ReadResult.FromWrite(newer)
                 : view.Recent.TryRead(key, out var recent) ? recent
                 : ReadState(view, key, cacheOnly, since);
-            return view == store._view ? found : Read(key, cacheOnly); // A snapshot has taken the place of what was read.
+            // A snapshot has taken the place of what was read.
+            return view == store._view ? found : Read(key, cacheOnly);
         }
 
         public List<StateRow> Scan(in RowRange range, bool cacheOnly)
         {
-            var (view, within) = (store._view, range);
+            var view = store._view;
+            var within = range;
             var newer = view.Newer.Scan(range, includeHidden);
             using var state = store._engine.OpenView(view.Active, fillCache: true, cacheOnly);
             var older = (range.IsReverse ? state.RowsBefore(range.End) : state.Rows(range.Start))
                 .TakeWhile(row => within.Contains(row.Key)).Select(row => StateRow.Decode(row.Key, row.Value));
-            var found = StateRow.Merge(newer, older, range.IsReverse).Where(row => !row.IsDeleted).Take(range.Limit).ToList();
+            var found = StateRow.Merge(newer, older, range.IsReverse)
+                .Where(row => !row.IsDeleted)
+                .Take(range.Limit)
+                .ToList();
             return view == store._view ? found : Scan(range, cacheOnly);
         }
 
@@ -58,7 +66,9 @@ internal sealed partial class NodeStore
             var view = store._view;
             var newer = view.Newer.ScanKeys(from, includeHidden);
             using var state = store._engine.OpenView(view.Active, fillCache: false, cacheOnly);
-            var older = state.Rows(StateRow.GetSeekKey(from), maxValueBytes: StateRow.HeaderBytes).TakeWhile(row => !ElementRow.IsElementKey(row.Key))
+            var older = state
+                .Rows(StateRow.GetSeekKey(from), maxValueBytes: StateRow.HeaderBytes)
+                .TakeWhile(row => !ElementRow.IsElementKey(row.Key))
                 .Select(row => StateRow.Decode(row.Key, row.Value));
             foreach (var row in StateRow.Merge(newer, older).Where(row => !row.IsDeleted))
             {

@@ -1,8 +1,8 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// Snapshots. The state that a leader sends goes into the family that is not the state, and takes its place in one synced
-/// batch. A backup is a snapshot as well, kept in a file.
+/// Snapshots. The state that a leader sends goes into the family that is not the state, and takes its place in one
+/// synced batch. A backup is a snapshot as well, kept in a file.
 /// </content>
 internal sealed partial class NodeStore
 {
@@ -20,7 +20,10 @@ internal sealed partial class NodeStore
     {
         var state = _engine.OpenView(_view.Active);
         var view = new StateView(state, []) { Index = AppliedIndex };
-        return new(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes) { RawRows = Saved.Format >= 1 ? state : null };
+        return new(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
+        {
+            RawRows = Saved.Format >= 1 ? state : null
+        };
     }
 
     /// <summary>
@@ -29,7 +32,9 @@ internal sealed partial class NodeStore
     /// </summary>
     public void InstallSnapshot(SnapshotChunk chunk)
     {
-        Invariant.Check(_incoming is null, $"SAME END: the snapshot at {chunk.Index} comes before the one at {AppliedIndex} is in place.");
+        Invariant.Check(
+            _incoming is null,
+            $"SAME END: the snapshot at {chunk.Index} comes before the one at {AppliedIndex} is in place.");
         if (chunk.Number == 0)
         {
             _incomingKeys.Clear();
@@ -67,7 +72,9 @@ internal sealed partial class NodeStore
         _recentLogRows.Clear();
     }
 
-    /// <summary>Opens everything that is in the log, committed or not: it is for when nobody is left who could tell.</summary>
+    /// <summary>
+    /// Opens everything that is in the log, committed or not: it is for when nobody is left who could tell.
+    /// </summary>
     public SnapshotReader OpenBackup(long timeMs)
     {
         var newer = Unapplied.Copy(includeHidden: true);
@@ -78,7 +85,9 @@ internal sealed partial class NodeStore
         return new SnapshotReader(view, head, Idempotency.Applied.ToArray().Concat(keys), BackupChunkBytes);
     }
 
-    /// <summary>Puts a backup into an empty store, which belongs to no cluster: another one can be founded from it.</summary>
+    /// <summary>
+    /// Puts a backup into an empty store, which belongs to no cluster: another one can be founded from it.
+    /// </summary>
     public void Restore(IEnumerable<SnapshotChunk> backup)
     {
         var saved = new HardState();
@@ -89,7 +98,13 @@ internal sealed partial class NodeStore
             if (chunk.Number == 0)
             {
                 var terms = chunk.Terms.Chunk(2).Select(start => new TermStart(start[0], start[1])).ToList();
-                saved = new HardState(terms is [.., var last] ? last.Term : 0, ClusterTimeMs: chunk.TimeMs, Format: chunk.Format) { Terms = terms };
+                saved = new HardState(
+                    terms is [.., var last] ? last.Term : 0,
+                    ClusterTimeMs: chunk.TimeMs,
+                    Format: chunk.Format)
+                {
+                    Terms = terms
+                };
             }
         }
 
@@ -102,7 +117,12 @@ internal sealed partial class NodeStore
         var buffer = new ArrayBufferWriter<byte>();
         foreach (var row in rows)
         {
-            PutState(IncomingRows, ends, Inactive, new(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type), buffer);
+            PutState(
+                IncomingRows,
+                ends,
+                Inactive,
+                new(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type),
+                buffer);
             _incomingBytes += row.Key.Length + buffer.WrittenCount;
         }
 
@@ -131,6 +151,7 @@ internal sealed partial class NodeStore
     private void DropIncomingRows()
     {
         _incomingRows?.Dispose();
-        (_incomingRows, _incomingBytes) = (null, 0);
+        _incomingRows = null;
+        _incomingBytes = 0;
     }
 }

@@ -3,18 +3,21 @@ using System.Text.Json.Serialization;
 namespace KvStore.Storage;
 
 /// <summary>
-/// What a node keeps: the log, one row for each batch, the bytes as they came; behind it the state, the newest version of each
-/// key up to *applied*; and in memory what is newer. The loop changes it; any thread reads <see cref="Visible"/> and <see cref="LogTail"/>.
+/// What a node keeps: the log, one row for each batch, the bytes as they came; behind it the state, the newest version
+/// of each key up to *applied*; and in memory what is newer. The loop changes it; any thread reads
+/// <see cref="Visible"/> and <see cref="LogTail"/>.
 /// </summary>
 internal sealed partial class NodeStore : IDisposable
 {
     private static readonly byte[] StoreRow = "store"u8.ToArray();
     private static readonly byte[] RaftRow = "raft"u8.ToArray();
     private static readonly byte[] AppliedRow = "applied"u8.ToArray();
-    private static readonly byte[] ApplyingRow = "applying"u8.ToArray(); // Up to here the state may have rows beyond *applied*.
+    // Up to here the state may have rows beyond *applied*.
+    private static readonly byte[] ApplyingRow = "applying"u8.ToArray();
     private static readonly byte[] ActiveRow = "active"u8.ToArray();
     private static readonly byte[] KeysRow = "key/"u8.ToArray(); // And the index.
-    private static readonly byte[] AboveAll = [.. Enumerable.Repeat((byte)0xFF, 1100)]; // Keys are UTF-8, which lacks this byte.
+    // Keys are UTF-8, which lacks this byte.
+    private static readonly byte[] AboveAll = [.. Enumerable.Repeat((byte)0xFF, 1100)];
 
     private readonly IStorageEngine _engine;
     private readonly Random _random;
@@ -26,15 +29,21 @@ internal sealed partial class NodeStore : IDisposable
 
     private NodeStore(IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive)
     {
-        (_engine, StoreId, _random, _archive) = (engine, storeId, random, archive);
-        (Visible, LogTail) = (new KeySource(this, includeHidden: false), new KeySource(this, includeHidden: true));
+        _engine = engine;
+        StoreId = storeId;
+        _random = random;
+        _archive = archive;
+        Visible = new KeySource(this, includeHidden: false);
+        LogTail = new KeySource(this, includeHidden: true);
         Saved = LoadSaved();
-        AppliedIndex = DurableIndex = Meta(AppliedRow) is { } applied ? BinaryPrimitives.ReadInt64BigEndian(applied) : 0;
+        AppliedIndex =
+            DurableIndex = Meta(AppliedRow) is { } applied ? BinaryPrimitives.ReadInt64BigEndian(applied) : 0;
         _view = CreateView(AppliedIndex, Meta(ActiveRow) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA);
         using (var state = engine.OpenView(_view.Active))
         {
             _hasExpiryRows = ReadExpiryRows(state).Any();
-            Changes.ObserveType(state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any() ? DataType.Hash : DataType.String);
+            Changes.ObserveType(
+                state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any() ? DataType.Hash : DataType.String);
         }
 
         using (var meta = engine.OpenView(ColumnFamily.Meta))
@@ -46,7 +55,8 @@ internal sealed partial class NodeStore : IDisposable
         }
 
         Bounds = LoadLog();
-        for (var applying = Meta(ApplyingRow) is { } begun ? BinaryPrimitives.ReadInt64BigEndian(begun) : 0; applying > AppliedIndex;)
+        for (var applying = Meta(ApplyingRow) is { } begun ? BinaryPrimitives.ReadInt64BigEndian(begun) : 0;
+            applying > AppliedIndex;)
         {
             Apply(applying, int.MaxValue); // The process died on the way there.
             Bounds = Bounds with { AppliedIndex = AppliedIndex };
@@ -86,7 +96,9 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Which keys have changed, shown or not; any thread.</summary>
     public KeyChangeTracker Changes { get; } = new();
 
-    /// <summary>Told on the loop of each entry once it is shown, and with null when anything may have changed.</summary>
+    /// <summary>
+    /// Told on the loop of each entry once it is shown, and with null when anything may have changed.
+    /// </summary>
     public Action<Entry?>? OnVisible { get; set; }
 
     // The loop's own view: it sees a snapshot before it is on disk.
@@ -100,7 +112,9 @@ internal sealed partial class NodeStore : IDisposable
 
     /// <summary>Opens the store in a folder, or makes one there.</summary>
     /// <param name="nodeId">Whose it is; null for whoever's.</param>
-    /// <exception cref="StorageException">It is damaged, in use, or another node's; the message says what to do.</exception>
+    /// <exception cref="StorageException">
+    /// It is damaged, in use, or another node's; the message says what to do.
+    /// </exception>
     public static NodeStore Open(string directory, string? nodeId)
     {
         var engine = new RocksDbEngine(Path.Combine(directory, "db"));
@@ -119,10 +133,13 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="random">Makes ids; any thread may use it.</param>
     /// <param name="archive">Where entries are saved that a new leader lacks; null for nowhere.</param>
     /// <inheritdoc cref="Open(string, string?)"/>
-    public static NodeStore Open(IStorageEngine engine, string? nodeId, Random random, TruncatedEntryArchive? archive = null)
+    public static NodeStore Open(
+        IStorageEngine engine, string? nodeId, Random random, TruncatedEntryArchive? archive = null)
     {
         var row = engine.Get(ColumnFamily.Meta, StoreRow);
-        var owner = row is null ? new StoreOwner { StoreId = random.GetHexString(32, lowercase: true) } : StoreOwner.Parser.ParseFrom(row);
+        var owner = row is null
+            ? new StoreOwner { StoreId = random.GetHexString(32, lowercase: true) }
+            : StoreOwner.Parser.ParseFrom(row);
         if (nodeId is not null && owner.NodeId.Length > 0 && owner.NodeId != nodeId)
         {
             throw new StorageException(
@@ -130,7 +147,8 @@ internal sealed partial class NodeStore : IDisposable
                 + $"Set NODE_ID={owner.NodeId}, or give this node a DATA_DIR of its own.");
         }
 
-        var store = new NodeStore(engine, owner.StoreId, random, archive); // It writes nothing before it knows that it can read all.
+        // It writes nothing before it knows that it can read all.
+        var store = new NodeStore(engine, owner.StoreId, random, archive);
         if (owner.NodeId.Length == 0)
         {
             // A new store, or a restored snapshot, which is whose who starts with it.
@@ -195,19 +213,30 @@ internal sealed partial class NodeStore : IDisposable
         }
     }
 
-    /// <summary>Some keys whose values have ended and are still in the log and in the state. It reads the disk; any one thread.</summary>
+    /// <summary>
+    /// Some keys whose values have ended and are still in the log and in the state. It reads the disk; any one thread.
+    /// </summary>
     public List<byte[]> FindExpired(long nowMs, int maxCount)
     {
-        var (expired, replaced, active) = (new List<byte[]>(), new List<byte[]>(), _view.Active);
+        var expired = new List<byte[]>();
+        var replaced = new List<byte[]>();
+        var active = _view.Active;
         using var state = _engine.OpenView(active);
-        foreach (var (atMs, key) in _hasExpiryRows ? ReadExpiryRows(state).TakeWhile(end => end.AtMs <= nowMs && expired.Count < maxCount) : [])
+        foreach (var (atMs, key) in _hasExpiryRows
+            ? ReadExpiryRows(state).TakeWhile(end => end.AtMs <= nowMs && expired.Count < maxCount)
+            : [])
         {
             if (!(_engine.Get(active, key) is { } row && StateRow.Decode(key, row).NextExpiryMs == atMs))
             {
                 replaced.Add(CreateExpiryKey(atMs, key)); // The key has another value by now, or none.
             }
             else if (LogTail.Read(key) is { Value: { } value } found
-                && new StateRow(key, found.Position.Index, value, found.ExpiresAtMs, found.Type).NextExpiryMs is > 0 and var nextMs && nextMs <= nowMs)
+                && new StateRow(
+                    key,
+                    found.Position.Index,
+                    value,
+                    found.ExpiresAtMs,
+                    found.Type).NextExpiryMs is > 0 and var nextMs && nextMs <= nowMs)
             {
                 expired.Add(key);
             }
@@ -230,7 +259,8 @@ internal sealed partial class NodeStore : IDisposable
         _engine.Dispose();
     }
 
-    private View CreateView(long appliedIndex, ColumnFamily active) => new(new UnappliedEntries(appliedIndex), active, new RowCache(Changes));
+    private View CreateView(long appliedIndex, ColumnFamily active) =>
+        new(new UnappliedEntries(appliedIndex), active, new RowCache(Changes));
 
     private void ApplyIdempotency(IStorageBatch batch, IdempotencyRow row)
     {
@@ -244,10 +274,12 @@ internal sealed partial class NodeStore : IDisposable
     }
 
     // The state has a row for each value that ends, so that whoever leads finds those whose time has come.
-    private static IEnumerable<(long AtMs, byte[] Key)> ReadExpiryRows(IStorageView state) => state.Rows().TakeWhile(row => row.Key[0] == 0)
-        .Select(row => (BinaryPrimitives.ReadInt64BigEndian(row.Key.AsSpan(1)), row.Key[(1 + sizeof(long))..]));
+    private static IEnumerable<(long AtMs, byte[] Key)> ReadExpiryRows(IStorageView state) =>
+        state.Rows().TakeWhile(row => row.Key[0] == 0)
+            .Select(row => (BinaryPrimitives.ReadInt64BigEndian(row.Key.AsSpan(1)), row.Key[(1 + sizeof(long))..]));
 
-    private static byte[] CreateExpiryKey(long atMs, ReadOnlySpan<byte> key) => [0, .. BigEndian(atMs), .. key]; // No key begins with 0.
+    // No key begins with 0.
+    private static byte[] CreateExpiryKey(long atMs, ReadOnlySpan<byte> key) => [0, .. BigEndian(atMs), .. key];
 
     private static byte[] BigEndian(long number)
     {

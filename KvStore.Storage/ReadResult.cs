@@ -2,7 +2,9 @@ namespace KvStore.Storage;
 
 /// <summary>What a key holds.</summary>
 /// <param name="Value">Null when it has none.</param>
-/// <param name="Position">The write that this is of; without one, a place in the log where the key has no value.</param>
+/// <param name="Position">
+/// The write that this is of; without one, a place in the log where the key has no value.
+/// </param>
 /// <param name="ExpiresAtMs">When the value ends, in the cluster's time; 0 for never.</param>
 /// <param name="Type">What the value is; of a collection it is a <see cref="CollectionMetadata"/>.</param>
 internal readonly record struct ReadResult(
@@ -18,9 +20,11 @@ internal readonly record struct ReadResult(
     {
         ReadOnlyMemory<byte>? value = write.Value.Memory;
         // An untyped null would become an empty value.
-        return new ReadResult(write.IsDelete ? null : value, new LogPosition(write.Term, write.Index), write.ExpiresAtMs, write.Type);
+        return new ReadResult(
+            write.IsDelete ? null : value, new LogPosition(write.Term, write.Index), write.ExpiresAtMs, write.Type);
     }
 
     /// <summary>What is left of it at a later time, in milliseconds since 1970.</summary>
-    public ReadResult AsOf(long nowMs) => ExpiresAtMs > 0 && ExpiresAtMs <= nowMs ? new ReadResult(null, Position) : this;
+    public ReadResult AsOf(long nowMs) =>
+        ExpiresAtMs > 0 && ExpiresAtMs <= nowMs ? new ReadResult(null, Position) : this;
 }

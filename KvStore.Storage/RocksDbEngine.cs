@@ -14,10 +14,11 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     // In the order of StorageFamily. RocksDB insists on its default family; nothing is kept there.
     private static readonly string[] Names = ["log", "state_a", "state_b", "meta", "default"];
 
-    // The write-ahead log's files are used again: an fsync that need not write down that a file has grown takes a third less CPU
-    // and time. All families leave memory together, or `meta`, which hardly ever fills a write buffer, would keep every file.
-    // Larger buffers: fewer files, but entries land far apart in memory, and each costs more. With another size on each node they do not
-    // all write files at once, while clients wait for a quorum. All families share one block cache.
+    // The write-ahead log's files are used again: an fsync that need not write down that a file has grown takes a third
+    // less CPU and time. All families leave memory together, or `meta`, which hardly ever fills a write buffer, would
+    // keep every file. Larger buffers: fewer files, but entries land far apart in memory, and each costs more. With
+    // another size on each node they do not all write files at once, while clients wait for a quorum. All families
+    // share one block cache.
     private static readonly string OptionsText = $$"""
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
@@ -42,8 +43,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     private readonly OpenDatabase _open;
     private readonly string _incoming; // Where files are made that the database takes as they are.
 
-    // Up to where the write-ahead log was on disk (DURABLE). In a file that is used again, a damaged record looks like the torn
-    // end that a crash leaves, and RocksDB drops what follows either; but only what was never confirmed may go.
+    // Up to where the write-ahead log was on disk (DURABLE). In a file that is used again, a damaged record looks like
+    // the torn end that a crash leaves, and RocksDB drops what follows either; but only what was never confirmed may
+    // go.
     private readonly SafeFileHandle _synced;
 
     static RocksDbEngine()
@@ -56,7 +58,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         rocksdb_readoptions_set_fill_cache(Scans, 0); // What is read once must not drive out what is read often.
     }
 
-    /// <summary>Opens the database in <paramref name="directory"/>, making it when the folder is empty or absent.</summary>
+    /// <summary>
+    /// Opens the database in <paramref name="directory"/>, making it when the folder is empty or absent.
+    /// </summary>
     /// <exception cref="StorageException">It is open in another process, or damaged.</exception>
     /// <exception cref="IOException">The folder cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The same.</exception>
@@ -64,7 +68,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         _incoming = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_incoming);
-        Array.ForEach(Directory.GetFiles(_incoming), File.Delete); // A process died before they were part of the database.
+        // A process died before they were part of the database.
+        Array.ForEach(Directory.GetFiles(_incoming), File.Delete);
         _db = rocksdb_open_column_families(
             Options, directory, Names.Length, Names, [.. Names.Select(_ => Options)], _families, out var error);
         _open = new OpenDatabase(_db, _families);
@@ -102,7 +107,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
     {
-        var (use, options) = (_open.Use(), cacheOnly ? CachedReads : fillCache ? Reads : Scans);
+        var use = _open.Use();
+        var options = cacheOnly ? CachedReads : fillCache ? Reads : Scans;
         return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), use, cacheOnly);
     }
 
@@ -115,7 +121,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         if (batch is SortedBatch sorted)
         {
             var paths = sorted.Finish();
-            rocksdb_ingest_external_file_cf(_db, _families[(int)sorted.Family], paths, paths.Length, Ingestions, out var fault);
+            rocksdb_ingest_external_file_cf(
+                _db, _families[(int)sorted.Family], paths, paths.Length, Ingestions, out var fault);
             ThrowOn(fault);
             return;
         }
@@ -210,8 +217,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         public void Dispose() => rocksdb_writebatch_destroy(Native);
     }
 
-    // Rows as files of the database. What comes with new collections stands behind that of older ones, so elements have a file of their own:
-    // as a rule it lies beside all others, and is never merged with them.
+    // Rows as files of the database. What comes with new collections stands behind that of older ones, so elements have
+    // a file of their own: as a rule it lies beside all others, and is never merged with them.
     private sealed class SortedBatch(ColumnFamily family, string directory) : IStorageBatch
     {
         private readonly List<string> _paths = [];
@@ -232,7 +239,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             ThrowOn(error);
         }
 
-        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) => throw new NotSupportedException();
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
+            throw new NotSupportedException();
 
         public string[] Finish()
         {

@@ -6,8 +6,8 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// The part of RocksDB's C interface that <see cref="RocksDbEngine"/> uses, called directly and by the names of
-/// <c>rocksdb/c.h</c>. The package's managed binding is left out: it emits a class for the whole interface at run time, which
-/// costs every process seconds of CPU at its start and some 50 MB.
+/// <c>rocksdb/c.h</c>. The package's managed binding is left out: it emits a class for the whole interface at run time,
+/// which costs every process seconds of CPU at its start and some 50 MB.
 /// </summary>
 internal static unsafe partial class RocksDbNative
 {
@@ -16,10 +16,17 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(C)] public static partial nint rocksdb_options_create();
     [LibraryImport(C)] public static partial void rocksdb_options_destroy(nint options);
     [LibraryImport(C, StringMarshalling = StringMarshalling.Utf8)]
-    public static partial void rocksdb_get_options_from_string(nint options, string text, nint newOptions, out nint error);
+    public static partial void rocksdb_get_options_from_string(
+        nint options, string text, nint newOptions, out nint error);
     [LibraryImport(C, StringMarshalling = StringMarshalling.Utf8)]
     public static partial nint rocksdb_open_column_families(
-        nint options, string path, int count, [In] string[] names, [In] nint[] familyOptions, [Out] nint[] handles, out nint error);
+        nint options,
+        string path,
+        int count,
+        [In] string[] names,
+        [In] nint[] familyOptions,
+        [Out] nint[] handles,
+        out nint error);
     [LibraryImport(C)] public static partial void rocksdb_column_family_handle_destroy(nint handle);
     [LibraryImport(C)] public static partial void rocksdb_close(nint db);
     [LibraryImport(C)] public static partial void rocksdb_free(nint memory);
@@ -28,8 +35,10 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(C)] public static partial nint rocksdb_writebatch_create();
     [LibraryImport(C)] public static partial void rocksdb_writebatch_destroy(nint batch);
     [LibraryImport(C)]
-    public static partial void rocksdb_writebatch_put_cf(nint batch, nint family, Bytes key, nint keyLength, Bytes value, nint length);
-    [LibraryImport(C)] public static partial void rocksdb_writebatch_delete_cf(nint batch, nint family, Bytes key, nint keyLength);
+    public static partial void rocksdb_writebatch_put_cf(
+        nint batch, nint family, Bytes key, nint keyLength, Bytes value, nint length);
+    [LibraryImport(C)]
+    public static partial void rocksdb_writebatch_delete_cf(nint batch, nint family, Bytes key, nint keyLength);
     [LibraryImport(C)]
     public static partial void rocksdb_writebatch_delete_range_cf(
         nint batch, nint family, Bytes from, nint fromLength, Bytes end, nint endLength);
@@ -43,11 +52,14 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(C, StringMarshalling = StringMarshalling.Utf8)]
     public static partial void rocksdb_sstfilewriter_open(nint writer, string path, out nint error);
     [LibraryImport(C)]
-    public static partial void rocksdb_sstfilewriter_put(nint writer, Bytes key, nint keyLength, Bytes value, nint length, out nint error);
-    [LibraryImport(C)] public static partial void rocksdb_sstfilewriter_delete(nint writer, Bytes key, nint keyLength, out nint error);
+    public static partial void rocksdb_sstfilewriter_put(
+        nint writer, Bytes key, nint keyLength, Bytes value, nint length, out nint error);
+    [LibraryImport(C)]
+    public static partial void rocksdb_sstfilewriter_delete(nint writer, Bytes key, nint keyLength, out nint error);
     [LibraryImport(C)] public static partial void rocksdb_sstfilewriter_finish(nint writer, out nint error);
     [LibraryImport(C)] public static partial nint rocksdb_ingestexternalfileoptions_create();
-    [LibraryImport(C)] public static partial void rocksdb_ingestexternalfileoptions_set_move_files(nint options, byte value);
+    [LibraryImport(C)]
+    public static partial void rocksdb_ingestexternalfileoptions_set_move_files(nint options, byte value);
     [LibraryImport(C, StringMarshalling = StringMarshalling.Utf8)]
     public static partial void rocksdb_ingest_external_file_cf(
         nint db, nint family, [In] string[] paths, nint count, nint options, out nint error);
@@ -56,7 +68,8 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(C)] public static partial void rocksdb_readoptions_set_fill_cache(nint options, byte value);
     [LibraryImport(C)] public static partial void rocksdb_readoptions_set_read_tier(nint options, int value);
     [LibraryImport(C)]
-    public static partial nint rocksdb_get_pinned_cf(nint db, nint options, nint family, Bytes key, nint keyLength, out nint error);
+    public static partial nint rocksdb_get_pinned_cf(
+        nint db, nint options, nint family, Bytes key, nint keyLength, out nint error);
     [LibraryImport(C)] public static partial byte* rocksdb_pinnableslice_value(nint slice, out nint length);
     [LibraryImport(C)] public static partial void rocksdb_pinnableslice_destroy(nint slice);
     [LibraryImport(C)] public static partial nint rocksdb_create_iterator_cf(nint db, nint options, nint family);

@@ -1,13 +1,14 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The rows that an entry writes, in the order of their keys and in one piece of memory. An entry with many rows has them so: an object for
-/// each would take every node longer than all else about it.
+/// The rows that an entry writes, in the order of their keys and in one piece of memory. An entry with many rows has
+/// them so: an object for each would take every node longer than all else about it.
 /// </summary>
 /// <remarks>Behind the rows stands where each of them ends (32 bits), and how many there are.</remarks>
 internal sealed class RowBlock
 {
-    private const int HeaderBytes = sizeof(int) + sizeof(long) + 1; // How long the key is, when the value ends, and what it is.
+    // How long the key is, when the value ends, and what it is.
+    private const int HeaderBytes = sizeof(int) + sizeof(long) + 1;
 
     private readonly ReadOnlyMemory<byte> _rows;
     private readonly ReadOnlyMemory<byte> _ends;
@@ -25,17 +26,22 @@ internal sealed class RowBlock
             throw new StorageException($"Entry {index} is damaged: its rows are not whole.");
         }
 
-        (_rows, _ends, _version) = (bytes[..(int)rowBytes], bytes[(int)rowBytes..^sizeof(int)], index);
+        _rows = bytes[..(int)rowBytes];
+        _ends = bytes[(int)rowBytes..^sizeof(int)];
+        _version = index;
         if (StartOf(Count) != rowBytes)
         {
-            throw new StorageException($"Entry {index} is damaged: its rows end at byte {StartOf(Count)} of {rowBytes}.");
+            throw new StorageException(
+                $"Entry {index} is damaged: its rows end at byte {StartOf(Count)} of {rowBytes}.");
         }
     }
 
     /// <summary>How many rows there are.</summary>
     public int Count { get; }
 
-    /// <summary>The <see cref="KeyChangeTracker.HashKey"/> of each key, ascending. Most who look for a key need no more.</summary>
+    /// <summary>
+    /// The <see cref="KeyChangeTracker.HashKey"/> of each key, ascending. Most who look for a key need no more.
+    /// </summary>
     public int[] Hashes => field ??= HashAll();
 
     /// <summary>All rows, in the order of their keys, deleted ones too.</summary>
@@ -59,7 +65,8 @@ internal sealed class RowBlock
     {
         var rows = writes.ToArray();
         Array.Sort(rows, static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
-        var (ends, end) = (new int[rows.Length + 1], 0);
+        var ends = new int[rows.Length + 1];
+        var end = 0;
         for (var i = 0; i < rows.Length; i++)
         {
             ends[i] = end += HeaderBytes + rows[i].Key.Length + rows[i].Value.Length;
@@ -96,7 +103,8 @@ internal sealed class RowBlock
     /// <summary>Where the first row at or behind a key is.</summary>
     public int LowerBound(ReadOnlySpan<byte> key, out bool isThere)
     {
-        var (first, last) = (0, Count - 1);
+        var first = 0;
+        var last = Count - 1;
         while (first <= last)
         {
             var middle = (first + last) / 2;
@@ -117,7 +125,8 @@ internal sealed class RowBlock
     /// <summary>Those in a range, without its limit.</summary>
     public IEnumerable<StateRow> Scan(RowRange range)
     {
-        var (first, end) = (LowerBound(range.Start.Span, out _), LowerBound(range.End.Span, out _));
+        var first = LowerBound(range.Start.Span, out _);
+        var end = LowerBound(range.End.Span, out _);
         for (var i = first; i < end; i++)
         {
             yield return this[range.IsReverse ? first + end - 1 - i : i];
@@ -136,5 +145,6 @@ internal sealed class RowBlock
         return hashes;
     }
 
-    private int StartOf(int at) => at == 0 ? 0 : BinaryPrimitives.ReadInt32LittleEndian(_ends.Span[((at - 1) * sizeof(int))..]);
+    private int StartOf(int at) =>
+        at == 0 ? 0 : BinaryPrimitives.ReadInt32LittleEndian(_ends.Span[((at - 1) * sizeof(int))..]);
 }

@@ -1,13 +1,15 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The rows of the state that were read last, as far as their keys are unchanged: what many ask for is found ten times faster than in the
-/// engine. Any thread; a set-associative cache, in which a key takes the place of another when its set is full.
+/// The rows of the state that were read last, as far as their keys are unchanged: what many ask for is found ten times
+/// faster than in the engine. Any thread; a set-associative cache, in which a key takes the place of another when its
+/// set is full.
 /// </summary>
 internal sealed class RowCache(KeyChangeTracker changes)
 {
     private const int Places = 1 << 14;
-    private const int Ways = 16; // With one place for each key, a quarter of the reads of 10,000 keys found another one there.
+    // With one place for each key, a quarter of the reads of 10,000 keys found another one there.
+    private const int Ways = 16;
     private const int RowBytesMax = 1 << 10;
 
     private readonly Row?[] _rows = new Row?[Places];
@@ -31,7 +33,8 @@ internal sealed class RowCache(KeyChangeTracker changes)
         {
             var hash = KeyChangeTracker.HashKey(key);
             var set = SetOf(hash);
-            var place = Find(set, hash) ?? Find(set, hash: 0) ?? set + (Interlocked.Increment(ref _evictions) & (Ways - 1));
+            var place =
+                Find(set, hash) ?? Find(set, hash: 0) ?? set + (Interlocked.Increment(ref _evictions) & (Ways - 1));
             _hashes[place] = hash;
             Volatile.Write(ref _rows[place], new Row(key.ToArray(), found, since));
         }
@@ -40,7 +43,8 @@ internal sealed class RowCache(KeyChangeTracker changes)
     // Its first place.
     private static int SetOf(int hash) => hash % (Places / Ways) * Ways;
 
-    private int? Find(int set, int hash) => _hashes.AsSpan(set, Ways).IndexOf(hash) is >= 0 and var way ? set + way : null;
+    private int? Find(int set, int hash) =>
+        _hashes.AsSpan(set, Ways).IndexOf(hash) is >= 0 and var way ? set + way : null;
 
     private sealed class Row(byte[] key, in ReadResult found, long since)
     {

@@ -8,17 +8,19 @@ namespace KvStore.Storage;
 internal readonly record struct RowRange(
     ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, bool IsReverse = false, int Limit = int.MaxValue)
 {
-    public bool Equals(RowRange other) => Start.Span.SequenceEqual(other.Start.Span) && End.Span.SequenceEqual(other.End.Span)
-        && (IsReverse, Limit) == (other.IsReverse, other.Limit);
+    public bool Equals(RowRange other) =>
+        Start.Span.SequenceEqual(other.Start.Span) && End.Span.SequenceEqual(other.End.Span)
+            && (IsReverse, Limit) == (other.IsReverse, other.Limit);
 
     public override int GetHashCode() => HashCode.Combine(Start.Length, End.Length, IsReverse, Limit);
 
-    public bool Contains(ReadOnlySpan<byte> key) => key.SequenceCompareTo(Start.Span) >= 0 && key.SequenceCompareTo(End.Span) < 0;
+    public bool Contains(ReadOnlySpan<byte> key) =>
+        key.SequenceCompareTo(Start.Span) >= 0 && key.SequenceCompareTo(End.Span) < 0;
 }
 
 /// <summary>
-/// The elements of collections stand among the rows of the state too, under the collection's id. They are behind all keys, since no UTF-8
-/// text begins with this byte.
+/// The elements of collections stand among the rows of the state too, under the collection's id. They are behind all
+/// keys, since no UTF-8 text begins with this byte.
 /// </summary>
 internal static class ElementRow
 {
@@ -39,8 +41,11 @@ internal static class ElementRow
 
     public static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
-    /// <summary>The writes in an entry of the log, without elements: those change with what stands under their key.</summary>
-    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) => entry.Writes.Where(write => !IsElementKey(write.Key.Span));
+    /// <summary>
+    /// The writes in an entry of the log, without elements: those change with what stands under their key.
+    /// </summary>
+    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) =>
+        entry.Writes.Where(write => !IsElementKey(write.Key.Span));
 
     /// <summary>What all elements of a collection begin with.</summary>
     public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..(1 + IdBytes)];

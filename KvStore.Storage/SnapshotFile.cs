@@ -2,14 +2,19 @@ using System.IO.Hashing;
 
 namespace KvStore.Storage;
 
-/// <summary>A backup as a file: each part after its length (32 bits) and its XxHash3 (64 bits), both little-endian.</summary>
+/// <summary>
+/// A backup as a file: each part after its length (32 bits) and its XxHash3 (64 bits), both little-endian.
+/// </summary>
 internal static class SnapshotFile
 {
     private const int HeaderBytes = 12;
 
     /// <summary>Writes a backup.</summary>
-    /// <param name="dutyCycle">Which share of the time it may work: writes go on meanwhile, and would wait for their turn.</param>
-    public static async Task WriteAsync(SnapshotReader backup, Stream file, double dutyCycle, CancellationToken cancellationToken)
+    /// <param name="dutyCycle">
+    /// Which share of the time it may work: writes go on meanwhile, and would wait for their turn.
+    /// </param>
+    public static async Task WriteAsync(
+        SnapshotReader backup, Stream file, double dutyCycle, CancellationToken cancellationToken)
     {
         for (var isLast = false; !isLast;)
         {
@@ -36,9 +41,11 @@ internal static class SnapshotFile
             var length = BinaryPrimitives.ReadInt32LittleEndian(header);
             var bytes = new byte[isWhole && length > 0 && length <= file.Length - file.Position ? length : 0];
             file.ReadExactly(bytes);
-            if (bytes.Length == 0 || XxHash3.HashToUInt64(bytes) != BinaryPrimitives.ReadUInt64LittleEndian(header.AsSpan(4)))
+            if (bytes.Length == 0
+                || XxHash3.HashToUInt64(bytes) != BinaryPrimitives.ReadUInt64LittleEndian(header.AsSpan(4)))
             {
-                throw new StorageException($"This is no snapshot, or it is damaged near byte {file.Position}: take another one.");
+                throw new StorageException(
+                    $"This is no snapshot, or it is damaged near byte {file.Position}: take another one.");
             }
 
             var chunk = SnapshotChunk.Parser.ParseFrom(bytes);

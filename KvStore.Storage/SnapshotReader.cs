@@ -2,7 +2,8 @@ namespace KvStore.Storage;
 
 /// <summary>The state at an index with all that stands with it, in parts: for a follower, or for a file.</summary>
 /// <param name="head">What the first part says beside its rows.</param>
-internal sealed class SnapshotReader(StateView view, SnapshotChunk head, IEnumerable<IdempotencyRow> idempotency, int chunkBytes)
+internal sealed class SnapshotReader(
+    StateView view, SnapshotChunk head, IEnumerable<IdempotencyRow> idempotency, int chunkBytes)
     : IDisposable
 {
     private const int BlockBytes = 64 << 10;
@@ -14,7 +15,8 @@ internal sealed class SnapshotReader(StateView view, SnapshotChunk head, IEnumer
     private int _number;
 
     /// <summary>
-    /// The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of each.
+    /// The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of
+    /// each.
     /// </summary>
     public IStorageView? RawRows { get; init; }
 
@@ -30,7 +32,8 @@ internal sealed class SnapshotReader(StateView view, SnapshotChunk head, IEnumer
     public SnapshotChunk ReadChunk()
     {
         var chunk = _number == 0 ? head : new SnapshotChunk();
-        (chunk.Index, chunk.Number) = (view.Index, _number++);
+        chunk.Index = view.Index;
+        chunk.Number = _number++;
         var bytes = 0;
         for (; bytes < chunkBytes && _idempotency.MoveNext(); bytes += _idempotency.Current.CalculateSize())
         {

@@ -1,8 +1,14 @@
 namespace KvStore.Storage;
 
-/// <summary>A key with its value, the version that wrote it, and when it ends: milliseconds since 1970, 0 for never.</summary>
+/// <summary>
+/// A key with its value, the version that wrote it, and when it ends: milliseconds since 1970, 0 for never.
+/// </summary>
 internal readonly record struct StateRow(
-    ReadOnlyMemory<byte> Key, long Index, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0, DataType Type = DataType.String)
+    ReadOnlyMemory<byte> Key,
+    long Index,
+    ReadOnlyMemory<byte> Value,
+    long ExpiresAtMs = 0,
+    DataType Type = DataType.String)
 {
     /// <summary>On disk version and end stand before the value, big-endian, and what it is.</summary>
     public const int HeaderBytes = (2 * sizeof(long)) + 1;
@@ -17,9 +23,12 @@ internal readonly record struct StateRow(
     /// <summary>Of a change: whether it has none because its time was over.</summary>
     public bool IsExpiration => ExpiresAtMs == ExpiredMs;
 
-    /// <summary>When there is something to delete: all that stands under a key, or fields of a hash; 0 for never.</summary>
+    /// <summary>
+    /// When there is something to delete: all that stands under a key, or fields of a hash; 0 for never.
+    /// </summary>
     public long NextExpiryMs => ElementRow.IsElementKey(Key.Span) ? 0
-        : Type == DataType.Hash && CollectionMetadata.Parser.ParseFrom(Value.Span).NextFieldExpiryMs is > 0 and var nextMs
+        : Type == DataType.Hash
+            && CollectionMetadata.Parser.ParseFrom(Value.Span).NextFieldExpiryMs is > 0 and var nextMs
             && (ExpiresAtMs == 0 || nextMs < ExpiresAtMs) ? nextMs
         : ExpiresAtMs;
 
@@ -48,11 +57,13 @@ internal readonly record struct StateRow(
     }
 
     /// <summary>Where the keys from one on begin on disk: before them stands when values end.</summary>
-    public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) => key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
+    public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>
+        key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
 
     /// <summary>Rows with newer ones in their places, deleted ones too.</summary>
     /// <param name="newer">In the same order.</param>
-    public static IEnumerable<StateRow> Merge(IEnumerable<StateRow> newer, IEnumerable<StateRow> older, bool isReverse = false)
+    public static IEnumerable<StateRow> Merge(
+        IEnumerable<StateRow> newer, IEnumerable<StateRow> older, bool isReverse = false)
     {
         using var next = newer.GetEnumerator();
         var isMore = next.MoveNext();
@@ -79,18 +90,22 @@ internal readonly record struct StateRow(
     }
 
     /// <summary>The same for several, of which each has newer rows than those before it.</summary>
-    public static IEnumerable<StateRow> Merge(ReadOnlySpan<IEnumerable<StateRow>> rows, bool isReverse = false) => rows switch
-    {
-        [] => [],
-        [var only] => only,
-        _ => Merge(Merge(rows[(rows.Length / 2)..], isReverse), Merge(rows[..(rows.Length / 2)], isReverse), isReverse),
-    };
+    public static IEnumerable<StateRow> Merge(ReadOnlySpan<IEnumerable<StateRow>> rows, bool isReverse = false) =>
+        rows switch
+        {
+            [] => [],
+            [var only] => only,
+            _ => Merge(
+                Merge(rows[(rows.Length / 2)..], isReverse), Merge(rows[..(rows.Length / 2)], isReverse), isReverse),
+        };
 
     public static int Compare(StateRow a, StateRow b) => a.Key.Span.SequenceCompareTo(b.Key.Span);
 }
 
 /// <summary>Everything that a node shows, as of one instant; any one thread may read it.</summary>
-/// <param name="newer">The entries that are newer than the state, in the order of the log. Who reads first sorts them.</param>
+/// <param name="newer">
+/// The entries that are newer than the state, in the order of the log. Who reads first sorts them.
+/// </param>
 internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : IDisposable
 {
     /// <summary>Up to here everything is in the view; it may show single entries above.</summary>
@@ -103,8 +118,8 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : 
     public LogPosition Token => Terms.PositionAt(Newer.Select(row => row.Index).Append(Index).Max());
 
     /// <summary>
-    /// Values that ended until then are not shown, in milliseconds since 1970; 0 for what the log says, which is the same on all
-    /// nodes.
+    /// Values that ended until then are not shown, in milliseconds since 1970; 0 for what the log says, which is the
+    /// same on all nodes.
     /// </summary>
     public long NowMs { get; init; }
 
@@ -120,19 +135,26 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> newer) : 
     /// <summary>The keys, in the order of their bytes. Whoever asks again ends the reading before.</summary>
     /// <param name="from">Only this key and those behind it.</param>
     public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> from = default) =>
-        AllRows(from).TakeWhile(row => !ElementRow.IsElementKey(row.Key.Span)).Where(row => KeyFilter?.Invoke(row.Key) != false);
+        AllRows(from)
+            .TakeWhile(row => !ElementRow.IsElementKey(row.Key.Span))
+            .Where(row => KeyFilter?.Invoke(row.Key) != false);
 
     /// <summary>The same, and behind them the elements of all collections.</summary>
     public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default)
     {
         var first = StateRow.GetSeekKey(from);
         var next = Newer.FindIndex(row => row.Key.Span.SequenceCompareTo(first.Span) >= 0);
-        return StateRow.Merge(next < 0 ? [] : Newer[next..], state.Rows(first).Select(row => StateRow.Decode(row.Key, row.Value)))
-            .Where(row => (row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs) && (Dropped.Count == 0 || !Dropped.Contains(IdOf(row))));
+        return StateRow.Merge(
+            next < 0 ? [] : Newer[next..], state.Rows(first).Select(row => StateRow.Decode(row.Key, row.Value)))
+            .Where(row =>
+                (row.ExpiresAtMs == 0 || row.ExpiresAtMs > NowMs)
+                && (Dropped.Count == 0 || !Dropped.Contains(IdOf(row))));
     }
 
     public void Dispose() => state.Dispose();
 
     private static ByteString IdOf(StateRow row) =>
-        ElementRow.IsElementKey(row.Key.Span) ? UnsafeByteOperations.UnsafeWrap(row.Key.Slice(1, ElementRow.IdBytes)) : ByteString.Empty;
+        ElementRow.IsElementKey(row.Key.Span)
+            ? UnsafeByteOperations.UnsafeWrap(row.Key.Slice(1, ElementRow.IdBytes))
+            : ByteString.Empty;
 }

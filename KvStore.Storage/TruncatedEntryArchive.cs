@@ -3,7 +3,9 @@ using System.Text.Unicode;
 
 namespace KvStore.Storage;
 
-/// <summary>The folder <c>cut</c>: writes that this node had in its log and a new leader did not, as lines of JSON.</summary>
+/// <summary>
+/// The folder <c>cut</c>: writes that this node had in its log and a new leader did not, as lines of JSON.
+/// </summary>
 internal sealed class TruncatedEntryArchive(string directory)
 {
     private const int MaxFiles = 20;
@@ -37,7 +39,9 @@ internal sealed class TruncatedEntryArchive(string directory)
     {
         // Of a collection that is gone the name is not known.
         var isElement = ElementRow.IsElementKey(write.Key.Span);
-        var key = isElement ? collections.GetValueOrDefault(ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes))) : write.Key;
+        var key = isElement
+            ? collections.GetValueOrDefault(ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes)))
+            : write.Key;
         var line = new JsonObject { ["version"] = write.Index, ["term"] = write.Term, ["key"] = key?.ToStringUtf8() };
         if (isElement)
         {
@@ -62,7 +66,9 @@ internal sealed class TruncatedEntryArchive(string directory)
         void Add(string name, ReadOnlySpan<byte> bytes)
         {
             var isText = Utf8.IsValid(bytes);
-            line[isText ? name : $"{name}_base64"] = isText ? Encoding.UTF8.GetString(bytes) : Convert.ToBase64String(bytes);
+            line[isText ? name : $"{name}_base64"] = isText
+                ? Encoding.UTF8.GetString(bytes)
+                : Convert.ToBase64String(bytes);
         }
     }
 }

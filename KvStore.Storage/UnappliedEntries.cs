@@ -1,8 +1,8 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The entries above *applied*, in the order of the log and by key. The loop changes them; any thread reads the newest version
-/// of a key that is shown, without a lock.
+/// The entries above *applied*, in the order of the log and by key. The loop changes them; any thread reads the newest
+/// version of a key that is shown, without a lock.
 /// </summary>
 /// <param name="after">It begins empty, behind this index.</param>
 internal sealed class UnappliedEntries(long after)
@@ -43,7 +43,8 @@ internal sealed class UnappliedEntries(long after)
             }
 
             var older = _newest[write.Entry.Key];
-            (write.Older, older.Newer) = (older, write);
+            write.Older = older;
+            older.Newer = write;
             _newest[write.Entry.Key] = write;
         }
     }
@@ -73,10 +74,12 @@ internal sealed class UnappliedEntries(long after)
         var hash = blocks.Length == 0 ? 0 : KeyChangeTracker.HashKey(key);
         for (var i = blocks.Length - 1; i >= 0 && !(blocks[i].Entry.Index < version?.Entry.Index); i--)
         {
-            if ((includeHidden || blocks[i].VisibleSequence != Hidden) && Array.BinarySearch(blocks[i].Entry.Block!.Hashes, hash) >= 0
+            if ((includeHidden || blocks[i].VisibleSequence != Hidden)
+                && Array.BinarySearch(blocks[i].Entry.Block!.Hashes, hash) >= 0
                 && blocks[i].Entry.FindWrite(key) is { } write)
             {
-                return write.Index > AppliedIndex ? write : null; // Something newer may have left before it was looked for.
+                // Something newer may have left before it was looked for.
+                return write.Index > AppliedIndex ? write : null;
             }
         }
 
@@ -84,19 +87,22 @@ internal sealed class UnappliedEntries(long after)
     }
 
     /// <summary>
-    /// The elements in a range as far as they are here, deleted ones too; any thread. What leaves meanwhile is in the state by then: read
-    /// that afterwards.
+    /// The elements in a range as far as they are here, deleted ones too; any thread. What leaves meanwhile is in the
+    /// state by then: read that afterwards.
     /// </summary>
     /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
     public IEnumerable<StateRow> Scan(in RowRange range, bool includeHidden)
     {
-        var (blocks, left) = (_blocks, range.Limit); // Without those that are deleted.
+        var blocks = _blocks;
+        var left = range.Limit; // Without those that are deleted.
         var found = _elements.GetKeys(range).Select(key => Find(key.Span, includeHidden)).OfType<Entry>()
             .TakeWhile(entry => left > 0 && (entry.IsDelete || left-- > 0)).Select(StateRow.FromWrite).ToList();
         return Merge(blocks, found, range, includeHidden);
     }
 
-    /// <summary>The keys from one on, as far as they are here, deleted ones too, in the order of their bytes; any thread.</summary>
+    /// <summary>
+    /// The keys from one on, as far as they are here, deleted ones too, in the order of their bytes; any thread.
+    /// </summary>
     /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
     public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool includeHidden)
     {
@@ -108,11 +114,14 @@ internal sealed class UnappliedEntries(long after)
         return Merge(blocks, found, new RowRange(from, new[] { ElementRow.Marker }), includeHidden);
     }
 
-    /// <summary>The entries that are here now, in the order of the log. They are copied at once, and chosen by who reads them.</summary>
+    /// <summary>
+    /// The entries that are here now, in the order of the log. They are copied at once, and chosen by who reads them.
+    /// </summary>
     /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
     public IEnumerable<Entry> Copy(bool includeHidden)
     {
-        var (all, shown) = (_byIndex.ToArray(), _visibleCount);
+        var all = _byIndex.ToArray();
+        var shown = _visibleCount;
         return all.Where(version => includeHidden || version.VisibleSequence <= shown).Select(version => version.Entry);
     }
 
@@ -120,7 +129,8 @@ internal sealed class UnappliedEntries(long after)
     /// <param name="entries">In the order of the log.</param>
     public static IEnumerable<StateRow> Merge(IEnumerable<Entry> entries)
     {
-        var (runs, writes) = (new List<IEnumerable<StateRow>>(), new List<Entry>());
+        var runs = new List<IEnumerable<StateRow>>();
+        var writes = new List<Entry>();
         foreach (var entry in entries)
         {
             if (entry.Block is { } block)
@@ -155,20 +165,26 @@ internal sealed class UnappliedEntries(long after)
 
     private static IEnumerable<StateRow> Sort(List<Entry> writes)
     {
-        writes.Sort(static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var order ? order : a.Index.CompareTo(b.Index));
-        return writes.Where((write, at) => at == writes.Count - 1 || !write.Key.Span.SequenceEqual(writes[at + 1].Key.Span)).Select(StateRow.FromWrite);
+        writes.Sort(static (a, b) =>
+            a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var order ? order : a.Index.CompareTo(b.Index));
+        return writes
+            .Where((write, at) => at == writes.Count - 1 || !write.Key.Span.SequenceEqual(writes[at + 1].Key.Span))
+            .Select(StateRow.FromWrite);
     }
 
-    // What was found by its key is the newest of its row. And what is in the state by now, something newer there may have replaced.
+    // What was found by its key is the newest of its row. And what is in the state by now, something newer there may
+    // have replaced.
     private IEnumerable<StateRow> Merge(Version[] blocks, List<StateRow> found, RowRange range, bool includeHidden)
     {
         var applied = AppliedIndex;
-        var rows = blocks.Where(block => block.Entry.Index > applied && (includeHidden || block.VisibleSequence != Hidden))
+        var rows = blocks.Where(block =>
+            block.Entry.Index > applied && (includeHidden || block.VisibleSequence != Hidden))
             .Select(block => block.Entry.Block!.Scan(range));
         return StateRow.Merge([.. rows, found], range.IsReverse);
     }
 
-    private Version? Find(long index) => index >= _firstIndex && index <= LastIndex ? _byIndex[(int)(index - _firstIndex)] : null;
+    private Version? Find(long index) =>
+        index >= _firstIndex && index <= LastIndex ? _byIndex[(int)(index - _firstIndex)] : null;
 
     private List<Version> Remove(int start, int count)
     {
@@ -209,7 +225,8 @@ internal sealed class UnappliedEntries(long after)
 
         public Version(Entry entry, Version? whole = null)
         {
-            (Entry, _whole) = (entry, whole ?? this);
+            Entry = entry;
+            _whole = whole ?? this;
             Writes = entry.IsConfig || entry.Block is not null ? []
                 : entry.Mutations.Count == 0 ? [this]
                 : [.. entry.Mutations.Select(part => new Version(part, this))];
@@ -221,7 +238,11 @@ internal sealed class UnappliedEntries(long after)
         public Version[] Writes { get; }
 
         /// <summary>How many were shown before, and itself; <see cref="Hidden"/> when nobody sees it yet.</summary>
-        public long VisibleSequence { get => Volatile.Read(ref _whole._shownAs); set => Volatile.Write(ref _shownAs, value); }
+        public long VisibleSequence
+        {
+            get => Volatile.Read(ref _whole._shownAs);
+            set => Volatile.Write(ref _shownAs, value);
+        }
 
         public Version? Older { get => _older; set => _older = value; }
 

@@ -11,7 +11,10 @@ internal static class ChildProcess
     /// <param name="folder">Its working folder; this process's when null.</param>
     /// <exception cref="TimeoutException">It took longer, and was killed.</exception>
     public static async Task<ProcessResult> RunAsync(
-        string program, IEnumerable<string> arguments, TimeSpan timeout, IReadOnlyDictionary<string, string>? environment = null,
+        string program,
+        IEnumerable<string> arguments,
+        TimeSpan timeout,
+        IReadOnlyDictionary<string, string>? environment = null,
         string? folder = null)
     {
         var start = new ProcessStartInfo(program, arguments)
@@ -22,7 +25,9 @@ internal static class ChildProcess
             WorkingDirectory = folder ?? "",
         };
         // `dotnet test` tells its children which MSBuild to use; what is run here finds its own.
-        foreach (var name in start.Environment.Keys.Where(name => name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase)).ToList())
+        foreach (var name in start.Environment.Keys
+            .Where(name => name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase))
+            .ToList())
         {
             start.Environment.Remove(name);
         }
@@ -32,7 +37,8 @@ internal static class ChildProcess
             start.Environment[name] = value;
         }
 
-        var (output, error) = (new StringBuilder(), new StringBuilder());
+        var output = new StringBuilder();
+        var error = new StringBuilder();
         using var process = new Process { StartInfo = start };
         process.OutputDataReceived += (_, line) => Append(output, line.Data);
         process.ErrorDataReceived += (_, line) => Append(error, line.Data);

@@ -9,8 +9,8 @@ using Xunit.Sdk;
 namespace KvStore.Tests;
 
 /// <summary>
-/// Runs the collections of real clusters at the same time, once all other tests are done: they need a machine that does not compute, and
-/// mostly wait for elections themselves. xunit alone would run them one after another.
+/// Runs the collections of real clusters at the same time, once all other tests are done: they need a machine that does
+/// not compute, and mostly wait for elections themselves. xunit alone would run them one after another.
 /// </summary>
 public sealed class ClusterTestFramework(IMessageSink messages) : XunitTestFramework(messages)
 {
@@ -23,24 +23,33 @@ public sealed class ClusterTestFramework(IMessageSink messages) : XunitTestFrame
         : XunitTestFrameworkExecutor(name, sources, messages)
     {
         protected override async void RunTestCases(
-            IEnumerable<IXunitTestCase> testCases, IMessageSink executionMessageSink, ITestFrameworkExecutionOptions executionOptions)
+            IEnumerable<IXunitTestCase> testCases,
+            IMessageSink executionMessageSink,
+            ITestFrameworkExecutionOptions executionOptions)
         {
-            using var runner = new Runner(TestAssembly, testCases, DiagnosticMessageSink, executionMessageSink, executionOptions);
+            using var runner =
+                new Runner(TestAssembly, testCases, DiagnosticMessageSink, executionMessageSink, executionOptions);
             await runner.RunAsync();
         }
     }
 
     private sealed class Runner(
-        ITestAssembly assembly, IEnumerable<IXunitTestCase> cases, IMessageSink messages, IMessageSink results, ITestFrameworkExecutionOptions options)
+        ITestAssembly assembly,
+        IEnumerable<IXunitTestCase> cases,
+        IMessageSink messages,
+        IMessageSink results,
+        ITestFrameworkExecutionOptions options)
         : XunitTestAssemblyRunner(assembly, cases, messages, results, options)
     {
         protected override async Task<RunSummary> RunTestCollectionsAsync(
             IMessageBus messageBus, CancellationTokenSource cancellationTokenSource)
         {
-            var all = TestCases.ToLookup(test => Waiting.Contains(test.TestMethod.TestClass.TestCollection.DisplayName));
+            var all = TestCases.ToLookup(test =>
+                Waiting.Contains(test.TestMethod.TestClass.TestCollection.DisplayName));
             TestCases = all[false];
             var total = await base.RunTestCollectionsAsync(messageBus, cancellationTokenSource);
-            var clusters = all[true].GroupBy(test => test.TestMethod.TestClass.TestCollection, TestCollectionComparer.Instance);
+            var clusters =
+                all[true].GroupBy(test => test.TestMethod.TestClass.TestCollection, TestCollectionComparer.Instance);
             foreach (var summary in await Task.WhenAll(clusters.Select(collection => Task.Run(
                 () => RunTestCollectionAsync(messageBus, collection.Key, collection, cancellationTokenSource)))))
             {

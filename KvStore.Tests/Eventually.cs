@@ -2,7 +2,9 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests;
 
-/// <summary>Waits for conditions that nothing announces, up to a deadline that is far beyond what any machine needs.</summary>
+/// <summary>
+/// Waits for conditions that nothing announces, up to a deadline that is far beyond what any machine needs.
+/// </summary>
 internal static class Eventually
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
@@ -33,7 +35,8 @@ internal static class Eventually
             fault => fault.Length == 0, fault => fault, "success");
         return result!;
 
-        static bool IsOfStore(Exception? e) => e is RedisException or RedisCommandException or RedisTimeoutException or HttpRequestException;
+        static bool IsOfStore(Exception? e) =>
+            e is RedisException or RedisCommandException or RedisTimeoutException or HttpRequestException;
     }
 
     /// <inheritdoc cref="SucceedsAsync{T}"/>
@@ -50,7 +53,8 @@ internal static class Eventually
     /// <param name="description">What is waited for.</param>
     /// <returns>What was seen last, which is right.</returns>
     /// <exception cref="TimeoutException">It was not by the deadline.</exception>
-    public static async Task<T> WaitForAsync<T>(Func<Task<T>> observe, Func<T, bool> isExpected, Func<T, string> describe, string description)
+    public static async Task<T> WaitForAsync<T>(
+        Func<Task<T>> observe, Func<T, bool> isExpected, Func<T, string> describe, string description)
     {
         using var deadline = new CancellationTokenSource(Deadline);
         while (true)

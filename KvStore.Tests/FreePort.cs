@@ -4,13 +4,14 @@ using System.Net.Sockets;
 namespace KvStore.Tests;
 
 /// <summary>
-/// Ports for the nodes of tests, each given once. Port 0 would come from the range that also serves outgoing connections and
-/// everybody else's port 0: what a stopped node leaves could go to a node of another test, and the leader that looks for
-/// the stopped one would find that.
+/// Ports for the nodes of tests, each given once. Port 0 would come from the range that also serves outgoing
+/// connections and everybody else's port 0: what a stopped node leaves could go to a node of another test, and the
+/// leader that looks for the stopped one would find that.
 /// </summary>
 internal static class FreePort
 {
-    // Below what operating systems give away (Linux from 32768 on) and what the application's own tests take (from 15000 on).
+    // Below what operating systems give away (Linux from 32768 on) and what the application's own tests take (from
+    // 15000 on).
     private const int First = 9_000;
     private const int Count = 6_000;
 
@@ -40,7 +41,8 @@ internal static class FreePort
             socket.Listen();
             return true;
         }
-        catch (SocketException e) when (e.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied)
+        catch (SocketException e)
+            when (e.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied)
         {
             return false; // Windows keeps some ports to itself.
         }

@@ -7,7 +7,8 @@ internal static class NetworkFailure
 {
     /// <summary>Whether an exception says that, and nothing worse.</summary>
     /// <remarks>
-    /// <see cref="HttpClient"/> throws a bare <see cref="SocketException"/> for a connection that is reset as soon as it is made.
+    /// <see cref="HttpClient"/> throws a bare <see cref="SocketException"/> for a connection that is reset as soon as
+    /// it is made.
     /// </remarks>
     public static bool Matches(Exception e) =>
         e is HttpRequestException or SocketException or IOException or OperationCanceledException or TimeoutException;

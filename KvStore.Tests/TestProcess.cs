@@ -8,8 +8,8 @@ internal static class TestProcess
     private const int ThreadsMin = 32;
 
     /// <summary>
-    /// Many nodes run in this one process, beside tests that compute: with as few pool threads as there are processors, a node
-    /// would wait seconds for one, and look dead.
+    /// Many nodes run in this one process, beside tests that compute: with as few pool threads as there are processors,
+    /// a node would wait seconds for one, and look dead.
     /// </summary>
     [ModuleInitializer]
     public static void Prepare() => ThreadPool.SetMinThreads(ThreadsMin, ThreadsMin);

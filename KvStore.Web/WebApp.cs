@@ -12,8 +12,12 @@ internal static partial class WebApp
     /// <summary>Where it listens when nothing is configured.</summary>
     public const int DefaultPort = 8010;
 
-    /// <summary>Builds the application that the environment, or <paramref name="args"/> (such as <c>--NODES=…</c>), describes.</summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A variable has a value that is not allowed.</exception>
+    /// <summary>
+    /// Builds the application that the environment, or <paramref name="args"/> (such as <c>--NODES=…</c>), describes.
+    /// </summary>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
+    /// A variable has a value that is not allowed.
+    /// </exception>
     public static WebApplication Build(string[] args)
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions
@@ -39,8 +43,9 @@ internal static partial class WebApp
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
         builder.Services.AddRazorComponents().AddInteractiveServerComponents();
 
-        // One call, one answer: who looks at the page wants to see a failure and not its third repetition. Each call names its trace
-        // itself. Where a node sends a client on to is meant for browsers; this page may reach the same node elsewhere.
+        // One call, one answer: who looks at the page wants to see a failure and not its third repetition. Each call
+        // names its trace itself. Where a node sends a client on to is meant for browsers; this page may reach the same
+        // node elsewhere.
         builder.Services.AddHttpClient(NodeClient.HttpClientName, client => client.DefaultRequestHeaders.Authorization =
                 options.ClusterSecret is { } secret ? new AuthenticationHeaderValue("Bearer", secret) : null)
             .WithoutResilience().RemoveAllLoggers()
@@ -52,7 +57,8 @@ internal static partial class WebApp
                     ConnectCallback = options.Certificates is { } certificates ? certificates.ConnectAsync : null,
                 });
 
-        // What is protected is a live connection, which ends with the process. A browser may still bring what earlier keys have protected.
+        // What is protected is a live connection, which ends with the process. A browser may still bring what earlier
+        // keys have protected.
         builder.Services.AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Logging.AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
         builder.Logging.AddFilter("Microsoft.AspNetCore.Antiforgery", LogLevel.None);
@@ -72,7 +78,8 @@ internal static partial class WebApp
         app.Use(app.Services.GetRequiredService<LoginMiddleware>().GuardAsync);
         app.MapDefaultEndpoints();
         app.MapStaticAssets();
-        app.MapRazorComponents<App>().AddInteractiveServerRenderMode().DisableAntiforgery(); // There is no form that the browser posts.
+        // There is no form that the browser posts.
+        app.MapRazorComponents<App>().AddInteractiveServerRenderMode().DisableAntiforgery();
         if (!options.IsTokenGiven)
         {
             app.Lifetime.ApplicationStarted.Register(

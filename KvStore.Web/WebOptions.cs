@@ -12,15 +12,23 @@ namespace KvStore.Web;
 /// <param name="IsTokenGiven">Whether somebody has set the token, so that it needs not be printed.</param>
 /// <param name="AspireDashboard">Where a browser finds Aspire's dashboard; null for no links to it.</param>
 internal sealed record WebOptions(
-    IReadOnlyList<NodeView> Nodes, string? ClusterSecret, Certificates? Certificates, string Token, bool IsTokenGiven, Uri? AspireDashboard)
+    IReadOnlyList<NodeView> Nodes,
+    string? ClusterSecret,
+    Certificates? Certificates,
+    string Token,
+    bool IsTokenGiven,
+    Uri? AspireDashboard)
 {
     private const int TokenLengthMin = 8;
 
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">One message per variable that is wrong.</exception>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
+    /// One message per variable that is wrong.
+    /// </exception>
     public static WebOptions Read(IConfiguration configuration)
     {
         var variables = new SettingsReader(configuration);
-        var nodes = variables.GetNodes().Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "It was not asked yet."));
+        var nodes = variables.GetNodes()
+            .Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "It was not asked yet."));
         var token = variables.GetString("WEB_TOKEN");
         if (token is { Length: < TokenLengthMin })
         {
@@ -28,8 +36,12 @@ internal sealed record WebOptions(
         }
 
         var options = new WebOptions(
-            [.. nodes], variables.GetClusterSecret(), Certificates.FromEnvironment(variables, TimeProvider.System),
-            token ?? RandomNumberGenerator.GetHexString(32), token is not null, variables.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
+            [.. nodes],
+            variables.GetClusterSecret(),
+            Certificates.FromEnvironment(variables, TimeProvider.System),
+            token ?? RandomNumberGenerator.GetHexString(32),
+            token is not null,
+            variables.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
         variables.ThrowIfInvalid();
         return options;
     }

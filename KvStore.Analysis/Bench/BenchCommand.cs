@@ -10,11 +10,13 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
     private const int Rounds = 5;
     private const int FillConnections = 64;
 
-    public override async Task<int> ExecuteAsync(CommandContext context, BenchSettings settings, CancellationToken cancellationToken)
+    public override async Task<int> ExecuteAsync(
+        CommandContext context, BenchSettings settings, CancellationToken cancellationToken)
     {
         if (new DriveInfo(Path.GetTempPath()).DriveFormat == "tmpfs")
         {
-            console.WriteLine($"{Path.GetTempPath()} is in memory, where an fsync costs nothing. Name a folder on a disk: TMPDIR=…");
+            console.WriteLine(
+                $"{Path.GetTempPath()} is in memory, where an fsync costs nothing. Name a folder on a disk: TMPDIR=…");
         }
 
         var stores = new List<LocalCluster>();
@@ -28,8 +30,10 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
                 console.WriteLine($"{store.Name}: writing {settings.Keys:N0} keys first");
                 if (settings.CatchUp)
                 {
-                    var took = await store.CatchUpAsync(() => Fill(store, settings, cancellationToken), cancellationToken);
-                    console.WriteLine($"{store.Name}: a follower without them has them {took.TotalSeconds:0.0} s after its start");
+                    var took = await store.CatchUpAsync(
+                        () => Fill(store, settings, cancellationToken), cancellationToken);
+                    console.WriteLine(
+                        $"{store.Name}: a follower without them has them {took.TotalSeconds:0.0} s after its start");
                 }
                 else
                 {
@@ -59,7 +63,8 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
     private static void Fill(LocalCluster store, BenchSettings settings, CancellationToken cancellationToken)
     {
         var writer = Contenders(store, reads: false, settings.ValueBytes).First();
-        Measurement.Take(writer, FillConnections, Enumerable.Range(0, settings.Keys), TimeSpan.MaxValue, cancellationToken);
+        Measurement.Take(
+            writer, FillConnections, Enumerable.Range(0, settings.Keys), TimeSpan.MaxValue, cancellationToken);
     }
 
     private void Compete(List<LocalCluster> stores, BenchSettings settings, CancellationToken cancellationToken)
@@ -86,28 +91,39 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             }
             else if (stores.All(store => store.Name != name)) // Valkey may be installed under both names.
             {
-                stores.Add(program == "etcd" ? new EtcdCluster(name, followers) : new RedisReplicationGroup(program, name, followers));
+                stores.Add(
+                    program == "etcd"
+                        ? new EtcdCluster(name, followers)
+                        : new RedisReplicationGroup(program, name, followers));
             }
         }
     }
 
     // The results of each number of connections.
-    private List<List<BenchResult>> Measure(List<BenchTarget> contenders, BenchSettings settings, CancellationToken cancellationToken)
+    private List<List<BenchResult>> Measure(
+        List<BenchTarget> contenders, BenchSettings settings, CancellationToken cancellationToken)
     {
-        Round(0, settings.Connections.Max()); // Code is compiled in its last form only after a while: this one does not count.
+        // Code is compiled in its last form only after a while: this one does not count.
+        Round(0, settings.Connections.Max());
         var what = $"{(settings.Reads ? "Reads" : "Writes")} of {settings.ValueBytes:N0} bytes; "
             + $"followers: {contenders[0].Store.Nodes.Count - 1}; rounds: {Rounds} of {settings.Seconds} s";
         return [.. settings.Connections.Select(connections =>
         {
             var rounds = Enumerable.Range(1, Rounds).Select(number => Round(number, connections)).ToList();
-            var results = contenders.Select((contender, i) => new BenchResult(contender.Name, rounds.ConvertAll(turns => turns[i]))).ToList();
+            var results = contenders
+                .Select((contender, i) => new BenchResult(contender.Name, rounds.ConvertAll(turns => turns[i])))
+                .ToList();
             BenchTables.Write(console, $"{what}; connections: {connections}", results);
             return results;
         })];
 
         // The same keys for every contender of a round.
         List<Measurement> Round(int number, int connections) => contenders.ConvertAll(contender => Measurement.Take(
-            contender, connections, RandomKeys(number, settings.Keys), TimeSpan.FromSeconds(settings.Seconds), cancellationToken));
+            contender,
+            connections,
+            RandomKeys(number, settings.Keys),
+            TimeSpan.FromSeconds(settings.Seconds),
+            cancellationToken));
     }
 
     private static IEnumerable<BenchTarget> Contenders(LocalCluster store, bool reads, int valueBytes)
@@ -120,13 +136,15 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
             yield break;
         }
 
-        yield return new("KvStore, RESP", store, kvStore.RedisAddress, reads ? waiting : RedisProtocol.Writes(0, valueBytes));
+        yield return new(
+            "KvStore, RESP", store, kvStore.RedisAddress, reads ? waiting : RedisProtocol.Writes(0, valueBytes));
         if (!reads)
         {
             yield return new("KvStore, RESP with WAIT", store, kvStore.RedisAddress, waiting);
         }
 
-        yield return new("KvStore, HTTP", store, store.Nodes[0], reads ? HttpProtocol.Reads() : HttpProtocol.Writes(valueBytes));
+        yield return new(
+            "KvStore, HTTP", store, store.Nodes[0], reads ? HttpProtocol.Reads() : HttpProtocol.Writes(valueBytes));
     }
 
     private static IEnumerable<int> RandomKeys(int seed, int count)

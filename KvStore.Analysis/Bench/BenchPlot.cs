@@ -13,11 +13,18 @@ internal static class BenchPlot
     private const int HeightPx = 600;
     private const int DashedWidth = 2;
 
-    private static readonly double[] TicksMs = [0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
+    private static readonly double[] TicksMs =
+        [0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
 
     // Those that are told apart by the colour-blind too.
     private static readonly Color[] Colours =
-        [.. new[] { "#d55e00", "#cc79a7", "#8a8a8a", "#0072b2", "#56b4e9", "#009e73" }.Select(colour => Color.FromHex(colour))];
+        [
+            .. new[]
+            {
+                "#d55e00", "#cc79a7", "#8a8a8a", "#0072b2", "#56b4e9",
+                "#009e73"
+            }.Select(colour => Color.FromHex(colour))
+        ];
 
     /// <param name="all">The results of each number of connections, with all followers.</param>
     /// <param name="oneKilled">The same with a follower less.</param>
@@ -39,8 +46,10 @@ internal static class BenchPlot
             AddLines(plot, oneKilled, latencyMs, isSolid: false);
             AddLines(plot, all, latencyMs, isSolid: true);
             var shown = all.Concat(oneKilled).SelectMany(results => results).ToList();
-            plot.Axes.Bottom.TickGenerator = new NumericAutomatic { LabelFormatter = value => Text(value), MinimumTickSpacing = 70 };
-            plot.Axes.Left.TickGenerator = new NumericManual([.. TicksMs.Select(Math.Log10)], [.. TicksMs.Select(Text)]);
+            plot.Axes.Bottom.TickGenerator =
+                new NumericAutomatic { LabelFormatter = value => Text(value), MinimumTickSpacing = 70 };
+            plot.Axes.Left.TickGenerator =
+                new NumericManual([.. TicksMs.Select(Math.Log10)], [.. TicksMs.Select(Text)]);
             plot.Axes.SetLimits(
                 0, shown.Max(result => result.Median(turn => turn.PerSecond)) * 1.05,
                 Math.Log10(shown.Min(result => result.Median(turn => turn.MedianMs)) / 1.3),
@@ -48,14 +57,16 @@ internal static class BenchPlot
             plot.Font.Set("DejaVu Sans");
             plot.Axes.Right.MinimumSize = 30; // The last number below the axis needs it.
             plot.Legend.SymbolWidth = 36;
-            plot.Legend.FontSize = plot.Axes.Bottom.TickLabelStyle.FontSize = plot.Axes.Left.TickLabelStyle.FontSize = 15;
+            plot.Legend.FontSize =
+                plot.Axes.Bottom.TickLabelStyle.FontSize = plot.Axes.Left.TickLabelStyle.FontSize = 15;
             plot.Title(title, size: 18);
             plot.XLabel($"{operation}s a second, with {string.Join(", ", settings.Connections)} connections", size: 16);
             plot.YLabel("milliseconds", size: 16);
         }
     }
 
-    private static void AddLines(Plot plot, List<List<BenchResult>> results, Func<Measurement, double> latencyMs, bool isSolid)
+    private static void AddLines(
+        Plot plot, List<List<BenchResult>> results, Func<Measurement, double> latencyMs, bool isSolid)
     {
         foreach (var (i, contender) in results[0].Index())
         {
@@ -63,7 +74,8 @@ internal static class BenchPlot
                 results.ConvertAll(row => row[i].Median(turn => turn.PerSecond)),
                 results.ConvertAll(row => Math.Log10(row[i].Median(latencyMs))),
                 Colours[i]);
-            (line.LineWidth, line.MarkerSize) = (isSolid ? 2.5f : DashedWidth, isSolid ? 8 : 6);
+            line.LineWidth = isSolid ? 2.5f : DashedWidth;
+            line.MarkerSize = isSolid ? 8 : 6;
             line.LegendText = isSolid ? contender.Name : "";
         }
     }

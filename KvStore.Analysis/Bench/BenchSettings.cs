@@ -22,7 +22,8 @@ internal sealed class BenchSettings : CommandSettings
     public bool Alone { get; init; }
 
     [CommandOption("--connections <COUNT>")]
-    [Description("Connections, each with one request at a time (1, 50 and 200). Given more than once, each count is measured.")]
+    [Description(
+        "Connections, each with one request at a time (1, 50 and 200). Given more than once, each count is measured.")]
     public int[] Connections { get; init; } = [1, 50, 200];
 
     [CommandOption("--seconds <SECONDS>")]
@@ -38,7 +39,8 @@ internal sealed class BenchSettings : CommandSettings
     public int ValueBytes { get; init; } = 100;
 
     [CommandOption("--followers <COUNT>")]
-    [Description("Followers of each store (5), from 2 to 8. So many confirm a write that they and the leader are a majority.")]
+    [Description(
+        "Followers of each store (5), from 2 to 8. So many confirm a write that they and the leader are a majority.")]
     public int Followers { get; init; } = 5;
 
     [CommandOption("--plot <FILE.svg>")]
@@ -46,15 +48,19 @@ internal sealed class BenchSettings : CommandSettings
     public string? Plot { get; init; }
 
     public override ValidationResult Validate() =>
-        Connections.Min() < 1 || Connections.Max() > 10_000 ? ValidationResult.Error("--connections must be from 1 to 10000.")
-        : Seconds is not (> 0 and <= 86_400) ? ValidationResult.Error("--seconds must be more than 0, and at most 86400.")
+        Connections.Min() < 1 || Connections.Max() > 10_000
+            ? ValidationResult.Error("--connections must be from 1 to 10000.")
+        : Seconds is not (> 0 and <= 86_400)
+            ? ValidationResult.Error("--seconds must be more than 0, and at most 86400.")
         : Keys is < 1 or > 100_000_000 ? ValidationResult.Error("--keys must be from 1 to 100000000.")
         : ValueBytes is < 1 or > 1 << 20 ? ValidationResult.Error("--value-bytes must be from 1 to 1048576.")
         : (long)Keys * ValueBytes > BytesMax ? ValidationResult.Error(
             $"--keys times --value-bytes must be at most {BytesMax}, since each node holds them all: take fewer keys.")
         : Followers is < 2 or > 8 ? ValidationResult.Error("--followers must be from 2 to 8.")
-        : CatchUp && (Reads || Plot is not null) ? ValidationResult.Error("--catch-up goes with neither --reads nor --plot.")
-        : Plot is not null && !Plot.EndsWith(".svg", StringComparison.Ordinal) ? ValidationResult.Error("--plot must end in .svg.")
+        : CatchUp && (Reads || Plot is not null)
+            ? ValidationResult.Error("--catch-up goes with neither --reads nor --plot.")
+        : Plot is not null && !Plot.EndsWith(".svg", StringComparison.Ordinal)
+            ? ValidationResult.Error("--plot must end in .svg.")
         : Plot is not null && !Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(Plot)))
             ? ValidationResult.Error($"--plot needs a folder that exists, and that of '{Plot}' does not.")
         : ValidationResult.Success();

@@ -17,18 +17,26 @@ internal static class BenchTables
         ("client", "0.0", turn => turn.ClientUs),
     ];
 
-    /// <summary>Writes a table of each contender's medians, with its throughput as a multiple of the first one's.</summary>
+    /// <summary>
+    /// Writes a table of each contender's medians, with its throughput as a multiple of the first one's.
+    /// </summary>
     public static void Write(IAnsiConsole console, string title, IReadOnlyList<BenchResult> results)
     {
-        var table = new Table().Border(TableBorder.Rounded).Title(title).Caption("leader, followers, client: µs of CPU for an operation");
+        var table = new Table()
+            .Border(TableBorder.Rounded)
+            .Title(title)
+            .Caption("leader, followers, client: µs of CPU for an operation");
         table.AddColumn("");
         table.AddColumns([.. Columns.Select(column => new TableColumn(column.Name).RightAligned().NoWrap())]);
         table.AddColumn(new TableColumn($"times {results[0].Name}").RightAligned().NoWrap());
         foreach (var result in results)
         {
-            var ratio = SampleStatistics.Of(result.Rounds.Zip(results[0].Rounds, (one, first) => one.PerSecond / first.PerSecond));
+            var ratio = SampleStatistics.Of(
+                result.Rounds.Zip(results[0].Rounds, (one, first) => one.PerSecond / first.PerSecond));
             table.AddRow([
-                result.Name, .. Columns.Select(column => result.Median(column.Of).ToString(column.Format, CultureInfo.InvariantCulture)),
+                result.Name,
+                .. Columns.Select(column =>
+                    result.Median(column.Of).ToString(column.Format, CultureInfo.InvariantCulture)),
                 $"{ratio.Median:0.00} ({ratio.Min:0.00} to {ratio.Max:0.00})",
             ]);
         }
@@ -36,7 +44,8 @@ internal static class BenchTables
         console.Write(table);
         foreach (var result in results.Where(result => result.Rounds.Exists(turn => turn.Errors > 0)))
         {
-            console.WriteLine($"{result.Name}'s first error: {result.Rounds.First(turn => turn.Errors > 0).FirstError}");
+            console.WriteLine(
+                $"{result.Name}'s first error: {result.Rounds.First(turn => turn.Errors > 0).FirstError}");
         }
     }
 }

@@ -21,7 +21,8 @@ internal sealed class HttpProtocol(string request, string field) : Protocol(requ
         Post("/keys", $$"""{"key":"{{Key}}","value":"{{Value(valueBytes)}}"}""", "version");
 
     /// <summary>A read of what this member has, as the others are asked for it.</summary>
-    public static HttpProtocol EtcdReads() => Post("/v3/kv/range", $$"""{"key":"{{EtcdKey}}","serializable":true}""", "kvs");
+    public static HttpProtocol EtcdReads() =>
+        Post("/v3/kv/range", $$"""{"key":"{{EtcdKey}}","serializable":true}""", "kvs");
 
     /// <summary>Answered when a majority of the members has the write.</summary>
     public static HttpProtocol EtcdWrites(int valueBytes)

@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace KvStore.Analysis.Bench;
 
 /// <summary>
-/// Connections to one server, each with one request at a time, on one thread: it shares the processors with the server, so no
-/// answer may cost it the change to another thread.
+/// Connections to one server, each with one request at a time, on one thread: it shares the processors with the server,
+/// so no answer may cost it the change to another thread.
 /// </summary>
 internal sealed class LoadGenerator(Protocol protocol)
 {
@@ -22,10 +22,17 @@ internal sealed class LoadGenerator(Protocol protocol)
 
     public string? FirstError { get; private set; }
 
-    /// <summary>Sends the next request on a connection when it has its answer, until the time is over; then awaits the answers.</summary>
+    /// <summary>
+    /// Sends the next request on a connection when it has its answer, until the time is over; then awaits the answers.
+    /// </summary>
     /// <param name="keys">The keys, one for each request; when they end, so does the run.</param>
     /// <exception cref="SocketException">The server takes no connection, gives one up, or answers no more.</exception>
-    public void Run(IPEndPoint server, int connections, IEnumerable<int> keys, TimeSpan duration, CancellationToken cancellationToken)
+    public void Run(
+        IPEndPoint server,
+        int connections,
+        IEnumerable<int> keys,
+        TimeSpan duration,
+        CancellationToken cancellationToken)
     {
         using var next = keys.GetEnumerator();
         Connection[] all = [.. Enumerable.Range(0, connections).Select(_ => new Connection { NoDelay = true })];
@@ -53,7 +60,8 @@ internal sealed class LoadGenerator(Protocol protocol)
 
             bool TrySend(Connection connection)
             {
-                var isOver = connection.SentAt != 0 && Stopwatch.GetElapsedTime(start) >= duration; // Each sends one, however late.
+                // Each sends one, however late.
+                var isOver = connection.SentAt != 0 && Stopwatch.GetElapsedTime(start) >= duration;
                 if (isOver || cancellationToken.IsCancellationRequested || !next.MoveNext())
                 {
                     return false;

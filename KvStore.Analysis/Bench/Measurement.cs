@@ -10,12 +10,23 @@ internal sealed record BenchTarget(string Name, LocalCluster Store, IPEndPoint S
 
 /// <summary>What a contender did in one round. CPU is in microseconds for each good answer.</summary>
 internal sealed record Measurement(
-    double PerSecond, double MedianMs, double P99Ms, long Errors, string? FirstError, double LeaderUs, double FollowersUs, double ClientUs)
+    double PerSecond,
+    double MedianMs,
+    double P99Ms,
+    long Errors,
+    string? FirstError,
+    double LeaderUs,
+    double FollowersUs,
+    double ClientUs)
 {
     /// <summary>Puts load on a contender, and sees what everybody used meanwhile. It waits in system calls.</summary>
     /// <exception cref="AnalysisException">The server gives up, or nothing succeeds.</exception>
     public static Measurement Take(
-        BenchTarget contender, int connections, IEnumerable<int> keys, TimeSpan duration, CancellationToken cancellationToken)
+        BenchTarget contender,
+        int connections,
+        IEnumerable<int> keys,
+        TimeSpan duration,
+        CancellationToken cancellationToken)
     {
         var load = new LoadGenerator(contender.Protocol);
         var before = CpuUs(contender.Store);

@@ -1,8 +1,8 @@
 namespace KvStore.Analysis.Bench;
 
 /// <summary>
-/// What a client says and hears on a connection, in bytes, without any I/O. Every request is the same text with another key and
-/// value in it, so that one costs two short copies.
+/// What a client says and hears on a connection, in bytes, without any I/O. Every request is the same text with another
+/// key and value in it, so that one costs two short copies.
 /// </summary>
 /// <param name="request">A request about <see cref="Key"/>; a write has a <see cref="Value"/> in it.</param>
 internal abstract class Protocol(string request)

@@ -9,9 +9,13 @@ internal sealed class RedisProtocol(string request, int replicas) : Protocol(req
     /// <summary><c>GET</c>.</summary>
     public static RedisProtocol Reads() => new(Command("GET", Key), replicas: 0);
 
-    /// <summary><c>SET</c>, and <c>WAIT</c> in the same packet for a store that answers before its replicas have the write.</summary>
+    /// <summary>
+    /// <c>SET</c>, and <c>WAIT</c> in the same packet for a store that answers before its replicas have the write.
+    /// </summary>
     public static RedisProtocol Writes(int replicas, int valueBytes) =>
-        new(Command("SET", Key, Value(valueBytes)) + (replicas == 0 ? "" : Command("WAIT", $"{replicas}", $"{WaitMs}")), replicas);
+        new(
+            Command("SET", Key, Value(valueBytes)) + (replicas == 0 ? "" : Command("WAIT", $"{replicas}", $"{WaitMs}")),
+            replicas);
 
     public override bool IsWhole(ReadOnlySpan<byte> received, out bool isGood)
     {

@@ -13,7 +13,10 @@ internal sealed class EtcdCluster(string name, int followers) : LocalCluster(nam
         [
             "etcd", "--name", $"{number}", "--data-dir", "data",
             "--listen-client-urls", $"http://{Nodes[number]}", "--advertise-client-urls", $"http://{Nodes[number]}",
-            "--listen-peer-urls", $"http://{_peers[number]}", "--initial-advertise-peer-urls", $"http://{_peers[number]}",
+            "--listen-peer-urls",
+            $"http://{_peers[number]}",
+            "--initial-advertise-peer-urls",
+            $"http://{_peers[number]}",
             "--initial-cluster", string.Join(',', _peers.Select((peer, i) => $"{i}=http://{peer}")),
             // Under full load it neither elects anew, nor stops at 2 GB.
             "--heartbeat-interval", "500", "--election-timeout", "5000", "--quota-backend-bytes", "-1",
@@ -23,7 +26,10 @@ internal sealed class EtcdCluster(string name, int followers) : LocalCluster(nam
     {
         var states = await Task.WhenAll(Nodes.Select(node => AskAsync(node, "status", new { }, cancellationToken)));
         var ids = states.Select(state => $"{state.GetProperty("header").GetProperty("member_id")}").ToList();
-        var leaders = states.Select(state => state.TryGetProperty("leader", out var leader) ? $"{leader}" : "").Distinct().ToList();
+        var leaders = states
+            .Select(state => state.TryGetProperty("leader", out var leader) ? $"{leader}" : "")
+            .Distinct()
+            .ToList();
         if (leaders.Count == 1 && ids.IndexOf(leaders[0]) is > 0 and var elected)
         {
             await AskAsync(Nodes[elected], "transfer-leadership", new { targetID = ids[0] }, cancellationToken);
@@ -36,6 +42,7 @@ internal sealed class EtcdCluster(string name, int followers) : LocalCluster(nam
     protected override async Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         $"hash {(await AskAsync(node, "hash", new { }, cancellationToken)).GetProperty("hash")}";
 
-    private static Task<JsonElement> AskAsync(IPEndPoint node, string what, object body, CancellationToken cancellationToken) =>
+    private static Task<JsonElement> AskAsync(
+        IPEndPoint node, string what, object body, CancellationToken cancellationToken) =>
         NodeApi.AskAsync($"http://{node}/v3/maintenance/{what}", body, cancellationToken);
 }

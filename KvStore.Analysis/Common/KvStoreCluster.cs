@@ -21,9 +21,11 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5) : LocalC
         ("MAX_DELAY_MS", $"{maxDelayMs}"));
 
     protected override async Task<bool> IsInStepAsync(CancellationToken cancellationToken) =>
-        (await NodeApi.AskAsync($"http://{Nodes[0]}/replication", null, cancellationToken)).TryGetProperty("followers", out var followers)
+        (await NodeApi.AskAsync($"http://{Nodes[0]}/replication", null, cancellationToken))
+                .TryGetProperty("followers", out var followers)
             && followers.EnumerateArray().All(follower =>
-                follower.GetProperty("state").ValueEquals("healthy") && follower.GetProperty("lag_entries").GetInt64() == 0);
+                follower.GetProperty("state").ValueEquals("healthy")
+                && follower.GetProperty("lag_entries").GetInt64() == 0);
 
     protected override async Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
         $"{await NodeApi.AskAsync($"http://{node}/replication/digest", null, cancellationToken)}";

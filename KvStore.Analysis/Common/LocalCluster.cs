@@ -5,15 +5,16 @@ using System.Net.Sockets;
 namespace KvStore.Analysis.Common;
 
 /// <summary>
-/// A store on this machine, started for one run, with data in a temporary folder that goes with it: a leader and its followers,
-/// which fsync a write before they confirm it.
+/// A store on this machine, started for one run, with data in a temporary folder that goes with it: a leader and its
+/// followers, which fsync a write before they confirm it.
 /// </summary>
 internal abstract class LocalCluster(string name, int followers) : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
-    private static int _nextPort = Random.Shared.Next(20_000, 30_000); // Below those that systems give to outgoing connections.
+    // Below those that systems give to outgoing connections.
+    private static int _nextPort = Random.Shared.Next(20_000, 30_000);
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-analysis-");
     private readonly List<ServerProcess> _processes = [];
@@ -21,7 +22,9 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
 
     public string Name => name;
 
-    /// <summary>How many followers confirm a write before it is answered. With the leader they are a majority.</summary>
+    /// <summary>
+    /// How many followers confirm a write before it is answered. With the leader they are a majority.
+    /// </summary>
     public int WriteQuorum => (followers + 1) / 2;
 
     /// <summary>Where its nodes listen, the leader first.</summary>
@@ -44,13 +47,15 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     /// <returns>How long after its start it has everything.</returns>
     public async Task<TimeSpan> CatchUpAsync(Action write, CancellationToken cancellationToken)
     {
-        var (number, node) = (_nodes.Count - 1, _nodes[^1]);
+        var number = _nodes.Count - 1;
+        var node = _nodes[^1];
         KillFollower();
         write();
         _nodes.Add(node);
         var start = Stopwatch.GetTimestamp();
         _processes.Add(StartNode(number, FolderOf(number)));
-        await UntilAsync(() => IsInStepAsync(cancellationToken), "has a follower that does not catch up", cancellationToken);
+        await UntilAsync(
+            () => IsInStepAsync(cancellationToken), "has a follower that does not catch up", cancellationToken);
         return Stopwatch.GetElapsedTime(start);
     }
 
@@ -68,7 +73,10 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     {
         string[] digests = [];
         await UntilAsync(
-            async () => (digests = await Task.WhenAll(Nodes.Select(node => DigestAsync(node, cancellationToken)))).Distinct().Count() == 1,
+            async () =>
+                (digests = await Task.WhenAll(Nodes.Select(node => DigestAsync(node, cancellationToken))))
+                    .Distinct()
+                    .Count() == 1,
             "has nodes that differ",
             cancellationToken);
         return digests[0];

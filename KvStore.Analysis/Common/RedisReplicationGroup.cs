@@ -18,9 +18,11 @@ internal sealed class RedisReplicationGroup(string program, string name, int fol
     protected override async Task<bool> IsInStepAsync(CancellationToken cancellationToken)
     {
         var answers = await Task.WhenAll(Nodes.Select(node => AskAsync(node, "INFO", cancellationToken)));
-        // After its first synchronization a replica rewrites its append-only file, and fsyncs nothing until that is done.
+        // After its first synchronization a replica rewrites its append-only file, and fsyncs nothing until that is
+        // done.
         return answers[0].Split("state=online").Length == Nodes.Count
-            && answers.All(answer => answer.Contains("aof_rewrite_in_progress:0") && answer.Contains("aof_rewrite_scheduled:0"));
+            && answers.All(answer =>
+                answer.Contains("aof_rewrite_in_progress:0") && answer.Contains("aof_rewrite_scheduled:0"));
     }
 
     protected override Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>

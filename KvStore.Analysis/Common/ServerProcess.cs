@@ -8,8 +8,8 @@ internal sealed class ServerProcess : IDisposable
 {
     private const int LinesShown = 5;
 
-    // The shell becomes the server. What it leaves behind reads a pipe from this process, which closes when this process is gone,
-    // killed or not.
+    // The shell becomes the server. What it leaves behind reads a pipe from this process, which closes when this
+    // process is gone, killed or not.
     private const string EndingWithThisProcess =
         """exec 3<&0 </dev/null >"$0" 2>&1; (read -r _ <&3; kill -9 $$) & exec "$@" 3<&-""";
 
@@ -24,7 +24,8 @@ internal sealed class ServerProcess : IDisposable
         var start = OperatingSystem.IsWindows()
             ? new ProcessStartInfo(command[0], command[1..])
             : new ProcessStartInfo("sh", ["-c", EndingWithThisProcess, _log, .. command]);
-        (start.RedirectStandardInput, start.WorkingDirectory) = (true, folder);
+        start.RedirectStandardInput = true;
+        start.WorkingDirectory = folder;
         foreach (var (name, value) in variables)
         {
             start.Environment[name] = value;
@@ -38,7 +39,8 @@ internal sealed class ServerProcess : IDisposable
     {
         try
         {
-            using var process = Process.Start(new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true })!;
+            using var process =
+                Process.Start(new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true })!;
             var says = process.StandardOutput.ReadToEnd(); // "Redis server v=7.0.15 sha=…", "etcd Version: 3.4.16…"
             return Regex.Replace(says, @"^(\w+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
         }
@@ -63,7 +65,8 @@ internal sealed class ServerProcess : IDisposable
     {
         if (_process.HasExited)
         {
-            throw new AnalysisException($"A server ended: {string.Join(' ', File.ReadLines(_log).TakeLast(LinesShown))}");
+            throw new AnalysisException(
+                $"A server ended: {string.Join(' ', File.ReadLines(_log).TakeLast(LinesShown))}");
         }
     }
 

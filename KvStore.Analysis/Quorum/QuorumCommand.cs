@@ -4,12 +4,15 @@ using Spectre.Console.Cli;
 
 namespace KvStore.Analysis.Quorum;
 
-/// <summary>Measures what each write quorum costs, beside the theory, and checks that all replicas become identical.</summary>
+/// <summary>
+/// Measures what each write quorum costs, beside the theory, and checks that all replicas become identical.
+/// </summary>
 internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumSettings>
 {
     private const int MaxDelayMs = 1000;
 
-    public override async Task<int> ExecuteAsync(CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
+    public override async Task<int> ExecuteAsync(
+        CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
     {
         var files = PrepareFiles(settings.Output);
         using var own = settings.Leader is null ? new KvStoreCluster(MaxDelayMs) : null;
@@ -20,7 +23,8 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
         }
 
         var leader = settings.Leader?.TrimEnd('/') ?? $"http://{own!.Nodes[0]}";
-        var nodes = (await NodeApi.AskAsync(leader, null, cancellationToken)).TryGetProperty("followers", out var followers)
+        var nodes = (await NodeApi.AskAsync(leader, null, cancellationToken))
+                .TryGetProperty("followers", out var followers)
             ? followers.EnumerateArray().Select(follower => follower.GetString()!).Prepend(leader).ToList()
             : throw new AnalysisException($"{leader} does not lead. GET / there says who does.");
         var lag = await NodeApi.AskAsync($"{leader}/config/lag", null, cancellationToken);
@@ -34,8 +38,9 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
                 + $"95 of 100 below {step.Latency.P95:0}; all nodes equal after {step.IdenticalAfterMs:0}"),
             cancellationToken);
 
-        var subtitle = $"{settings.Writes} writes for each W, {QuorumExperiment.Concurrency} at a time, {theory.Followers} followers, "
-            + $"lag {theory.MinDelayMs} to {theory.MaxDelayMs} ms";
+        var subtitle =
+            $"{settings.Writes} writes for each W, {QuorumExperiment.Concurrency} at a time, {theory.Followers} followers, "
+                + $"lag {theory.MinDelayMs} to {theory.MaxDelayMs} ms";
         QuorumPlot.Save(steps, theory, subtitle, $"{files}.png");
         await File.WriteAllLinesAsync($"{files}.csv", Rows(steps), cancellationToken);
         if (settings.Explain)
@@ -45,7 +50,10 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
 
         console.WriteLine($"Written: {files}.png, {files}.csv");
         var faults = string.Join('\n', steps.SelectMany(step => step.Faults(theory)));
-        console.WriteLine(faults.Length > 0 ? faults : $"All {nodes.Count} replicas are identical, and every mean agrees with the theory.");
+        console.WriteLine(
+            faults.Length > 0
+                ? faults
+                : $"All {nodes.Count} replicas are identical, and every mean agrees with the theory.");
         return faults.Length > 0 ? 1 : 0;
     }
 
@@ -60,16 +68,20 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new AnalysisException($"'{folder}' cannot be written: {e.Message.TrimEnd('.')}. Name another folder with --output.", e);
+            throw new AnalysisException(
+                $"'{folder}' cannot be written: {e.Message.TrimEnd('.')}. Name another folder with --output.", e);
         }
     }
 
     // What the plot shows, in words, from this run's numbers.
     private static string Explain(IReadOnlyList<QuorumStep> steps, DelayTheory theory)
     {
-        var (first, last, n) = (steps[0], steps[^1], theory.Followers);
+        var first = steps[0];
+        var last = steps[^1];
+        var n = theory.Followers;
         var growth = (theory.MaxDelayMs - theory.MinDelayMs) / (n + 1);
-        var measured = string.Join(", ", steps.Zip(steps.Skip(1), (a, b) => Math.Round(b.Latency.Mean - a.Latency.Mean)));
+        var measured =
+            string.Join(", ", steps.Zip(steps.Skip(1), (a, b) => Math.Round(b.Latency.Mean - a.Latency.Mean)));
         return $"""
             The leader sends each write to all {n} followers at once, and each shows it after a lag of its own.
             It answers at the W-th confirmation, so a write takes as long as the W-th fastest follower.

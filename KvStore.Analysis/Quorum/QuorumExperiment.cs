@@ -11,17 +11,20 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodes, int writes)
 
     private const int Keys = 10;
 
-    // Uncounted writes for each that counts, before and after a comparison: code is compiled to its last form only once it has run
-    // often, that of a comparison too, and while it is compiled writes wait for the processor.
+    // Uncounted writes for each that counts, before and after a comparison: code is compiled to its last form only once
+    // it has run often, that of a comparison too, and while it is compiled writes wait for the processor.
     private const int WarmUps = 5;
 
     private static readonly TimeSpan ConvergesWithin = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
 
     /// <summary>Runs it, and puts the cluster's write quorum back.</summary>
-    public async Task<IReadOnlyList<QuorumStep>> RunAsync(Action<QuorumStep> measured, CancellationToken cancellationToken)
+    public async Task<IReadOnlyList<QuorumStep>> RunAsync(
+        Action<QuorumStep> measured, CancellationToken cancellationToken)
     {
-        var before = (await NodeApi.AskAsync($"{nodes[0]}/config/quorum", null, cancellationToken)).GetProperty("quorum").GetInt32();
+        var before = (await NodeApi.AskAsync($"{nodes[0]}/config/quorum", null, cancellationToken))
+            .GetProperty("quorum")
+            .GetInt32();
         var steps = new List<QuorumStep>();
         try
         {
@@ -56,14 +59,17 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodes, int writes)
     {
         var start = Stopwatch.GetTimestamp();
         var answers = new List<MeasuredWrite>();
-        var options = new ParallelOptions { MaxDegreeOfParallelism = Concurrency, CancellationToken = cancellationToken };
+        var options =
+            new ParallelOptions { MaxDegreeOfParallelism = Concurrency, CancellationToken = cancellationToken };
         await Parallel.ForAsync(0, count, options, async (number, token) =>
         {
             var sentAfter = Stopwatch.GetElapsedTime(start);
             var write = new { key = $"experiment-{number % Keys}", value = $"{number}" };
             var answer = await NodeApi.AskAsync($"{nodes[0]}/keys", write, token);
             var latency = Stopwatch.GetElapsedTime(start) - sentAfter;
-            var outcome = answer.TryGetProperty("outcome", out var failure) ? failure.GetString()! : MeasuredWrite.Success;
+            var outcome = answer.TryGetProperty("outcome", out var failure)
+                ? failure.GetString()!
+                : MeasuredWrite.Success;
             lock (answers)
             {
                 answers.Add(new(sentAfter.TotalMilliseconds, latency.TotalMilliseconds, outcome));
@@ -76,11 +82,15 @@ internal sealed class QuorumExperiment(IReadOnlyList<string> nodes, int writes)
     private async Task<double?> CompareAsync(CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var last = (await NodeApi.AskAsync($"{nodes[0]}/replication", null, cancellationToken)).GetProperty("last_index").GetInt64();
+        var last = (await NodeApi.AskAsync($"{nodes[0]}/replication", null, cancellationToken))
+            .GetProperty("last_index")
+            .GetInt64();
         while (Stopwatch.GetElapsedTime(start) is var elapsed && elapsed < ConvergesWithin)
         {
-            var digests = await Task.WhenAll(nodes.Select(node => NodeApi.AskAsync($"{node}/replication/digest", null, cancellationToken)));
-            if (digests[0].GetProperty("index").GetInt64() >= last && digests.DistinctBy(digest => $"{digest}").Count() == 1)
+            var digests = await Task.WhenAll(
+                nodes.Select(node => NodeApi.AskAsync($"{node}/replication/digest", null, cancellationToken)));
+            if (digests[0].GetProperty("index").GetInt64() >= last
+                && digests.DistinctBy(digest => $"{digest}").Count() == 1)
             {
                 return elapsed.TotalMilliseconds;
             }

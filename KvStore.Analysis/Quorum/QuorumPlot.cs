@@ -33,7 +33,8 @@ internal static class QuorumPlot
         plot.XLabel("write quorum: how many followers confirm before a write is answered", size: 20);
         plot.YLabel("latency of a write (ms)", size: 20);
         plot.Grid.XAxisStyle.IsVisible = false;
-        (plot.Legend.FontSize, plot.Legend.SymbolWidth) = (18, 36);
+        plot.Legend.FontSize = 18;
+        plot.Legend.SymbolWidth = 36;
         plot.ShowLegend(Alignment.UpperLeft);
         plot.SavePng(path, WidthPx, HeightPx);
     }
@@ -42,9 +43,13 @@ internal static class QuorumPlot
     {
         double[] p95s = [.. quorums.Select(quorum => theory.PercentileMs((int)quorum, 0.95))];
         var p95 = plot.Add.ScatterLine(quorums, p95s, P95Colour.WithAlpha(0.55));
-        (p95.LineWidth, p95.LinePattern, p95.LegendText) = (2, LinePattern.Dashed, "p95, theory");
-        var mean = plot.Add.ScatterLine(quorums, [.. quorums.Select(quorum => theory.MeanMs((int)quorum))], TheoryColour);
-        (mean.LineWidth, mean.LinePattern) = (2.5f, LinePattern.Dashed);
+        p95.LineWidth = 2;
+        p95.LinePattern = LinePattern.Dashed;
+        p95.LegendText = "p95, theory";
+        var mean = plot.Add.ScatterLine(
+            quorums, [.. quorums.Select(quorum => theory.MeanMs((int)quorum))], TheoryColour);
+        mean.LineWidth = 2.5f;
+        mean.LinePattern = LinePattern.Dashed;
         mean.LegendText = "mean, theory: min + (max − min) · W / (n + 1)";
     }
 
@@ -52,18 +57,28 @@ internal static class QuorumPlot
     {
         double[] means = [.. steps.Select(step => step.Latency.Mean)];
         var p95 = plot.Add.ScatterPoints(quorums, [.. steps.Select(step => step.Latency.P95)], P95Colour);
-        (p95.MarkerShape, p95.MarkerSize, p95.LegendText) = (MarkerShape.FilledDiamond, 13, "p95, measured");
+        p95.MarkerShape = MarkerShape.FilledDiamond;
+        p95.MarkerSize = 13;
+        p95.LegendText = "p95, measured";
 
-        var errors = plot.Add.ErrorBar(quorums, means, [.. steps.Select(step => Confidence95 * step.Latency.StandardError)]);
-        (errors.Color, errors.LineWidth, errors.CapSize) = (MeanColour, 2.5f, 9);
+        var errors =
+            plot.Add.ErrorBar(quorums, means, [.. steps.Select(step => Confidence95 * step.Latency.StandardError)]);
+        errors.Color = MeanColour;
+        errors.LineWidth = 2.5f;
+        errors.CapSize = 9;
         var mean = plot.Add.ScatterPoints(quorums, means, MeanColour);
-        (mean.MarkerShape, mean.MarkerSize) = (MarkerShape.FilledCircle, 13);
+        mean.MarkerShape = MarkerShape.FilledCircle;
+        mean.MarkerSize = 13;
         mean.LegendText = "mean, measured, with its 95 % confidence interval";
         foreach (var (quorum, value) in quorums.Zip(means))
         {
             var label = plot.Add.Text($"{value:0} ms", quorum, value);
-            (label.LabelFontColor, label.LabelFontSize, label.LabelBold) = (MeanColour, 19, true);
-            (label.LabelAlignment, label.OffsetX, label.OffsetY) = (Alignment.LowerRight, -14, -4);
+            label.LabelFontColor = MeanColour;
+            label.LabelFontSize = 19;
+            label.LabelBold = true;
+            label.LabelAlignment = Alignment.LowerRight;
+            label.OffsetX = -14;
+            label.OffsetY = -4;
         }
     }
 }

@@ -24,5 +24,7 @@ internal sealed class QuorumSettings : CommandSettings
     public string Output { get; init; } = "analysis-results";
 
     public override ValidationResult Validate() =>
-        Writes is >= 2 and <= 1_000_000 ? ValidationResult.Success() : ValidationResult.Error("--writes must be from 2 to 1000000.");
+        Writes is >= 2 and <= 1_000_000
+            ? ValidationResult.Success()
+            : ValidationResult.Error("--writes must be from 2 to 1000000.");
 }

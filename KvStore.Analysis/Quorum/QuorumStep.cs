@@ -14,7 +14,9 @@ internal sealed record MeasuredWrite(double SentAfterMs, double LatencyMs, strin
 
 /// <summary>What was measured with one write quorum.</summary>
 /// <param name="Writes">The writes, in the order of their answers.</param>
-/// <param name="IdenticalAfterMs">From the last answer until all replicas were identical; null when they did not become so.</param>
+/// <param name="IdenticalAfterMs">
+/// From the last answer until all replicas were identical; null when they did not become so.
+/// </param>
 internal sealed record QuorumStep(int WriteQuorum, IReadOnlyList<MeasuredWrite> Writes, double? IdenticalAfterMs)
 {
     private const double StandardErrorsMax = 4;
@@ -23,12 +25,13 @@ internal sealed record QuorumStep(int WriteQuorum, IReadOnlyList<MeasuredWrite> 
     /// <summary>The latency of the successful writes.</summary>
     /// <exception cref="AnalysisException">There was none.</exception>
     public SampleStatistics Latency { get; } = Writes.Any(write => write.Outcome == MeasuredWrite.Success)
-        ? SampleStatistics.Of(Writes.Where(write => write.Outcome == MeasuredWrite.Success).Select(write => write.LatencyMs))
+        ? SampleStatistics.Of(
+            Writes.Where(write => write.Outcome == MeasuredWrite.Success).Select(write => write.LatencyMs))
         : throw new AnalysisException($"No write with W={WriteQuorum} succeeded.");
 
     /// <summary>
-    /// Whether the mean agrees with the theory. Chance moves it both ways, by up to four standard errors. The store's own work,
-    /// such as fsyncs, moves it upwards alone, by up to ten milliseconds.
+    /// Whether the mean agrees with the theory. Chance moves it both ways, by up to four standard errors. The store's
+    /// own work, such as fsyncs, moves it upwards alone, by up to ten milliseconds.
     /// </summary>
     public bool Agrees(DelayTheory theory) => Latency.Mean - theory.MeanMs(WriteQuorum) is var above
         && above >= -StandardErrorsMax * Latency.StandardError

@@ -31,9 +31,11 @@ internal static class SnapshotCommand
             return run is null ? null : 0;
         }
         catch (Exception e) when (
-            e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException or SocketException)
+            e is StorageException or IOException or UnauthorizedAccessException or HttpRequestException
+                or SocketException)
         {
-            await Console.Error.WriteLineAsync(e.InnerException is AuthenticationException fault ? fault.Message : e.Message);
+            await Console.Error.WriteLineAsync(
+                e.InnerException is AuthenticationException fault ? fault.Message : e.Message);
             return 1;
         }
     }
@@ -63,17 +65,21 @@ internal static class SnapshotCommand
     {
         var variables = new SettingsReader(new ConfigurationBuilder().AddEnvironmentVariables().Build());
         var handler = new SocketsHttpHandler();
-        handler.ConnectCallback = Certificates.FromEnvironment(variables, TimeProvider.System) is { } certificates ? certificates.ConnectAsync : null;
+        handler.ConnectCallback = Certificates.FromEnvironment(variables, TimeProvider.System) is { } certificates
+            ? certificates.ConnectAsync
+            : null;
         using var client = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
         if (variables.GetClusterSecret() is { } secret)
         {
             client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", secret);
         }
 
-        using var answer = await client.GetAsync(new Uri(node, "/admin/snapshot"), HttpCompletionOption.ResponseHeadersRead);
+        using var answer =
+            await client.GetAsync(new Uri(node, "/admin/snapshot"), HttpCompletionOption.ResponseHeadersRead);
         if (!answer.IsSuccessStatusCode)
         {
-            throw new IOException($"{node} answers {(int)answer.StatusCode}: {await answer.Content.ReadAsStringAsync()}");
+            throw new IOException(
+                $"{node} answers {(int)answer.StatusCode}: {await answer.Content.ReadAsStringAsync()}");
         }
 
         await answer.Content.CopyToAsync(file);

@@ -10,7 +10,9 @@ internal static class ImportCommand
     /// <returns>The exit code: 1 when the cluster lacks anything; null when the arguments are not understood.</returns>
     public static async Task<int?> RunAsync(string[] args)
     {
-        if (args is not [var from, "--to", var to, .. var rest] || rest is not ([] or ["--once"]) || AddressOf(to) is not { } target
+        if (args is not [var from, "--to", var to, .. var rest]
+            || rest is not ([] or ["--once"])
+            || AddressOf(to) is not { } target
             || (AddressOf(from) is null && !File.Exists(from)))
         {
             return null;
@@ -31,7 +33,8 @@ internal static class ImportCommand
         }
         catch (Exception e) when (Unwrap(e) is IOException or RdbException or UnauthorizedAccessException)
         {
-            await Console.Error.WriteLineAsync($"{Environment.NewLine}{Unwrap(e).Message} Do the same again: nothing is lost by it.");
+            await Console.Error.WriteLineAsync(
+                $"{Environment.NewLine}{Unwrap(e).Message} Do the same again: nothing is lost by it.");
             return 1;
         }
 
@@ -43,9 +46,13 @@ internal static class ImportCommand
         }
     }
 
-    private static Exception Unwrap(Exception e) => e is AggregateException { InnerException: { } inner } ? Unwrap(inner) : e;
+    private static Exception Unwrap(Exception e) =>
+        e is AggregateException { InnerException: { } inner } ? Unwrap(inner) : e;
 
     private static Uri? AddressOf(string text) =>
-        Uri.TryCreate(text.Contains("://", StringComparison.Ordinal) ? text : $"redis://{text}", UriKind.Absolute, out var address)
+        Uri.TryCreate(
+                text.Contains("://", StringComparison.Ordinal) ? text : $"redis://{text}",
+                UriKind.Absolute,
+                out var address)
             && address.Scheme is "redis" or "rediss" ? address : null;
 }

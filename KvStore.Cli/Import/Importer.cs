@@ -3,7 +3,9 @@ using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>One move: first all keys, then what changes, and at last a comparison. It tells the person at the console.</summary>
+/// <summary>
+/// One move: first all keys, then what changes, and at last a comparison. It tells the person at the console.
+/// </summary>
 /// <param name="stop">When the person has seen enough changes.</param>
 internal sealed class Importer(Uri target, CancellationToken stop)
 {
@@ -44,7 +46,8 @@ internal sealed class Importer(Uri target, CancellationToken stop)
 
             if (!stop.IsCancellationRequested)
             {
-                Console.WriteLine("The target has all keys, and gets every change. Ctrl+C ends that, and compares the two.");
+                Console.WriteLine(
+                    "The target has all keys, and gets every change. Ctrl+C ends that, and compares the two.");
                 Task.WaitAny([replica.Following, Task.Delay(Timeout.Infinite, stop)], CancellationToken.None);
             }
         }
@@ -88,7 +91,8 @@ internal sealed class Importer(Uri target, CancellationToken stop)
             .Select(line => line.Split(["db", ":keys=", ","], StringSplitOptions.None))
             .Where(parts => parts.Length > 3 && parts[1] != $"{moved}")
             .ToDictionary(
-                parts => int.Parse(parts[1], CultureInfo.InvariantCulture), parts => long.Parse(parts[2], CultureInfo.InvariantCulture));
+                parts => int.Parse(parts[1], CultureInfo.InvariantCulture),
+                parts => long.Parse(parts[2], CultureInfo.InvariantCulture));
 
     private void Put(IEnumerable<RdbKey> keys, Func<long> count)
     {
@@ -99,18 +103,22 @@ internal sealed class Importer(Uri target, CancellationToken stop)
     private void PutFunctions(IEnumerable<ReadOnlyMemory<byte>> libraries)
     {
         using var connection = new TargetConnection(target);
-        _missing.AddRange(libraries.Select(library => connection.Send(1, client => client.Add("FUNCTION LOAD REPLACE", library))[0])
-            .Where(reply => reply.Kind == ReplyKind.Error).Select(reply => $"a library of functions: {reply.ToText()}"));
+        _missing.AddRange(libraries.Select(library =>
+            connection.Send(1, client => client.Add("FUNCTION LOAD REPLACE", library))[0])
+            .Where(reply => reply.Kind == ReplyKind.Error)
+            .Select(reply => $"a library of functions: {reply.ToText()}"));
     }
 
-    private void Compare(IEnumerable<RdbKey> keys, Func<IReadOnlyList<RdbKey>, IReadOnlyList<RdbKey?>> lookAgain, Func<long> count)
+    private void Compare(
+        IEnumerable<RdbKey> keys, Func<IReadOnlyList<RdbKey>, IReadOnlyList<RdbKey?>> lookAgain, Func<long> count)
     {
         using var progress = new ProgressReporter("compared", count);
         var (missing, changing) = new KeyCopier(target, progress.Add).Compare(keys, lookAgain);
         _missing.AddRange(missing.Select(key => $"'{key.Key}': {key.Why}"));
         if (changing > 0)
         {
-            _missing.Add($"{changing} keys changed whenever they were looked at: do this again when nobody writes to the source");
+            _missing.Add(
+                $"{changing} keys changed whenever they were looked at: do this again when nobody writes to the source");
         }
     }
 
@@ -129,10 +137,12 @@ internal sealed class Importer(Uri target, CancellationToken stop)
         {
             Array.ForEach(names, name => source.Add("EXISTS", name));
             source.Flush();
-            others.AddRange(names.Where(_ => source.Read().Number == 0).Select(name => Encoding.UTF8.GetString(name.Span)));
+            others.AddRange(
+                names.Where(_ => source.Read().Number == 0).Select(name => Encoding.UTF8.GetString(name.Span)));
         }
 
-        Console.WriteLine($"Only the target has these, and they stay there ({others.Count}): {string.Join(", ", others.Take(ShownMax))}");
+        Console.WriteLine(
+            $"Only the target has these, and they stay there ({others.Count}): {string.Join(", ", others.Take(ShownMax))}");
     }
 
     private bool TellMissing(IReadOnlyDictionary<int, long> others)

@@ -14,32 +14,43 @@ internal sealed record VerificationResult(IReadOnlyCollection<(string Key, strin
 internal sealed class KeyCopier(Uri target, Action<int> progress)
 {
     private const int Connections = 3; // A leader decides no more large writes at once.
-    private const int KeysMax = 1_500; // Sent at once. With more, the leader spends half its time on collecting garbage.
+    // Sent at once. With more, the leader spends half its time on collecting garbage.
+    private const int KeysMax = 1_500;
     private const int BytesMax = 1 << 20;
     private const int AloneMax = 50; // If one of so many is refused, they go one by one.
     private const int LooksMax = 10;
     private const string OtherVersion = "ERR DUMP payload version";
     private const long LateMs = 1_000; // By so much may two ends differ, where a server says only how long a key has.
 
-    /// <summary>Puts keys into the target, in place of what it has there. What it does not take, <see cref="Compare"/> finds.</summary>
+    /// <summary>
+    /// Puts keys into the target, in place of what it has there. What it does not take, <see cref="Compare"/> finds.
+    /// </summary>
     public void Put(IEnumerable<RdbKey> keys) => ForAll(keys, static (target, page) => Put(target, page));
 
     /// <summary>Looks whether the target has the same under each key, and puts it there if not.</summary>
-    /// <param name="lookAgain">Reads keys anew, in their order, once the target knows of their changes; null for one that is gone.</param>
-    public VerificationResult Compare(IEnumerable<RdbKey> keys, Func<IReadOnlyList<RdbKey>, IReadOnlyList<RdbKey?>> lookAgain)
+    /// <param name="lookAgain">
+    /// Reads keys anew, in their order, once the target knows of their changes; null for one that is gone.
+    /// </param>
+    public VerificationResult Compare(
+        IEnumerable<RdbKey> keys, Func<IReadOnlyList<RdbKey>, IReadOnlyList<RdbKey?>> lookAgain)
     {
-        var (missing, changing) = (new ConcurrentQueue<(string Key, string Why)>(), 0);
+        var missing = new ConcurrentQueue<(string Key, string Why)>();
+        var changing = 0;
         ForAll(keys, (target, page) =>
         {
             var different = FindDifferent(target, page);
             for (var looks = 0; different.Count > 0 && looks < LooksMax; looks++)
             {
-                different = [.. different.DistinctBy(key => UnsafeByteOperations.UnsafeWrap(key.Name), KeyComparer.Instance)];
-                var before = different.ToDictionary(key => UnsafeByteOperations.UnsafeWrap(key.Name), KeyComparer.Instance);
+                different =
+                    [.. different.DistinctBy(key => UnsafeByteOperations.UnsafeWrap(key.Name), KeyComparer.Instance)];
+                var before =
+                    different.ToDictionary(key => UnsafeByteOperations.UnsafeWrap(key.Name), KeyComparer.Instance);
                 different = FindDifferent(target, [.. lookAgain(different).OfType<RdbKey>()]);
 
-                // What changes just now is not touched: the change may be on its way. And what is put there is looked at once more.
-                var settled = different.Where(key => IsSame(key, before[UnsafeByteOperations.UnsafeWrap(key.Name)])).ToList();
+                // What changes just now is not touched: the change may be on its way. And what is put there is looked
+                // at once more.
+                var settled =
+                    different.Where(key => IsSame(key, before[UnsafeByteOperations.UnsafeWrap(key.Name)])).ToList();
                 foreach (var (key, fault) in settled.Zip(Put(target, settled)).Where(put => put.Second is not null))
                 {
                     missing.Enqueue((Encoding.UTF8.GetString(key.Name.Span), fault!));
@@ -55,7 +66,8 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
     // Says of each what is wrong with it; null for nothing.
     private static List<string?> Put(TargetConnection target, IReadOnlyList<RdbKey> keys)
     {
-        var (commands, ends) = (new List<ReadOnlyMemory<byte>[]>(), new List<int>());
+        var commands = new List<ReadOnlyMemory<byte>[]>();
+        var ends = new List<int>();
         foreach (var key in keys)
         {
             commands.AddRange(RebuildCommands.IsTooLong(key) ? [] : CommandsFor(key));
@@ -80,9 +92,12 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
             return [.. keys.Chunk((keys.Count + 1) / 2).SelectMany(half => Put(target, half))];
         }
 
-        var replies = together[^1].Items ?? target.Send(commands.Count, client => commands.ForEach(command => client.Add(command)));
+        var replies = together[^1].Items
+            ?? target.Send(commands.Count, client => commands.ForEach(command => client.Add(command)));
         List<string?> faults = [.. keys.Select((key, i) => RebuildCommands.IsTooLong(key) ? RebuildCommands.Refusal
-            : replies[(i == 0 ? 0 : ends[i - 1])..ends[i]].Where(reply => reply.Kind == ReplyKind.Error).Select(reply => reply.ToText())
+            : replies[(i == 0 ? 0 : ends[i - 1])..ends[i]]
+                .Where(reply => reply.Kind == ReplyKind.Error)
+                .Select(reply => reply.ToText())
                 .FirstOrDefault())];
 
         // A server that is older than the form of the value gets it by commands.
@@ -110,7 +125,8 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
     }
 
     private static bool IsSame(RdbKey key, RdbKey before) =>
-        Math.Abs(key.ExpiresAtMs - before.ExpiresAtMs) < LateMs && (key.Payload ?? default).Span.SequenceEqual((before.Payload ?? default).Span);
+        Math.Abs(key.ExpiresAtMs - before.ExpiresAtMs) < LateMs
+        && (key.Payload ?? default).Span.SequenceEqual((before.Payload ?? default).Span);
 
     private static List<RdbKey> FindDifferent(TargetConnection target, IReadOnlyList<RdbKey> keys)
     {
@@ -131,7 +147,8 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
             return false;
         }
 
-        if (value.Elements.RemoveAll(field => field.ExpiresAtMs > 0 && field.ExpiresAtMs <= nowMs) > 0 && value.Elements.Count == 0)
+        if (value.Elements.RemoveAll(field => field.ExpiresAtMs > 0 && field.ExpiresAtMs <= nowMs) > 0
+            && value.Elements.Count == 0)
         {
             return replies[0].Kind != ReplyKind.Bulk;
         }
@@ -142,7 +159,8 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
                 == (value.Stream?.Entries.Count ?? value.Elements.Count);
         }
 
-        return KeyReader.KeyOf(key.Name, replies[0], replies[1], replies[2]) is { Value: { } found, ExpiresAtMs: var endsAtMs }
+        return KeyReader.KeyOf(key.Name, replies[0], replies[1], replies[2])
+                is { Value: { } found, ExpiresAtMs: var endsAtMs }
             && Math.Abs(endsAtMs - key.ExpiresAtMs) < LateMs
             && RdbPayload.Write(Sort(found)).AsSpan().SequenceEqual(RdbPayload.Write(Sort(value)));
     }
@@ -165,21 +183,23 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
         return value;
     }
 
-    private void ForAll(IEnumerable<RdbKey> keys, Action<TargetConnection, IReadOnlyList<RdbKey>> act) => Parallel.ForEach(
-        Partitioner.Create(Pages(keys), EnumerablePartitionerOptions.NoBuffering),
-        new ParallelOptions { MaxDegreeOfParallelism = Connections },
-        () => new TargetConnection(target),
-        (page, _, connection) =>
-        {
-            act(connection, page);
-            progress(page.Count);
-            return connection;
-        },
-        connection => connection.Dispose());
+    private void ForAll(IEnumerable<RdbKey> keys, Action<TargetConnection, IReadOnlyList<RdbKey>> act) =>
+        Parallel.ForEach(
+            Partitioner.Create(Pages(keys), EnumerablePartitionerOptions.NoBuffering),
+            new ParallelOptions { MaxDegreeOfParallelism = Connections },
+            () => new TargetConnection(target),
+            (page, _, connection) =>
+            {
+                act(connection, page);
+                progress(page.Count);
+                return connection;
+            },
+            connection => connection.Dispose());
 
     private static IEnumerable<List<RdbKey>> Pages(IEnumerable<RdbKey> keys)
     {
-        var (page, bytes) = (new List<RdbKey>(), 0L);
+        var page = new List<RdbKey>();
+        var bytes = 0L;
         foreach (var key in keys)
         {
             page.Add(key);
@@ -187,7 +207,8 @@ internal sealed class KeyCopier(Uri target, Action<int> progress)
             if (page.Count == KeysMax || bytes >= BytesMax)
             {
                 yield return page;
-                (page, bytes) = ([], 0);
+                page = [];
+                bytes = 0;
             }
         }
 

@@ -46,7 +46,8 @@ internal static class KeyReader
     {
         client.Add("FUNCTION LIST", "WITHCODE"u8.ToArray());
         client.Flush();
-        return (ReadAllowed(client).Items ?? []).Select(library => library.Items![^1].Text); // A server before Redis 7 has none.
+        // A server before Redis 7 has none.
+        return (ReadAllowed(client).Items ?? []).Select(library => library.Items![^1].Text);
     }
 
     /// <summary>Adds the commands for <see cref="KeyOf"/>, three for each key.</summary>
@@ -77,7 +78,9 @@ internal static class KeyReader
     private static Reply ReadAllowed(RespClient client)
     {
         var reply = client.Read();
-        return reply.Kind == ReplyKind.Error && reply.ToText() is var fault && fault.StartsWith("NOPERM", StringComparison.Ordinal)
+        return reply.Kind == ReplyKind.Error
+                && reply.ToText() is var fault
+                && fault.StartsWith("NOPERM", StringComparison.Ordinal)
             ? throw new IOException($"The source needs a user that may read everything: {fault}.") : reply;
     }
 }

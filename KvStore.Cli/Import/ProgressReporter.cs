@@ -15,7 +15,8 @@ internal sealed class ProgressReporter : IDisposable
 
     public ProgressReporter(string done, Func<long> total)
     {
-        (_done, _total) = (done, total);
+        _done = done;
+        _total = total;
         var pause = TimeSpan.FromSeconds(Console.IsOutputRedirected ? 5 : 0.2);
         _timer = new Timer(_ => Show(), null, pause, pause);
     }
@@ -36,7 +37,9 @@ internal sealed class ProgressReporter : IDisposable
 
     private void Show()
     {
-        var (keys, total, seconds) = (Interlocked.Read(ref _keys), _total(), Stopwatch.GetElapsedTime(_since).TotalSeconds);
+        var keys = Interlocked.Read(ref _keys);
+        var total = _total();
+        var seconds = Stopwatch.GetElapsedTime(_since).TotalSeconds;
         var text = string.Create(CultureInfo.InvariantCulture, $"{keys:N0} keys {_done} in {seconds:N0} s");
         if (Console.IsOutputRedirected)
         {

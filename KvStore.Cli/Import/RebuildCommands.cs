@@ -31,7 +31,9 @@ internal static class RebuildCommands
             yield break;
         }
 
-        var (name, parts, bytes) = (Word(NameOf(value.Type)), new List<ReadOnlyMemory<byte>>(), 0L);
+        var name = Word(NameOf(value.Type));
+        var parts = new List<ReadOnlyMemory<byte>>();
+        var bytes = 0L;
         foreach (var element in value.Elements)
         {
             parts.AddRange(value.Type switch
@@ -44,7 +46,8 @@ internal static class RebuildCommands
             if (parts.Count >= PartsMax || bytes > BytesMax)
             {
                 yield return [name, key, .. parts];
-                (parts, bytes) = ([], 0);
+                parts = [];
+                bytes = 0;
             }
         }
 
@@ -103,7 +106,8 @@ internal static class RebuildCommands
             {
                 yield return
                 [
-                    Word("XCLAIM"), key, group.Name, given.Consumer.Memory, Word(0), Word(id), Word("TIME"), Word(given.DeliveryTimeMs),
+                    Word("XCLAIM"), key, group.Name, given.Consumer.Memory, Word(0), Word(id), Word("TIME"),
+                    Word(given.DeliveryTimeMs),
                     Word("RETRYCOUNT"), Word(given.DeliveryCount), Word("FORCE"), Word("JUSTID"),
                 ];
             }

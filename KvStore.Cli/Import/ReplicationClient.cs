@@ -4,7 +4,8 @@ namespace KvStore.Cli.Import;
 
 /// <summary>A server has no replicas, or not this one.</summary>
 internal sealed class ReplicationRefusedException(string answer)
-    : Exception($"The source does not let itself be copied as its replicas do ({answer}), so its keys are read one by one.");
+    : Exception(
+        $"The source does not let itself be copied as its replicas do ({answer}), so its keys are read one by one.");
 
 /// <summary>Hears what a server has and what it writes, as a replica of it does.</summary>
 internal sealed class ReplicationClient : IDisposable
@@ -13,7 +14,8 @@ internal sealed class ReplicationClient : IDisposable
     private const int BytesMax = 1 << 20;
 
     private static readonly TimeSpan LookPause = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan ReportPause = TimeSpan.FromSeconds(1); // The server drops replicas that are silent for long.
+    // The server drops replicas that are silent for long.
+    private static readonly TimeSpan ReportPause = TimeSpan.FromSeconds(1);
 
     private readonly RespClient _client;
     private readonly int _database;
@@ -26,7 +28,8 @@ internal sealed class ReplicationClient : IDisposable
     /// <exception cref="ReplicationRefusedException">The server has no replicas, or not this one.</exception>
     public ReplicationClient(Uri server)
     {
-        (_client, _database) = (new RespClient(server, isSpooled: true), RespClient.DatabaseOf(server));
+        _client = new RespClient(server, isSpooled: true);
+        _database = RespClient.DatabaseOf(server);
         try
         {
             _client.Ask("REPLCONF", "capa", "eof", "capa", "psync2");
@@ -94,7 +97,9 @@ internal sealed class ReplicationClient : IDisposable
         var input = _client.Input;
         input.Read(_endMark?.Length ?? 0);
         _followedFrom = input.Position;
-        var (current, commands, count) = (0, new ArrayBufferWriter<byte>(), 0);
+        var current = 0;
+        var commands = new ArrayBufferWriter<byte>();
+        var count = 0;
         while (true)
         {
             input.BeginCapture();

@@ -8,8 +8,8 @@ using KvStore.ServiceDefaults.Configuration;
 namespace KvStore.Cli.Import;
 
 /// <summary>
-/// A client of Redis, of Valkey or of a node. It sends many commands at once, and can speak as a replica does, which libraries cannot.
-/// Of one thread, which waits for the server.
+/// A client of Redis, of Valkey or of a node. It sends many commands at once, and can speak as a replica does, which
+/// libraries cannot. Of one thread, which waits for the server.
 /// </summary>
 internal sealed class RespClient : IDisposable
 {
@@ -29,7 +29,12 @@ internal sealed class RespClient : IDisposable
         var port = server.Port > 0 ? server.Port : DefaultPort;
         try
         {
-            _client = new TcpClient(server.Host, port) { NoDelay = true, ReceiveTimeout = PatienceMs, SendTimeout = PatienceMs };
+            _client = new TcpClient(server.Host, port)
+            {
+                NoDelay = true,
+                ReceiveTimeout = PatienceMs,
+                SendTimeout = PatienceMs
+            };
         }
         catch (SocketException e)
         {
@@ -47,7 +52,11 @@ internal sealed class RespClient : IDisposable
         Input = new RdbReader(isSpooled ? new SpoolStream(_stream) : _stream);
         if (server.UserInfo.Length > 0)
         {
-            AskOrFail(["AUTH", .. server.UserInfo.Split(':', 2).Where(part => part.Length > 0).Select(Uri.UnescapeDataString)]);
+            AskOrFail(
+                [
+                    "AUTH",
+                    .. server.UserInfo.Split(':', 2).Where(part => part.Length > 0).Select(Uri.UnescapeDataString)
+                ]);
         }
 
         if (DatabaseOf(server) is > 0 and var database)
@@ -106,7 +115,9 @@ internal sealed class RespClient : IDisposable
     public Reply Read()
     {
         var line = Input.ReadLine();
-        var (kind, text) = line.Length > 0 ? ((ReplyKind)line[0], line[1..]) : throw new RdbException($"The server does not speak RESP");
+        var (kind, text) = line.Length > 0
+            ? ((ReplyKind)line[0], line[1..])
+            : throw new RdbException($"The server does not speak RESP");
         switch (kind)
         {
             case ReplyKind.Status:
@@ -138,7 +149,8 @@ internal sealed class RespClient : IDisposable
         _client.Dispose();
     }
 
-    // Whom the system trusts, or TLS_CA_CERT_FILE: one of the two servers may have a public certificate, and the other one its own.
+    // Whom the system trusts, or TLS_CA_CERT_FILE: one of the two servers may have a public certificate, and the other
+    // one its own.
     private static void Authenticate(SslStream stream, string host)
     {
         var variables = new SettingsReader(new ConfigurationBuilder().AddEnvironmentVariables().Build());
@@ -150,12 +162,15 @@ internal sealed class RespClient : IDisposable
             {
                 TargetHost = host,
                 RemoteCertificateValidationCallback = (_, shown, chain, errors) => errors == SslPolicyErrors.None
-                    || (certificates is not null && (fault = certificates.GetValidationError(RemoteCertificate.From(shown, chain), host, host)) is null),
+                    || (certificates is not null
+                        && (fault =
+                            certificates.GetValidationError(RemoteCertificate.From(shown, chain), host, host)) is null),
             });
         }
         catch (AuthenticationException e)
         {
-            throw new IOException(fault ?? $"{host} is not trusted: name its authority in TLS_CA_CERT_FILE. {e.Message}", e);
+            throw new IOException(
+                fault ?? $"{host} is not trusted: name its authority in TLS_CA_CERT_FILE. {e.Message}", e);
         }
     }
 

@@ -1,8 +1,8 @@
 namespace KvStore.Cli.Import;
 
 /// <summary>
-/// Takes from another stream whatever comes, at once, and keeps on disk what nobody has read yet. So a server that sends its data need
-/// not wait until a cluster has written them: it would give up, or run out of memory.
+/// Takes from another stream whatever comes, at once, and keeps on disk what nobody has read yet. So a server that
+/// sends its data need not wait until a cluster has written them: it would give up, or run out of memory.
 /// </summary>
 internal sealed class SpoolStream : Stream
 {
@@ -11,8 +11,12 @@ internal sealed class SpoolStream : Stream
     private readonly Lock _lock = new();
     private readonly SemaphoreSlim _more = new(0);
     private readonly FileStream _file = new(
-        Path.Combine(Path.GetTempPath(), Path.GetRandomFileName()), FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None,
-        bufferSize: 1, FileOptions.DeleteOnClose);
+        Path.Combine(Path.GetTempPath(), Path.GetRandomFileName()),
+        FileMode.CreateNew,
+        FileAccess.ReadWrite,
+        FileShare.None,
+        bufferSize: 1,
+        FileOptions.DeleteOnClose);
 
     private long _read;
     private long _written;
@@ -28,7 +32,11 @@ internal sealed class SpoolStream : Stream
 
     public override long Length => throw new NotSupportedException();
 
-    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+    public override long Position
+    {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
+    }
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
@@ -40,9 +48,11 @@ internal sealed class SpoolStream : Stream
             {
                 if (_read < _written)
                 {
-                    var count = RandomAccess.Read(_file.SafeFileHandle, buffer[..(int)Math.Min(buffer.Length, _written - _read)], _read);
+                    var count = RandomAccess.Read(
+                        _file.SafeFileHandle, buffer[..(int)Math.Min(buffer.Length, _written - _read)], _read);
                     _read += count;
-                    (_read, _written) = _read == _written ? (0, 0) : (_read, _written); // What comes next takes the same place.
+                    // What comes next takes the same place.
+                    (_read, _written) = _read == _written ? (0, 0) : (_read, _written);
                     return count;
                 }
 

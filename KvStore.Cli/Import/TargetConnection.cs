@@ -2,7 +2,9 @@ using KvStore.Resp;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>Where the keys go: the leader of a cluster, whoever that is by now, or a single server. Of one thread.</summary>
+/// <summary>
+/// Where the keys go: the leader of a cluster, whoever that is by now, or a single server. Of one thread.
+/// </summary>
 internal sealed class TargetConnection(Uri server) : IDisposable
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1); // An election takes seconds.
@@ -15,7 +17,9 @@ internal sealed class TargetConnection(Uri server) : IDisposable
     private readonly ManualResetEventSlim _never = new();
     private RespClient? _leader;
 
-    /// <summary>Sends commands, all over again when their leader was lost. So they should come to the same when made twice.</summary>
+    /// <summary>
+    /// Sends commands, all over again when their leader was lost. So they should come to the same when made twice.
+    /// </summary>
     /// <returns>The reply to each.</returns>
     /// <exception cref="IOException">Nobody has taken them for a minute.</exception>
     public Reply[] Send(int count, Action<RespClient> add)
@@ -64,7 +68,9 @@ internal sealed class TargetConnection(Uri server) : IDisposable
     private static bool IsPassing(Reply reply) =>
         reply.Kind == ReplyKind.Error && Passing.Any(word => reply.ToText().StartsWith(word, StringComparison.Ordinal));
 
-    /// <summary>Connects to the leader. Every node of a cluster is a sentinel too, and knows who leads. A single server is none.</summary>
+    /// <summary>
+    /// Connects to the leader. Every node of a cluster is a sentinel too, and knows who leads. A single server is none.
+    /// </summary>
     /// <exception cref="IOException">Nobody answers.</exception>
     public RespClient FindLeader()
     {

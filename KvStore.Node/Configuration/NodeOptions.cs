@@ -26,7 +26,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>DATA_DIR</c>: the folder of log and state.</summary>
     public required string DataDirectory { get; init; }
 
-    /// <summary><c>CLUSTER_SECRET</c>, or what stands in <c>CLUSTER_SECRET_FILE</c>; null when neither is set.</summary>
+    /// <summary>
+    /// <c>CLUSTER_SECRET</c>, or what stands in <c>CLUSTER_SECRET_FILE</c>; null when neither is set.
+    /// </summary>
     public string? ClusterSecret { get; init; }
 
     /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c>, <c>TLS_CA_CERT_FILE</c>; null when none is set.</summary>
@@ -35,7 +37,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>REDIS_PORT</c>: where Redis clients are served; null for nowhere, 0 for any free port.</summary>
     public int? RedisPort { get; init; }
 
-    /// <summary><c>REDIS_PUBLIC_PORT</c>: the port by which they reach it, where a container's is another one.</summary>
+    /// <summary>
+    /// <c>REDIS_PUBLIC_PORT</c>: the port by which they reach it, where a container's is another one.
+    /// </summary>
     public int? RedisPublicPort { get; init; }
 
     /// <summary><c>REDIS_PASSWORD</c>: what they must show; null for nothing.</summary>
@@ -44,7 +48,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>ALLOW_FLUSH</c>: whether a client may delete all keys at once.</summary>
     public bool AllowFlush { get; init; }
 
-    /// <summary><c>SOCKETS</c>: whether the runtime's are used in place of this program's own, which there are on Linux alone.</summary>
+    /// <summary>
+    /// <c>SOCKETS</c>: whether the runtime's are used in place of this program's own, which there are on Linux alone.
+    /// </summary>
     public bool UsesRuntimeSockets { get; init; } = !OperatingSystem.IsLinux();
 
     public int FollowerCount => Nodes.Count - 1;
@@ -59,7 +65,8 @@ internal sealed record NodeOptions : ReplicaOptions
     public static NodeOptions Read(IConfiguration configuration)
     {
         var variables = new SettingsReader(configuration);
-        var (nodes, nodeId) = (variables.GetNodes(), variables.GetString("NODE_ID") ?? "");
+        var nodes = variables.GetNodes();
+        var nodeId = variables.GetString("NODE_ID") ?? "";
         if (nodes.Count > 0 && nodes.All(node => node.Id != nodeId))
         {
             variables.AddError("NODE_ID", $"a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
@@ -72,7 +79,8 @@ internal sealed record NodeOptions : ReplicaOptions
             Nodes = [.. nodes.Select(node => node.Id)],
             Addresses = nodes,
             PublicUrl = variables.GetHttpUrl("PUBLIC_URL"),
-            WriteQuorum = Whole("WRITE_QUORUM", 1, followers, Math.Min(3, followers), "how many followers must confirm a write"),
+            WriteQuorum =
+                Whole("WRITE_QUORUM", 1, followers, Math.Min(3, followers), "how many followers must confirm a write"),
             MinDelayMs = Whole("MIN_DELAY_MS", 0, DelayMsMax, 0, "the shortest simulated lag"),
             MaxDelayMs = Whole("MAX_DELAY_MS", 0, DelayMsMax, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(
@@ -89,10 +97,12 @@ internal sealed record NodeOptions : ReplicaOptions
         var lagFault = ValidateLag(options.MinDelayMs, options.MaxDelayMs, options.WriteTimeout);
         if (lagFault is not null && options.WriteTimeout > TimeSpan.Zero) // Or the time-out has been refused.
         {
-            variables.AddError(options.MinDelayMs > options.MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"less. {lagFault}");
+            variables.AddError(
+                options.MinDelayMs > options.MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"less. {lagFault}");
         }
 
-        if (nodes.Any(node => node.Id == nodeId && node.Address.Scheme == Uri.UriSchemeHttps) && options.Certificates?.LocalCertificate is null)
+        if (nodes.Any(node => node.Id == nodeId && node.Address.Scheme == Uri.UriSchemeHttps)
+            && options.Certificates?.LocalCertificate is null)
         {
             variables.AddError("TLS_CERT_FILE", "a PEM file with the node's certificate, since NODES says https");
         }
@@ -115,7 +125,8 @@ internal sealed record NodeOptions : ReplicaOptions
 
         if (variables.GetString(WebHostDefaults.ServerUrlsKey)?.Split(';').All(IsAddress) == false)
         {
-            variables.AddError(WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
+            variables.AddError(
+                WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
         }
 
         variables.ThrowIfInvalid();
@@ -136,7 +147,9 @@ internal sealed record NodeOptions : ReplicaOptions
         }
     }
 
-    /// <summary>What is wrong with a simulated lag, in words; null when it is 0 ≤ min ≤ max &lt; the write timeout.</summary>
+    /// <summary>
+    /// What is wrong with a simulated lag, in words; null when it is 0 ≤ min ≤ max &lt; the write timeout.
+    /// </summary>
     public static string? ValidateLag(long minMs, long maxMs, TimeSpan writeTimeout) =>
         minMs >= 0 && minMs <= maxMs && maxMs < writeTimeout.TotalMilliseconds
             ? null

@@ -15,13 +15,25 @@ internal static class AdminEndpoints
 
     public static void MapAdminEndpoints(this IEndpointRouteBuilder app)
     {
-        app.MapPost("/admin/replication/{follower}/pause", (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-            PauseAsync(loop, follower, isPaused: true, logger)).RequireClusterSecret().RequireLeader().Produces<AdminInfo>();
-        app.MapPost("/admin/replication/{follower}/resume", (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-            PauseAsync(loop, follower, isPaused: false, logger)).RequireClusterSecret().RequireLeader().Produces<AdminInfo>();
+        app.MapPost(
+            "/admin/replication/{follower}/pause",
+            (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+                PauseAsync(loop, follower, isPaused: true, logger))
+            .RequireClusterSecret()
+            .RequireLeader()
+            .Produces<AdminInfo>();
+        app.MapPost(
+            "/admin/replication/{follower}/resume",
+            (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+                PauseAsync(loop, follower, isPaused: false, logger))
+            .RequireClusterSecret()
+            .RequireLeader()
+            .Produces<AdminInfo>();
         app.MapPost("/admin/handover/{node}", TransferLeadershipAsync).RequireClusterSecret().Produces<AdminInfo>();
         app.MapPost("/admin/cut/{seconds}", Isolate).RequireClusterSecret().Produces<AdminInfo>();
-        app.MapGet("/admin/snapshot", SendSnapshotAsync).RequireClusterSecret().Produces(200, contentType: "application/octet-stream");
+        app.MapGet("/admin/snapshot", SendSnapshotAsync)
+            .RequireClusterSecret()
+            .Produces(200, contentType: "application/octet-stream");
     }
 
     private static async Task<IResult> PauseAsync(ReplicationLoop loop, string follower, bool isPaused, ILogger logger)
@@ -41,7 +53,8 @@ internal static class AdminEndpoints
             : JsonResponse.Create(new AdminInfo("leads", node));
     }
 
-    private static IResult Isolate(string seconds, PeerConnectionManager links, NodeOptions options, ILogger<PeerConnectionManager> logger)
+    private static IResult Isolate(
+        string seconds, PeerConnectionManager links, NodeOptions options, ILogger<PeerConnectionManager> logger)
     {
         var time = ApiException.ParseInteger("The time in seconds", seconds, min: 1, MaxIsolationSeconds);
         links.Isolate(TimeSpan.FromSeconds(time));

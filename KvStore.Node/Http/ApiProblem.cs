@@ -4,8 +4,8 @@ using Microsoft.AspNetCore.WebUtilities;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// An error, as problem details (RFC 9457): <see cref="Detail"/> is one plain sentence that says what was wrong and what to
-/// do. The further members are there where the contract names them.
+/// An error, as problem details (RFC 9457): <see cref="Detail"/> is one plain sentence that says what was wrong and
+/// what to do. The further members are there where the contract names them.
 /// </summary>
 internal sealed record ApiProblem(int Status, string Detail) : IResult
 {
@@ -61,12 +61,15 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
 
     /// <summary>What a client sent, short enough for a <see cref="Detail"/> that says what is wrong with it.</summary>
     public static string Truncate(string sent) =>
-        sent.Length <= ShownMax ? sent : $"{sent[..(char.IsHighSurrogate(sent[ShownMax - 1]) ? ShownMax - 1 : ShownMax)]}…";
+        sent.Length <= ShownMax
+            ? sent
+            : $"{sent[..(char.IsHighSurrogate(sent[ShownMax - 1]) ? ShownMax - 1 : ShownMax)]}…";
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
         var headers = httpContext.Response.Headers;
-        (headers.Location, headers[SessionToken.HeaderName]) = (Location, Token);
+        headers.Location = Location;
+        headers[SessionToken.HeaderName] = Token;
         headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate; // The other nodes' endpoint has named it.
         headers.Allow = Allow ?? headers.Allow; // Routing may have named the methods.
         if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteEndpoints.UnknownOutcome)
@@ -94,7 +97,9 @@ internal sealed class ApiException(ApiProblem problem) : Exception(problem.Detai
     /// <summary>Reads a whole number out of a path, a query or a header.</summary>
     /// <exception cref="ApiException">It is none, or out of its range.</exception>
     public static long ParseInteger(string name, string text, long min = 0, long max = long.MaxValue) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number) && number >= min && number <= max ? number
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+            && number >= min
+            && number <= max ? number
             : throw new ApiException(ApiProblem.Unprocessable(
                 $"{name} is '{ApiProblem.Truncate(text)}': it is a whole number from {min} to {max}."));
 }

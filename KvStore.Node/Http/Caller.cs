@@ -6,8 +6,9 @@ using KvStore.Resp;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Who calls, and what that one may do: the users are those of Redis clients, and a call needs the rights of the command that does the
-/// same. A password comes as HTTP has it (RFC 7617). While nobody has set a user, everybody may do everything.
+/// Who calls, and what that one may do: the users are those of Redis clients, and a call needs the rights of the
+/// command that does the same. A password comes as HTTP has it (RFC 7617). While nobody has set a user, everybody may
+/// do everything.
 /// </summary>
 internal sealed class Caller
 {
@@ -17,7 +18,8 @@ internal sealed class Caller
 
     private Caller(HttpContext context)
     {
-        (_context, _users) = (context, context.RequestServices.GetRequiredService<UserStore>());
+        _context = context;
+        _users = context.RequestServices.GetRequiredService<UserStore>();
         if (_users.Current.HasStoredUsers && !ClusterSecret.IsPresented(context))
         {
             var user = Authenticate();
@@ -40,7 +42,8 @@ internal sealed class Caller
         {
             _users.Log.Add(denial.ReasonName, "toplevel", denial.Subject, _user!.Name, Describe());
             throw new ApiException(new ApiProblem(
-                StatusCodes.Status403Forbidden, $"{denial.Describe(_user)}. ACL SETUSER gives it more, from any Redis client."));
+                StatusCodes.Status403Forbidden,
+                $"{denial.Describe(_user)}. ACL SETUSER gives it more, from any Redis client."));
         }
     }
 
@@ -66,7 +69,8 @@ internal sealed class Caller
             return open;
         }
 
-        var isBasic = AuthenticationHeaderValue.TryParse(header, out var sent) && sent is { Scheme: "Basic", Parameter: not null };
+        var isBasic = AuthenticationHeaderValue.TryParse(header, out var sent)
+            && sent is { Scheme: "Basic", Parameter: not null };
         var shown = new byte[header.Length];
         var length = 0;
         var words = isBasic && Convert.TryFromBase64String(sent!.Parameter!, shown, out length)
@@ -91,5 +95,6 @@ internal sealed class Caller
         });
     }
 
-    private string Describe() => $"addr={_context.Connection.RemoteIpAddress}:{_context.Connection.RemotePort} cmd=http";
+    private string Describe() =>
+        $"addr={_context.Connection.RemoteIpAddress}:{_context.Connection.RemotePort} cmd=http";
 }

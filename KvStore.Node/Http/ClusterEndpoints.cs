@@ -19,13 +19,23 @@ internal static class ClusterEndpoints
     {
         var status = await loop.ReadStatusAsync();
         return JsonResponse.Create(new NodeInfo(
-            RoleOf(status), status.NodeId, Environment.ProcessId, status.IsLeader ? [.. loop.Peers.Select(peer => peer.Url)] : null,
-            status.IsLeader ? status.Settings?.WriteQuorum : null, status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
-            status.ClusterId, status.StoreId, status.Term, status.LastIndex, status.CommitIndex, status.AppliedIndex, status.Problem));
+            RoleOf(status),
+            status.NodeId,
+            Environment.ProcessId,
+            status.IsLeader ? [.. loop.Peers.Select(peer => peer.Url)] : null,
+            status.IsLeader ? status.Settings?.WriteQuorum : null,
+            status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
+            status.ClusterId,
+            status.StoreId,
+            status.Term,
+            status.LastIndex,
+            status.CommitIndex,
+            status.AppliedIndex,
+            status.Problem));
     }
 
-    // A follower reads as well as ever while nobody leads, unless it has no data yet. The node that should lead, which clients write to,
-    // does not do its job then.
+    // A follower reads as well as ever while nobody leads, unless it has no data yet. The node that should lead, which
+    // clients write to, does not do its job then.
     private static IResult CheckHealth(ReplicationLoop loop, NodeOptions options)
     {
         var status = loop.Status;
@@ -37,7 +47,10 @@ internal static class ClusterEndpoints
             : "Nobody leads the cluster now. If it lasts, GET /replication says which nodes are missing.");
         return JsonResponse.Create(
             new HealthInfo(
-                isHealthy ? "healthy" : "unhealthy", RoleOf(status), status.IsLeader ? null : status.NodeId, isHealthy ? null : reason,
+                isHealthy ? "healthy" : "unhealthy",
+                RoleOf(status),
+                status.IsLeader ? null : status.NodeId,
+                isHealthy ? null : reason,
                 reason is null ? null : [reason]),
             isHealthy ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
     }
@@ -48,17 +61,42 @@ internal static class ClusterEndpoints
         var status = replica.RefreshStatus();
         var lags = status.Peers.Select(replica.CreateLagReader).ToList();
         return () => new(
-            status.Role, status.NodeId, status.LeaderId, status.LeaderSince?.UtcDateTime, status.Term, status.ClusterId, status.StoreId,
-            status.LastIndex, status.CommitIndex, status.AppliedIndex, status.FirstIndex, status.Settings?.WriteQuorum,
-            status.Settings?.PreferredLeader, status.Problem,
-            status.IsLeader ? [.. status.Peers.Zip(lags, (follower, lag) => Describe(follower, lag(), status.Term, loop))] : null,
+            status.Role,
+            status.NodeId,
+            status.LeaderId,
+            status.LeaderSince?.UtcDateTime,
+            status.Term,
+            status.ClusterId,
+            status.StoreId,
+            status.LastIndex,
+            status.CommitIndex,
+            status.AppliedIndex,
+            status.FirstIndex,
+            status.Settings?.WriteQuorum,
+            status.Settings?.PreferredLeader,
+            status.Problem,
+            status.IsLeader
+                ? [.. status.Peers.Zip(lags, (follower, lag) => Describe(follower, lag(), status.Term, loop))]
+                : null,
             status.IsLeader ? null : [.. status.Peers.Select(other => new OtherNodeInfo(
-                other.NodeId, loop.FindPeer(other.NodeId)!.Url, other.IsConnected, other.IsConnected ? null : CauseOf(other, loop)))]);
+                other.NodeId,
+                loop.FindPeer(other.NodeId)!.Url,
+                other.IsConnected,
+                other.IsConnected ? null : CauseOf(other, loop)))]);
     }
 
     private static FollowerInfo Describe(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) => new(
-        follower.NodeId, "follower", follower.IsConnected ? term : null, loop.FindPeer(follower.NodeId)!.Url, follower.State,
-        CauseOf(follower, loop), follower.IsPaused, follower.StoreId, follower.MatchIndex, follower.VisibleIndex, follower.LagEntries,
+        follower.NodeId,
+        "follower",
+        follower.IsConnected ? term : null,
+        loop.FindPeer(follower.NodeId)!.Url,
+        follower.State,
+        CauseOf(follower, loop),
+        follower.IsPaused,
+        follower.StoreId,
+        follower.MatchIndex,
+        follower.VisibleIndex,
+        follower.LagEntries,
         Math.Round(lag.TotalSeconds, 3),
         follower.SinceContact is { } time ? Math.Round(time.TotalSeconds, 3) : null);
 

@@ -11,7 +11,8 @@ internal static class CollectionJson
     private const long BytesMax = 64 << 20;
 
     /// <summary>What a kind of value is called, as in snake case everywhere.</summary>
-    public static string GetTypeName(DataType kind) => kind == DataType.SortedSet ? "sorted_set" : kind.ToString().ToLowerInvariant();
+    public static string GetTypeName(DataType kind) =>
+        kind == DataType.SortedSet ? "sorted_set" : kind.ToString().ToLowerInvariant();
 
     /// <summary>Reads what a key holds, with all its elements.</summary>
     /// <returns>Null for a string, and for nothing.</returns>
@@ -28,14 +29,18 @@ internal static class CollectionJson
 
     private static JsonNode? Of(Transaction keys, byte[] key, DataType kind) => kind switch
     {
-        DataType.Hash => ObjectOf(StoredCollection.Find(keys, key, kind)!.Elements().Select(field => (field.Element, TextOf(field.Value)))),
+        DataType.Hash => ObjectOf(
+            StoredCollection.Find(keys, key, kind)!.Elements().Select(field => (field.Element, TextOf(field.Value)))),
         DataType.List or DataType.Set => new JsonArray([.. CollectionElements.Enumerate(keys, key).Select(TextOf)]),
         DataType.SortedSet => ObjectOf(
-            RedisSortedSet.Find(keys, key)!.Range(RedisSortedSet.All).Select(member => (member.Member, NumberOf(member.Score)))),
+            RedisSortedSet.Find(keys, key)!
+                .Range(RedisSortedSet.All)
+                .Select(member => (member.Member, NumberOf(member.Score)))),
         DataType.Stream => new JsonArray([.. RedisStream.Find(keys, key)!.Entries().Select(entry => new JsonObject
         {
             ["id"] = $"{entry.Id}",
-            ["fields"] = ObjectOf(entry.Entry!.FieldsAndValues.Chunk(2).Select(field => (field[0].Memory, TextOf(field[1].Memory)))),
+            ["fields"] = ObjectOf(
+                entry.Entry!.FieldsAndValues.Chunk(2).Select(field => (field[0].Memory, TextOf(field[1].Memory)))),
         })]),
         _ => null,
     };
@@ -55,5 +60,7 @@ internal static class CollectionJson
     private static JsonNode NumberOf(double score) => double.IsFinite(score) ? score : Score.Format(score);
 
     private static JsonNode TextOf(ReadOnlyMemory<byte> bytes) =>
-        ApiJson.ToTextOrBase64(bytes.Span) is { Text: { } text } ? text : new JsonObject { ["base64"] = Convert.ToBase64String(bytes.Span) };
+        ApiJson.ToTextOrBase64(bytes.Span) is { Text: { } text }
+            ? text
+            : new JsonObject { ["base64"] = Convert.ToBase64String(bytes.Span) };
 }

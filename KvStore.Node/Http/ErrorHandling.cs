@@ -14,10 +14,12 @@ internal static class ErrorHandling
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             ExceptionHandler = context =>
-                FromException(context.Features.GetRequiredFeature<IExceptionHandlerFeature>().Error).ExecuteAsync(context),
+                FromException(context.Features.GetRequiredFeature<IExceptionHandlerFeature>().Error)
+                    .ExecuteAsync(context),
             AllowStatusCode404Response = true,
             SuppressDiagnosticsCallback = context =>
-                context.Exception is ApiException or BadHttpRequestException || IsClientGone(context.Exception, context.HttpContext),
+                context.Exception is ApiException or BadHttpRequestException
+                || IsClientGone(context.Exception, context.HttpContext),
         });
         app.UseStatusCodePages(page => FromStatus(page.HttpContext).ExecuteAsync(page.HttpContext));
     }
@@ -25,12 +27,16 @@ internal static class ErrorHandling
     private static ApiProblem FromException(Exception exception) => exception switch
     {
         ApiException refused => refused.Problem,
-        BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } => WriteRequest.TooLarge(length: null),
+        BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } =>
+            WriteRequest.TooLarge(length: null),
         BadHttpRequestException { StatusCode: StatusCodes.Status408RequestTimeout } => new ApiProblem(
-            StatusCodes.Status408RequestTimeout, "The request's body came too slowly to be waited for: send it again, at once."),
+            StatusCodes.Status408RequestTimeout,
+            "The request's body came too slowly to be waited for: send it again, at once."),
         BadHttpRequestException bad => new ApiProblem(
-            bad.StatusCode, $"The request is no valid HTTP ({bad.Message.TrimEnd('.')}): mend it before you send it again."),
-        ConnectionResetException => new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client has closed its connection."),
+            bad.StatusCode,
+            $"The request is no valid HTTP ({bad.Message.TrimEnd('.')}): mend it before you send it again."),
+        ConnectionResetException =>
+            new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client has closed its connection."),
         StorageException storage => ApiProblem.Unavailable(storage.Message),
         _ => new ApiProblem(StatusCodes.Status500InternalServerError, "The node failed to answer; its log says why."),
     };

@@ -6,8 +6,8 @@ using Microsoft.Net.Http.Headers;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Reads the fields of a JSON body one by one and collects what is wrong with each, so that one answer names all of it. Whoever reads a
-/// wrong one gets null, 0 or nothing, and goes on: it does not come to anything.
+/// Reads the fields of a JSON body one by one and collects what is wrong with each, so that one answer names all of it.
+/// Whoever reads a wrong one gets null, 0 or nothing, and goes on: it does not come to anything.
 /// </summary>
 internal sealed class JsonBodyReader
 {
@@ -24,11 +24,15 @@ internal sealed class JsonBodyReader
 
     /// <summary>Reads the body of a request.</summary>
     /// <param name="read">Reads the fields. What it returns must not point into the body.</param>
-    /// <param name="rule">What a client is told in place of everything that is wrong, which stands in <c>errors</c> too.</param>
+    /// <param name="rule">
+    /// What a client is told in place of everything that is wrong, which stands in <c>errors</c> too.
+    /// </param>
     /// <exception cref="ApiException">Something is wrong with the body.</exception>
-    public static async ValueTask<T> ReadAsync<T>(HttpContext context, Func<JsonBodyReader, T> read, string? rule = null)
+    public static async ValueTask<T> ReadAsync<T>(
+        HttpContext context, Func<JsonBodyReader, T> read, string? rule = null)
     {
-        var (fields, result) = (new JsonBodyReader(), default(T));
+        var fields = new JsonBodyReader();
+        var result = default(T);
         if (FaultInHeaders(context.Request) is { } fault)
         {
             fields.Refuse("body", fault);
@@ -55,7 +59,8 @@ internal sealed class JsonBodyReader
     /// <summary>Whether a field is there that may be left out.</summary>
     public bool Has(string name) => _object.TryGetProperty(name, out _);
 
-    public string? ReadString(string name) => Get(name, "a JSON string", static field => field.GetString(), JsonValueKind.String);
+    public string? ReadString(string name) =>
+        Get(name, "a JSON string", static field => field.GetString(), JsonValueKind.String);
 
     public bool? ReadBoolean(string name) =>
         Get<bool?>(name, "true or false", static field => field.GetBoolean(), JsonValueKind.True, JsonValueKind.False);
@@ -66,7 +71,8 @@ internal sealed class JsonBodyReader
         var key = Encoding.UTF8.GetBytes(ReadString(name) ?? "");
         if (key.Length is 0 or > Limits.MaxKeyBytes || key.Contains((byte)0))
         {
-            AddFieldError(name, $"has {key.Length} bytes of UTF-8: a key has 1 to {Limits.MaxKeyBytes}, and no U+0000.");
+            AddFieldError(
+                name, $"has {key.Length} bytes of UTF-8: a key has 1 to {Limits.MaxKeyBytes}, and no U+0000.");
         }
 
         return key;
@@ -83,7 +89,11 @@ internal sealed class JsonBodyReader
 
         name = isText ? name : base64Name;
         var value = isText ? Encoding.UTF8.GetBytes(ReadString(name) ?? "")
-            : Get(name, "a JSON string", static field => field.TryGetBytesFromBase64(out var bytes) ? bytes : null, JsonValueKind.String);
+            : Get(
+                name,
+                "a JSON string",
+                static field => field.TryGetBytesFromBase64(out var bytes) ? bytes : null,
+                JsonValueKind.String);
         if (value is null || value.Length > Limits.MaxValueBytes)
         {
             _isTooLarge = value is not null;
@@ -108,7 +118,9 @@ internal sealed class JsonBodyReader
     }
 
     /// <summary>A number without a fraction, such as 3, 3.0 or 1e30.</summary>
-    /// <returns>One that is too large for the type as its greatest, so that the caller finds it out of its range.</returns>
+    /// <returns>
+    /// One that is too large for the type as its greatest, so that the caller finds it out of its range.
+    /// </returns>
     public long ReadInteger(string name)
     {
         var number = Number(name);
@@ -123,7 +135,8 @@ internal sealed class JsonBodyReader
     /// <summary>A list of objects, each of which is read in turn, up to the first with a fault.</summary>
     public IReadOnlyList<T> ReadObjectArray<T>(string name, int countMax, Func<JsonBodyReader, T> read)
     {
-        var (items, array) = (new List<T>(), Get<JsonElement?>(name, "a JSON array", static field => field, JsonValueKind.Array));
+        var items = new List<T>();
+        var array = Get<JsonElement?>(name, "a JSON array", static field => field, JsonValueKind.Array);
         if (array?.GetArrayLength() is var count && (count is 0 || count > countMax))
         {
             AddFieldError(name, $"has {count} items: give 1 to {countMax}.");
@@ -149,7 +162,9 @@ internal sealed class JsonBodyReader
     // What is found first counts.
     private void Refuse(string place, string fault) => (_errors ??= []).TryAdd(place, [fault]);
 
-    /// <summary>What the headers say of the body that it must not be; null when it is JSON in UTF-8, or nothing says what it is.</summary>
+    /// <summary>
+    /// What the headers say of the body that it must not be; null when it is JSON in UTF-8, or nothing says what it is.
+    /// </summary>
     private static string? FaultInHeaders(HttpRequest request) => request.ContentType switch
     {
         _ when request.Headers.ContentEncoding.Any(encoding => encoding is not (null or "" or "identity")) =>
@@ -158,16 +173,19 @@ internal sealed class JsonBodyReader
 
         // A page of any site may send such a request from the browser of somebody who can reach this node.
         null => request.Headers.Origin.Count > 0 ? $"The content type is missing: send {Json}." : null,
-        var type when !request.HasJsonContentType() => $"The content type is '{ApiProblem.Truncate(type)}': send {Json}.",
+        var type when !request.HasJsonContentType() =>
+            $"The content type is '{ApiProblem.Truncate(type)}': send {Json}.",
         var type when $"{HeaderUtilities.RemoveQuotes(MediaTypeHeaderValue.Parse(type).Charset)}".ToUpperInvariant()
-            is ['U', 'T', 'F', '-', '1' or '3', ..] => $"The content type is '{ApiProblem.Truncate(type)}': JSON is sent in UTF-8.",
+            is ['U', 'T', 'F', '-', '1' or '3', ..] =>
+            $"The content type is '{ApiProblem.Truncate(type)}': JSON is sent in UTF-8.",
         _ => null,
     };
 
     // Waits until all of the body is there.
     private static async ValueTask<ReadOnlySequence<byte>> ReceiveAsync(HttpContext context)
     {
-        var (pipe, part) = (context.Request.BodyReader, ReadOnlySequence<byte>.Empty);
+        var pipe = context.Request.BodyReader;
+        var part = ReadOnlySequence<byte>.Empty;
         try
         {
             while (true)
@@ -183,10 +201,12 @@ internal sealed class JsonBodyReader
             }
         }
         catch (BadHttpRequestException e)
-            when (e.StatusCode == StatusCodes.Status400BadRequest && !part.IsEmpty && context.Request.ContentLength is not null)
+            when (e.StatusCode == StatusCodes.Status400BadRequest
+                && !part.IsEmpty
+                && context.Request.ContentLength is not null)
         {
-            // The client is gone in the middle of the body. The server takes what is there of it for being read still, would look for the
-            // next request all the same, and log that it cannot.
+            // The client is gone in the middle of the body. The server takes what is there of it for being read still,
+            // would look for the next request all the same, and log that it cannot.
             pipe.AdvanceTo(part.Start, part.End);
             throw;
         }
@@ -236,7 +256,8 @@ internal sealed class JsonBodyReader
         }
     }
 
-    private JsonElement? Number(string name) => Get<JsonElement?>(name, "a JSON number", static field => field, JsonValueKind.Number);
+    private JsonElement? Number(string name) =>
+        Get<JsonElement?>(name, "a JSON number", static field => field, JsonValueKind.Number);
 
     private T? Get<T>(string name, string what, Func<JsonElement, T> get, params ReadOnlySpan<JsonValueKind> kinds)
     {

@@ -1,8 +1,8 @@
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Answers in JSON, as a whole and with their length: the server sends head and body together when the request ends. The framework's own
-/// are sent in chunks, with two system calls each, which took half of a read's time.
+/// Answers in JSON, as a whole and with their length: the server sends head and body together when the request ends.
+/// The framework's own are sent in chunks, with two system calls each, which took half of a read's time.
 /// </summary>
 internal static class JsonResponse
 {
@@ -15,8 +15,11 @@ internal static class JsonResponse
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
-            var (response, body) = (httpContext.Response, ApiJson.Serialize(value));
-            (response.StatusCode, response.ContentType, response.ContentLength) = (status, mediaType, body.Length);
+            var response = httpContext.Response;
+            var body = ApiJson.Serialize(value);
+            response.StatusCode = status;
+            response.ContentType = mediaType;
+            response.ContentLength = body.Length;
             response.BodyWriter.Write(body);
             return Task.CompletedTask;
         }

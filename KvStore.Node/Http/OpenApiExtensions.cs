@@ -19,7 +19,8 @@ internal static class OpenApiExtensions
                 "A node of a replicated key-value store. Errors are problem details (RFC 9457) with one sentence in `detail`.";
             const string Secret = "CLUSTER_SECRET; a node without one lets everybody in.";
             document.AddComponent(
-                ClusterSecret.SecuritySchemeName, new OpenApiSecurityScheme { Type = SecuritySchemeType.Http, Scheme = "bearer", Description = Secret });
+                ClusterSecret.SecuritySchemeName,
+                new OpenApiSecurityScheme { Type = SecuritySchemeType.Http, Scheme = "bearer", Description = Secret });
             return Task.CompletedTask;
         })
         .AddOperationTransformer(async (operation, context, stopping) =>
@@ -42,12 +43,21 @@ internal static class OpenApiExtensions
 
     /// <summary>The endpoint takes conditions; see <see cref="Precondition"/>.</summary>
     public static RouteHandlerBuilder WithPreconditionHeaders(this RouteHandlerBuilder endpoint) => endpoint
-        .WithParameter(HeaderNames.IfMatch, ParameterLocation.Header, "The `ETag` that the value must have, a list, or `*` for any.")
-        .WithParameter(HeaderNames.IfNoneMatch, ParameterLocation.Header, "Those that it must not have; `*`: the key must have no value.");
+        .WithParameter(
+            HeaderNames.IfMatch,
+            ParameterLocation.Header,
+            "The `ETag` that the value must have, a list, or `*` for any.")
+        .WithParameter(
+            HeaderNames.IfNoneMatch,
+            ParameterLocation.Header,
+            "Those that it must not have; `*`: the key must have no value.");
 
     /// <summary>The endpoint takes the token of a session; see <see cref="SessionToken"/>.</summary>
     public static RouteHandlerBuilder WithSessionToken(this RouteHandlerBuilder endpoint) => endpoint
-        .WithParameter("after", ParameterLocation.Query, "The `token` of an earlier answer: this one holds all that was seen with that.")
+        .WithParameter(
+            "after",
+            ParameterLocation.Query,
+            "The `token` of an earlier answer: this one holds all that was seen with that.")
         .WithParameter(SessionToken.HeaderName, ParameterLocation.Header, "The same, where there is no `after`.");
 
     /// <summary>The endpoint takes an <c>Idempotency-Key</c>.</summary>
@@ -55,13 +65,16 @@ internal static class OpenApiExtensions
         WriteEndpoints.IdempotencyKeyHeader, ParameterLocation.Header,
         $"Names the write, in 1 to {WriteEndpoints.MaxIdempotencyKeyLength} characters: sent again with the same key, it is made once.");
 
-    /// <summary>The endpoint reads a JSON object of the shape of <typeparamref name="TBody"/>; see <see cref="JsonBodyReader"/>.</summary>
+    /// <summary>
+    /// The endpoint reads a JSON object of the shape of <typeparamref name="TBody"/>; see <see cref="JsonBodyReader"/>.
+    /// </summary>
     public static RouteHandlerBuilder WithJsonBody<TBody>(this RouteHandlerBuilder endpoint) => endpoint
         .WithMetadata(new RequestSizeLimitAttribute(WriteRequest.MaxBodyBytes))
         .AddOpenApiOperationTransformer(async (operation, context, stopping) =>
         {
             var schema = await context.GetOrCreateSchemaAsync(typeof(TBody), cancellationToken: stopping);
-            operation.RequestBody = new OpenApiRequestBody { Required = true, Content = Content("application/json", schema) };
+            operation.RequestBody =
+                new OpenApiRequestBody { Required = true, Content = Content("application/json", schema) };
         });
 
     /// <summary>The endpoint reads a parameter by itself.</summary>
@@ -72,7 +85,14 @@ internal static class OpenApiExtensions
             var schema = new OpenApiSchema { Type = JsonSchemaType.String };
             var isRequired = place == ParameterLocation.Path;
             (operation.Parameters ??= []).Add(
-                new OpenApiParameter { Name = name, In = place, Required = isRequired, Description = description, Schema = schema });
+                new OpenApiParameter
+                {
+                    Name = name,
+                    In = place,
+                    Required = isRequired,
+                    Description = description,
+                    Schema = schema
+                });
             return Task.CompletedTask;
         });
 

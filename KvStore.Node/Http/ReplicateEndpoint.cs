@@ -13,10 +13,13 @@ internal static class ReplicateEndpoint
 
     private static async Task<IResult> TalkAsync(HttpContext context, PeerConnectionManager links)
     {
-        var (hasSecret, upgrade) = (ClusterSecret.IsPresentedOrNotConfigured(context), context.Features.GetRequiredFeature<IHttpUpgradeFeature>());
+        var hasSecret = ClusterSecret.IsPresentedOrNotConfigured(context);
+        var upgrade = context.Features.GetRequiredFeature<IHttpUpgradeFeature>();
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = hasSecret ? default : "Bearer";
-        if (hasSecret && !(upgrade.IsUpgradableRequest && context.Request.Headers.Upgrade.Contains(PeerConnectionManager.Protocol)))
+        if (hasSecret
+            && !(upgrade.IsUpgradableRequest
+                && context.Request.Headers.Upgrade.Contains(PeerConnectionManager.Protocol)))
         {
             return new ApiProblem(
                 StatusCodes.Status426UpgradeRequired,
@@ -30,17 +33,21 @@ internal static class ReplicateEndpoint
 
         if (links.AcceptHandshake(context, hasSecret, out var peer) is { } refusal)
         {
-            return new ApiProblem(hasSecret ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized, refusal);
+            return new ApiProblem(
+                hasSecret ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized, refusal);
         }
 
         if (context.Features.Get<IHttpMetricsTagsFeature>() is { } metrics)
         {
-            metrics.MetricsDisabled = true; // It lasts as long as the other node, and would be an outlier in every figure.
+            // It lasts as long as the other node, and would be an outlier in every figure.
+            metrics.MetricsDisabled = true;
         }
 
         await upgrade.UpgradeAsync();
-        context.Features.Get<Transport.SocketConnection>()?.MoveTo(links.Poller!); // Its messages are for the loop, which reads them itself.
-        await links.RunConnectionAsync(peer!, context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport);
+        // Its messages are for the loop, which reads them itself.
+        context.Features.Get<Transport.SocketConnection>()?.MoveTo(links.Poller!);
+        await links.RunConnectionAsync(
+            peer!, context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport);
         context.Abort(); // The server would wait for what is left to be written.
         return Results.Empty;
     }

@@ -3,8 +3,9 @@ using Microsoft.AspNetCore.Http.Features;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// A request's method and target, as routing is to see them. The key is whatever follows <c>/keys/</c> in the raw target, percent-decoded
-/// exactly once. The server's own decoding cannot be used: it takes %2F for %252F and resolves dot segments, and a key may be any text.
+/// A request's method and target, as routing is to see them. The key is whatever follows <c>/keys/</c> in the raw
+/// target, percent-decoded exactly once. The server's own decoding cannot be used: it takes %2F for %252F and resolves
+/// dot segments, and a key may be any text.
 /// </summary>
 internal static class RequestRewriting
 {
@@ -15,7 +16,8 @@ internal static class RequestRewriting
     public static IApplicationBuilder UseRequestRewriting(this IApplicationBuilder app) => app.Use((context, next) =>
     {
         var request = context.Request;
-        if (HttpMethods.IsHead(request.Method) && !request.Path.StartsWithSegments("/watch")) // Whose answer has no end.
+        // Whose answer has no end.
+        if (HttpMethods.IsHead(request.Method) && !request.Path.StartsWithSegments("/watch"))
         {
             request.Method = HttpMethods.Get;
         }
@@ -37,7 +39,9 @@ internal static class RequestRewriting
     /// <summary>The key of the request, as bytes of UTF-8.</summary>
     public static byte[] GetKey(this HttpContext context) => (byte[])context.Items[ItemKey]!;
 
-    /// <summary>Finds the still encoded key in the request target, which may be a path or, from a proxy, a whole URL.</summary>
+    /// <summary>
+    /// Finds the still encoded key in the request target, which may be a path or, from a proxy, a whole URL.
+    /// </summary>
     public static bool TryFindKey(HttpContext context, out ReadOnlySpan<char> encoded)
     {
         var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;

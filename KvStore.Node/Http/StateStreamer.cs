@@ -6,7 +6,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Answers that need every key: from one consistent view, a bounded number at a time, with no copy of the store in memory (BOUNDED).
+/// Answers that need every key: from one consistent view, a bounded number at a time, with no copy of the store in
+/// memory (BOUNDED).
 /// </summary>
 internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
 {
@@ -29,7 +30,9 @@ internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
     /// <summary><c>{"store":{…},"keys_count":n,"versions":{…}}</c>, read in several passes over one view.</summary>
     public Task WriteStateAsync(HttpContext context) => StreamAsync(context, async (view, json) =>
     {
-        var (count, textCount, collections) = (0L, 0L, 0L);
+        var count = 0L;
+        var textCount = 0L;
+        var collections = 0L;
         json.WriteStartObject("store"u8);
         await WriteAllAsync(json, context, view.Rows(), row =>
         {
@@ -58,7 +61,8 @@ internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
         {
             json.WriteStartObject("types"u8);
             var others = view.Rows().Where(row => row.Type != DataType.String);
-            await WriteAllAsync(json, context, others, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
+            await WriteAllAsync(
+                json, context, others, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
             json.WriteEndObject();
         }
 
@@ -74,19 +78,25 @@ internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
     });
 
     /// <summary>Answers from a view that is opened for the answer.</summary>
-    /// <param name="open">Opens it, on the loop; whether it is for a session, whose past it must hold and nothing out of order.</param>
-    public async Task WithViewAsync(HttpContext context, Func<Replica, bool, StateView> open, Func<StateView, HttpContext, Task> answer)
+    /// <param name="open">
+    /// Opens it, on the loop; whether it is for a session, whose past it must hold and nothing out of order.
+    /// </param>
+    public async Task WithViewAsync(
+        HttpContext context, Func<Replica, bool, StateView> open, Func<StateView, HttpContext, Task> answer)
     {
         var after = SessionToken.Read(context);
         ApiException.ThrowIf(
             context.Request.Query.ContainsKey("latest"),
-            ApiProblem.Unprocessable("The latest value can be asked for of one key alone: GET /keys/{key}?latest=true."));
+            ApiProblem.Unprocessable(
+                "The latest value can be asked for of one key alone: GET /keys/{key}?latest=true."));
         ApiException.ThrowIf(
             !_streams.Wait(0, CancellationToken.None),
-            ApiProblem.Unavailable($"{StreamsMax} answers with the whole state are being sent already: try again in a moment."));
+            ApiProblem.Unavailable(
+                $"{StreamsMax} answers with the whole state are being sent already: try again in a moment."));
         try
         {
-            var (outcome, opened) = await loop.ReadAfterAsync(after ?? default, replica => open(replica, after is not null));
+            var (outcome, opened) =
+                await loop.ReadAfterAsync(after ?? default, replica => open(replica, after is not null));
             using var view = opened;
             SessionToken.ThrowIfReadFailed(outcome, after ?? default, context, loop);
             await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
@@ -104,21 +114,26 @@ internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
     {
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
-        return WithViewAsync(context, static (replica, isSession) => replica.OpenView(isPrefix: isSession), async (view, _) =>
-        {
-            view.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
-            var token = view.Token.ToString();
-            context.Response.ContentType = "application/json; charset=utf-8";
-            context.Response.Headers[SessionToken.HeaderName] = token;
-            await using var json = new Utf8JsonWriter(context.Response.BodyWriter, new JsonWriterOptions { Encoder = ApiJson.Encoder });
-            json.WriteStartObject();
-            await write(view, json);
-            json.WriteString("token"u8, token);
-            json.WriteEndObject();
-        });
+        return WithViewAsync(
+            context,
+            static (replica, isSession) => replica.OpenView(isPrefix: isSession),
+            async (view, _) =>
+            {
+                view.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
+                var token = view.Token.ToString();
+                context.Response.ContentType = "application/json; charset=utf-8";
+                context.Response.Headers[SessionToken.HeaderName] = token;
+                await using var json = new Utf8JsonWriter(
+                    context.Response.BodyWriter, new JsonWriterOptions { Encoder = ApiJson.Encoder });
+                json.WriteStartObject();
+                await write(view, json);
+                json.WriteString("token"u8, token);
+                json.WriteEndObject();
+            });
     }
 
-    private static async Task WriteAllAsync(Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> write)
+    private static async Task WriteAllAsync(
+        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> write)
     {
         foreach (var row in rows)
         {

@@ -5,8 +5,8 @@ using Microsoft.OpenApi;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// <c>GET /watch</c>: the committed changes, in the order of the log, as server-sent events. The framework's own writer of these knows no
-/// comments and no id without an event, and waits for clients that do not read.
+/// <c>GET /watch</c>: the committed changes, in the order of the log, as server-sent events. The framework's own writer
+/// of these knows no comments and no id without an event, and waits for clients that do not read.
 /// </summary>
 internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime)
 {
@@ -27,18 +27,21 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         .MapGet("/watch", (HttpContext context, string? prefix, string? from, WatchEndpoint watch) =>
             watch.BeginAsync(context, prefix, from))
         .DisableHttpMetrics() // It lasts as long as its client, and would be an outlier in every figure.
-        .WithParameter(LastEventIdHeader, ParameterLocation.Header, "The newest `id` that came: the changes after it follow.")
+        .WithParameter(
+            LastEventIdHeader, ParameterLocation.Header, "The newest `id` that came: the changes after it follow.")
         .Produces<KeyInfo>(contentType: "text/event-stream");
 
     private async Task BeginAsync(HttpContext context, string? prefix, string? from)
     {
         _ = Caller.Authenticate(context); // Who is nobody is told so at once.
         long? next = from is null ? null : ApiException.ParseInteger("from", from);
-        if ((string?)context.Request.Headers[LastEventIdHeader] is { } id) // Whoever comes back sends it, with the URL as it was.
+        // Whoever comes back sends it, with the URL as it was.
+        if ((string?)context.Request.Headers[LastEventIdHeader] is { } id)
         {
             var last = LogPosition.Parse(id) ?? throw new ApiException(ApiProblem.Unprocessable(
                 $"{LastEventIdHeader} is '{ApiProblem.Truncate(id)}': give the id of an event, such as 3-17."));
-            SessionToken.ThrowIfReadFailed((await loop.ReadAfterAsync(last, static _ => true)).Outcome, last, context, loop);
+            SessionToken.ThrowIfReadFailed(
+                (await loop.ReadAfterAsync(last, static _ => true)).Outcome, last, context, loop);
             next = last.Index + 1;
         }
 
@@ -57,7 +60,9 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         }
         catch (ApiException e) when (context.Response.HasStarted)
         {
-            Write(context.Response.BodyWriter, $"event: lost\ndata: {Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem))}\n\n");
+            Write(
+                context.Response.BodyWriter,
+                $"event: lost\ndata: {Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem))}\n\n");
         }
         finally
         {
@@ -67,8 +72,10 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
     private async Task WatchAsync(HttpContext context, byte[] prefix, LogPosition seen)
     {
-        var (body, headers) = (context.Response.BodyWriter, context.Response.Headers);
-        (headers.ContentType, headers.CacheControl) = ("text/event-stream", "no-store");
+        var body = context.Response.BodyWriter;
+        var headers = context.Response.Headers;
+        headers.ContentType = "text/event-stream";
+        headers.CacheControl = "no-store";
         headers["X-Accel-Buffering"] = "no"; // It tells nginx to pass on what comes.
         while (true)
         {
@@ -102,7 +109,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     }
 
     // The last event alone has the id: who comes back after a part of an entry gets all of it.
-    private static async Task WriteAsync(HttpContext context, LogPosition at, List<(ByteString Key, byte[] Event)> events)
+    private static async Task WriteAsync(
+        HttpContext context, LogPosition at, List<(ByteString Key, byte[] Event)> events)
     {
         var body = context.Response.BodyWriter;
         for (var i = 0; i < events.Count; i++)
@@ -121,7 +129,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     {
         lock (_gate)
         {
-            var isOver = _newest.Changes is { IsCompleted: true } and not { IsCompletedSuccessfully: true, Result: not { Count: 0 } };
+            var isOver = _newest.Changes
+                is { IsCompleted: true } and not { IsCompletedSuccessfully: true, Result: not { Count: 0 } };
             if (_newest.From != from || isOver)
             {
                 _newest = (from, ReadOnceAsync(from));
@@ -138,7 +147,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             SilenceMax, replica => replica.CreateChangeReader(from));
         await Task.Yield(); // It may read the disk; see SocketThreads.
         return read()?.Select(entry => new Change(
-            new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(Describe)])).ToList();
+            new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(Describe)]))
+            .ToList();
     }
 
     private static (ByteString Key, byte[] Event) Describe(Entry write) => (write.Key, [

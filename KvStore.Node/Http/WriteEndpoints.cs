@@ -23,12 +23,19 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
 
     public static void Map(IEndpointRouteBuilder app)
     {
-        app.MapPost("/keys", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadPutAsync))
-            .WithJsonBody<WriteBody>().WithPreconditionHeaders().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
-        app.MapPost("/batch", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadBatchAsync))
+        app.MapPost("/keys", (HttpContext context, WriteEndpoints writes) =>
+            writes.WriteAsync(context, WriteRequest.ReadPutAsync))
+            .WithJsonBody<WriteBody>()
+            .WithPreconditionHeaders()
+            .WithIdempotencyKey()
+            .WithSessionToken()
+            .Produces<WriteInfo>();
+        app.MapPost("/batch", (HttpContext context, WriteEndpoints writes) =>
+            writes.WriteAsync(context, WriteRequest.ReadBatchAsync))
             .WithJsonBody<BatchBody>().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
         app.MapDelete(
-            "/keys/{key}", (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadDeleteAsync))
+            "/keys/{key}",
+            (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadDeleteAsync))
             .WithKeyInPath().WithPreconditionHeaders().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
         app.MapGet("/writes/{version}", (HttpContext context, string version, string? term, WriteEndpoints writes) =>
                 writes.ReadStatusAsync(Caller.Authenticate(context), version, term))
@@ -39,17 +46,20 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
     {
         if (loop.Status is { IsLeader: false } status)
         {
-            return LeaderRouting.RejectWrite(context, loop, status.LeaderId); // Before it looks at the body, which may be anything.
+            // Before it looks at the body, which may be anything.
+            return LeaderRouting.RejectWrite(context, loop, status.LeaderId);
         }
 
-        var (startedAt, caller) = (loop.Timestamp, Caller.Authenticate(context));
+        var startedAt = loop.Timestamp;
+        var caller = Caller.Authenticate(context);
         var request = await readAsync(context);
         foreach (var asked in request.Writes)
         {
             caller.Authorize(asked.Value is null ? "del" : "set", asked.Key);
         }
 
-        var (idempotencyKey, seen) = (ReadIdempotencyKey(context.Request.Headers), SessionToken.Read(context) ?? default);
+        var idempotencyKey = ReadIdempotencyKey(context.Request.Headers);
+        var seen = SessionToken.Read(context) ?? default;
         var span = Activity.Current is { IsAllDataRequested: true } current ? current : null;
         var write = new PendingCommand(request.Writes[0].Key, loop.Timestamp)
         {
@@ -62,7 +72,8 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         };
         await loop.SubmitAsync(write);
         var result = await write.Completion;
-        metrics.RecordWrite(result.Outcome, loop.ElapsedSince(startedAt), (result as WriteResult.Success)?.Lag ?? default);
+        metrics.RecordWrite(
+            result.Outcome, loop.ElapsedSince(startedAt), (result as WriteResult.Success)?.Lag ?? default);
         span?.SetWriteOutcome(result);
         return result switch
         {
@@ -81,23 +92,40 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
                 Token = TokenOf(new LogPosition(unknown.Term, unknown.Version)),
             },
             WriteResult.Rejected rejected => Refused(rejected.Reason),
-            WriteResult.NotLeader other => Refused("Another node begins to lead.") with { Leader = loop.FindPeer(other.LeaderId)?.Url },
-            WriteResult.Unchanged same => (request.PreconditionFailure ?? ReadEndpoints.KeyNotFound) with { Token = TokenOf(same.At) },
+            WriteResult.NotLeader other =>
+                Refused("Another node begins to lead.") with { Leader = loop.FindPeer(other.LeaderId)?.Url },
+            WriteResult.Unchanged same =>
+                (request.PreconditionFailure ?? ReadEndpoints.KeyNotFound) with { Token = TokenOf(same.At) },
             WriteResult.SessionLost => SessionToken.Lost(seen) with { Outcome = RejectedOutcome },
-            WriteResult.IdempotencyConflict => Invalid("The Idempotency-Key belongs to another write: take a new key for a new write."),
+            WriteResult.IdempotencyConflict =>
+                Invalid("The Idempotency-Key belongs to another write: take a new key for a new write."),
             _ => throw new UnreachableException(),
         };
 
         IResult Confirmed(WriteResult.Success done)
         {
-            var (at, headers, (key, value, _, _)) = (new LogPosition(done.Term, done.Version), context.Response.Headers, request.Writes[0]);
+            var (at, headers, (key, value, _, _)) =
+                (new LogPosition(done.Term, done.Version), context.Response.Headers, request.Writes[0]);
             var token = TokenOf(at);
             (headers[SessionToken.HeaderName], headers.ETag) = (token, Precondition.FormatETag(at));
-            var (name, count) = request.IsBatch ? (null, request.Writes.Length) : (Encoding.UTF8.GetString(key), (int?)null);
+            var (name, count) = request.IsBatch
+                ? (null, request.Writes.Length)
+                : (Encoding.UTF8.GetString(key), (int?)null);
             var (text, base64) = request.IsBatch || value is null ? default : ApiJson.ToTextOrBase64(value);
             return JsonResponse.Create(new WriteInfo(
-                "success", name, text, base64, count, done.ReplicatedTo, options.FollowerCount, done.WriteQuorum,
-                Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6), done.Version, done.Term, done.IsCommitted, token));
+                "success",
+                name,
+                text,
+                base64,
+                count,
+                done.ReplicatedTo,
+                options.FollowerCount,
+                done.WriteQuorum,
+                Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
+                done.Version,
+                done.Term,
+                done.IsCommitted,
+                token));
         }
 
         // A repeated write may be older than what was read since.
@@ -105,7 +133,8 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
     }
 
     /// <summary>A write that was not logged, for a reason that passes.</summary>
-    public static ApiProblem Refused(string reason) => ApiProblem.Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
+    public static ApiProblem Refused(string reason) =>
+        ApiProblem.Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
 
     private static ApiProblem Invalid(string reason) =>
         new(StatusCodes.Status422UnprocessableEntity, $"{reason} Nothing was written.") { Outcome = RejectedOutcome };
@@ -114,9 +143,12 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
     private static string? ReadIdempotencyKey(IHeaderDictionary headers) => headers[IdempotencyKeyHeader] switch
     {
         { Count: 0 } => null,
-        [{ } sent] when sent.Trim() is { Length: > 0 and <= MaxIdempotencyKeyLength } key && key.All(c => c is > ' ' and < '\x7F') => key,
+        [{ } sent]
+            when sent.Trim() is { Length: > 0 and <= MaxIdempotencyKeyLength } key
+                && key.All(c => c is > ' ' and < '\x7F') => key,
         _ => throw new ApiException(
-            Invalid($"A write has one Idempotency-Key, of 1 to {MaxIdempotencyKeyLength} visible ASCII characters without spaces.")),
+            Invalid(
+                $"A write has one Idempotency-Key, of 1 to {MaxIdempotencyKeyLength} visible ASCII characters without spaces.")),
     };
 
     private async Task<IResult> ReadStatusAsync(Caller caller, string versionText, string? termText)
@@ -124,8 +156,10 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         long? term = termText is null ? null : ApiException.ParseInteger("term", termText);
         return await loop.QueryAsync<IResult>(replica =>
         {
-            var (raft, last) = (replica.Raft, replica.RefreshStatus().LastIndex);
-            if (!long.TryParse(versionText, NumberStyles.None, CultureInfo.InvariantCulture, out var version) || version < 1
+            var raft = replica.Raft;
+            var last = replica.RefreshStatus().LastIndex;
+            if (!long.TryParse(versionText, NumberStyles.None, CultureInfo.InvariantCulture, out var version)
+                || version < 1
                 || (version > last && term is null))
             {
                 return NeverGiven(last);
@@ -150,7 +184,9 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         }
 
         ApiProblem NeverGiven(long last) =>
-            new(StatusCodes.Status404NotFound, $"No write has version {ApiProblem.Truncate(versionText)}; the log ends at {last}.");
+            new(
+                StatusCodes.Status404NotFound,
+                $"No write has version {ApiProblem.Truncate(versionText)}; the log ends at {last}.");
 
         static ApiProblem Gone(string detail) => new(StatusCodes.Status410Gone, detail);
     }

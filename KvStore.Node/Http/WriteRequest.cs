@@ -27,8 +27,9 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     /// <param name="length">Its length in bytes; null when it was not said.</param>
     public static ApiProblem TooLarge(long? length)
     {
-        var detail = $"The request body {(length is null ? "is too large" : $"has {length} bytes")}: it may have {MaxBodyBytes}, "
-            + $"a value in it {Limits.MaxValueBytes} (1 MiB), and a key {Limits.MaxKeyBytes}.";
+        var detail =
+            $"The request body {(length is null ? "is too large" : $"has {length} bytes")}: it may have {MaxBodyBytes}, "
+                + $"a value in it {Limits.MaxValueBytes} (1 MiB), and a key {Limits.MaxKeyBytes}.";
         var errors = new Dictionary<string, string[]> { ["body"] = [detail] };
         return new ApiProblem(StatusCodes.Status413PayloadTooLarge, detail) { Errors = errors };
     }
@@ -38,14 +39,17 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     public static async ValueTask<WriteRequest> ReadPutAsync(HttpContext context)
     {
         var write = await ReadBodyAsync(context, ReadPut);
-        return new WriteRequest(IsBatch: false, [write with { Precondition = Precondition.Read(context.Request.Headers) ?? write.Precondition }]);
+        return new WriteRequest(
+            IsBatch: false,
+            [write with { Precondition = Precondition.Read(context.Request.Headers) ?? write.Precondition }]);
     }
 
     /// <summary>Reads <c>DELETE /keys/{key}</c>.</summary>
     /// <inheritdoc cref="ReadPutAsync"/>
     public static ValueTask<WriteRequest> ReadDeleteAsync(HttpContext context) =>
         context.GetKey() is { Length: > 0 and <= Limits.MaxKeyBytes } key
-            ? new(new WriteRequest(IsBatch: false, [new KeyWrite(key, null, Precondition: Precondition.Read(context.Request.Headers))]))
+            ? new(new WriteRequest(
+                IsBatch: false, [new KeyWrite(key, null, Precondition: Precondition.Read(context.Request.Headers))]))
             : throw new ApiException(ReadEndpoints.KeyNotFound);
 
     /// <summary>Reads <c>POST /batch</c>.</summary>
@@ -54,9 +58,11 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     {
         ApiException.ThrowIf(
             Precondition.Read(context.Request.Headers) is not null,
-            ApiProblem.Unprocessable("A batch has a condition for each key: give 'if_match' and 'if_none_match' in its writes."));
+            ApiProblem.Unprocessable(
+                "A batch has a condition for each key: give 'if_match' and 'if_none_match' in its writes."));
         var keys = new HashSet<ByteString>(KeyComparer.Instance);
-        var writes = await ReadBodyAsync(context, fields => fields.ReadObjectArray("writes", BatchMax, part => ReadPart(part, keys)));
+        var writes = await ReadBodyAsync(
+            context, fields => fields.ReadObjectArray("writes", BatchMax, part => ReadPart(part, keys)));
         return new WriteRequest(IsBatch: true, [.. writes]);
     }
 
@@ -112,8 +118,8 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     {
         if (context.Request.ContentLength is { } length && length > MaxBodyBytes)
         {
-            // The server throws the body away after the answer. Else it would break the connection, and a client that is still sending
-            // not see the answer.
+            // The server throws the body away after the answer. Else it would break the connection, and a client that
+            // is still sending not see the answer.
             context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
             throw new ApiException(TooLarge(length));
         }
@@ -122,8 +128,10 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     }
 
     private static KeyWrite ReadPut(JsonBodyReader fields) => new(
-        fields.ReadKey("key"), fields.ReadValue("value", "value_base64"),
-        fields.Has("ttl_seconds") ? fields.ReadSecondsAsMilliseconds("ttl_seconds", LifetimeSecondsMax) : 0, Precondition.Read(fields));
+        fields.ReadKey("key"),
+        fields.ReadValue("value", "value_base64"),
+        fields.Has("ttl_seconds") ? fields.ReadSecondsAsMilliseconds("ttl_seconds", LifetimeSecondsMax) : 0,
+        Precondition.Read(fields));
 
     private static KeyWrite ReadPart(JsonBodyReader fields, HashSet<ByteString> keys)
     {
@@ -133,7 +141,9 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             fields.AddFieldError("delete", "is true: a deleted key has no value and no 'ttl_seconds'.");
         }
 
-        var write = isDelete == false ? ReadPut(fields) : new KeyWrite(fields.ReadKey("key"), null, Precondition: Precondition.Read(fields));
+        var write = isDelete == false
+            ? ReadPut(fields)
+            : new KeyWrite(fields.ReadKey("key"), null, Precondition: Precondition.Read(fields));
         if (!keys.Add(UnsafeByteOperations.UnsafeWrap(write.Key)))
         {
             fields.AddFieldError("key", "is that of an earlier write: a batch has one for each key.");

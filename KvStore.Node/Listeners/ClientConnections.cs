@@ -6,14 +6,16 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace KvStore.Node.Listeners;
 
 /// <summary>
-/// The connections of both listeners. Each takes one of the files that the process may open, so that only so many are served: the disk
-/// and the other nodes need theirs. And when the node stops, whoever sends half a request and no more does not hold it up.
+/// The connections of both listeners. Each takes one of the files that the process may open, so that only so many are
+/// served: the disk and the other nodes need theirs. And when the node stops, whoever sends half a request and no more
+/// does not hold it up.
 /// </summary>
 internal sealed class ClientConnections
 {
     private const int ServedMax = 10_000;
     private const int QuietWaitsMax = 4;
-    private const int FilesKept = 450; // A node has 280 open before the first client comes, and the database opens more as it grows.
+    // A node has 280 open before the first client comes, and the database opens more as it grows.
+    private const int FilesKept = 450;
 
     private static readonly TimeSpan FirstPatience = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LastPatience = TimeSpan.FromSeconds(2);
@@ -27,7 +29,8 @@ internal sealed class ClientConnections
 
     /// <exception cref="IOException">The process may open too few files.</exception>
     public ClientConnections(ReplicationLoop loop) => _loop = MaxOpenFiles > FilesKept ? loop
-        : throw new IOException($"This process may open {MaxOpenFiles} files; a node needs more than {FilesKept}: raise the limit (ulimit -n).");
+        : throw new IOException(
+            $"This process may open {MaxOpenFiles} files; a node needs more than {FilesKept}: raise the limit (ulimit -n).");
 
     /// <summary>How many files this process may have open; as many as it likes where the system does not say.</summary>
     public static int MaxOpenFiles { get; } = FindFilesMax();
@@ -36,9 +39,13 @@ internal sealed class ClientConnections
     public static int MaxClients { get; } = Math.Min(ServedMax, MaxOpenFiles - FilesKept);
 
     /// <summary>What a client is told that is one too many.</summary>
-    public static string LimitMessage { get; } = $"This node serves {MaxClients} clients at once, as its limit of open files allows (ulimit -n).";
+    public static string LimitMessage { get; } =
+        $"This node serves {MaxClients} clients at once, as its limit of open files allows (ulimit -n).";
 
-    /// <summary>Accepts connections until the listener or <paramref name="stopping"/> ends that. A failure ends one connection at most.</summary>
+    /// <summary>
+    /// Accepts connections until the listener or <paramref name="stopping"/> ends that. A failure ends one connection
+    /// at most.
+    /// </summary>
     public static async Task AcceptAsync(
         IConnectionListener listener, Action<ConnectionContext> serve, ILogger logger, CancellationToken stopping)
     {
@@ -59,7 +66,8 @@ internal sealed class ClientConnections
             {
                 logger.AcceptFailed(e);
                 client?.Abort();
-                await Task.Delay(FaultPause, stopping); // As a rule the process has no files left, until a client is gone.
+                // As a rule the process has no files left, until a client is gone.
+                await Task.Delay(FaultPause, stopping);
             }
         }
     }
@@ -99,7 +107,8 @@ internal sealed class ClientConnections
                 return;
             }
 
-            var body = $$"""{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"{{LimitMessage}}"}""";
+            var body =
+                $$"""{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"{{LimitMessage}}"}""";
             await connection.Transport.Output.WriteAsync(Encoding.ASCII.GetBytes(
                 "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\nRetry-After: 5\r\nConnection: close\r\n"
                 + $"Content-Length: {body.Length}\r\n\r\n{body}"));
@@ -107,8 +116,8 @@ internal sealed class ClientConnections
     }
 
     /// <summary>
-    /// This node has handed over and is about to stop: waits until writers come here no more, for 2 s at most. One whose connection is
-    /// closed while its request is under way cannot know that nothing was written.
+    /// This node has handed over and is about to stop: waits until writers come here no more, for 2 s at most. One
+    /// whose connection is closed while its request is under way cannot know that nothing was written.
     /// </summary>
     public async Task WaitForWritersToLeaveAsync()
     {
@@ -119,7 +128,10 @@ internal sealed class ClientConnections
         }
     }
 
-    /// <summary>A write is about to be told that this node does not lead. If the node is leaving, no other is to follow on its connection.</summary>
+    /// <summary>
+    /// A write is about to be told that this node does not lead. If the node is leaving, no other is to follow on its
+    /// connection.
+    /// </summary>
     public void OnWriteRedirected(HttpContext write)
     {
         if (_isLeaving)
@@ -129,7 +141,9 @@ internal sealed class ClientConnections
         }
     }
 
-    /// <summary>The node stops: ends the connections that are still there a while after all writes have their answers.</summary>
+    /// <summary>
+    /// The node stops: ends the connections that are still there a while after all writes have their answers.
+    /// </summary>
     public async Task CloseAllAsync()
     {
         await _loop.DrainAsync();
@@ -145,6 +159,8 @@ internal sealed class ClientConnections
         const string Limits = "/proc/self/limits";
         var lines = File.Exists(Limits) ? File.ReadLines(Limits) : [];
         var line = lines.FirstOrDefault(line => line.StartsWith("Max open files", StringComparison.Ordinal));
-        return int.TryParse(line?.Split(' ', StringSplitOptions.RemoveEmptyEntries)[3], out var files) ? files : int.MaxValue;
+        return int.TryParse(line?.Split(' ', StringSplitOptions.RemoveEmptyEntries)[3], out var files)
+            ? files
+            : int.MaxValue;
     }
 }

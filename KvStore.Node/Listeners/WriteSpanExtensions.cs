@@ -16,7 +16,9 @@ internal static class WriteSpanExtensions
 
         if (result is WriteResult.Unknown unknown)
         {
-            span.SetStatus(ActivityStatusCode.Error, $"{unknown.ReplicatedTo} of {unknown.WriteQuorum} confirmations: {unknown.Reason}");
+            span.SetStatus(
+                ActivityStatusCode.Error,
+                $"{unknown.ReplicatedTo} of {unknown.WriteQuorum} confirmations: {unknown.Reason}");
         }
         else if (result is WriteResult.Rejected rejected)
         {

@@ -8,9 +8,10 @@ using KvStore.Storage;
 namespace KvStore.Node.Peers;
 
 /// <summary>
-/// Messages as they travel: after their length (32 bits, little-endian) a byte for the kind, the length of the message in JSON,
-/// that, and what goes with it out of the log or the state. A length of 0 says that the sender lives. What a client publishes has its
-/// channel in place of the JSON, and the two messages that go with every batch have their fields in protobuf.
+/// Messages as they travel: after their length (32 bits, little-endian) a byte for the kind, the length of the message
+/// in JSON, that, and what goes with it out of the log or the state. A length of 0 says that the sender lives. What a
+/// client publishes has its channel in place of the JSON, and the two messages that go with every batch have their
+/// fields in protobuf.
 /// </summary>
 internal static class MessageCodec
 {
@@ -23,9 +24,18 @@ internal static class MessageCodec
     // By their place here they are named on the wire.
     private static readonly JsonTypeInfo[] Kinds =
     [
-        MessageJsonContext.Default.PreVote, MessageJsonContext.Default.PreVoteResponse, MessageJsonContext.Default.RequestVote, MessageJsonContext.Default.VoteResponse,
-        MessageJsonContext.Default.TimeoutNow, MessageJsonContext.Default.Probe, MessageJsonContext.Default.AppendEntries, MessageJsonContext.Default.AppendResponse,
-        MessageJsonContext.Default.FetchRequest, MessageJsonContext.Default.FetchResponse, MessageJsonContext.Default.InstallSnapshot, MessageJsonContext.Default.SnapshotResponse,
+        MessageJsonContext.Default.PreVote,
+        MessageJsonContext.Default.PreVoteResponse,
+        MessageJsonContext.Default.RequestVote,
+        MessageJsonContext.Default.VoteResponse,
+        MessageJsonContext.Default.TimeoutNow,
+        MessageJsonContext.Default.Probe,
+        MessageJsonContext.Default.AppendEntries,
+        MessageJsonContext.Default.AppendResponse,
+        MessageJsonContext.Default.FetchRequest,
+        MessageJsonContext.Default.FetchResponse,
+        MessageJsonContext.Default.InstallSnapshot,
+        MessageJsonContext.Default.SnapshotResponse,
         MessageJsonContext.Default.Rejected,
     ];
 
@@ -76,7 +86,8 @@ internal static class MessageCodec
 
         if (length is < 0 or > MaxMessageBytes)
         {
-            throw new InvalidDataException($"A message of {length} bytes was announced, and the longest has {MaxMessageBytes}.");
+            throw new InvalidDataException(
+                $"A message of {length} bytes was announced, and the longest has {MaxMessageBytes}.");
         }
 
         if (!reader.TryReadExact(length, out var bytes))
@@ -94,7 +105,8 @@ internal static class MessageCodec
         try
         {
             // What is too short is no JSON.
-            _ = reader.TryRead(out var kind) & reader.TryReadLittleEndian(out int length) & reader.TryReadExact(length, out var bytes);
+            _ = reader.TryRead(out var kind) & reader.TryReadLittleEndian(out int length)
+                & reader.TryReadExact(length, out var bytes);
             var rest = reader.UnreadSequence;
             if (kind >= (byte)PublicationKind.Plain)
             {
@@ -107,7 +119,8 @@ internal static class MessageCodec
             if (message is EntriesMessage { Count: > 0 } entries)
             {
                 var sent = EntriesPayload.Parser.ParseFrom(rest);
-                (entries.Payload, entries.PayloadBytes) = (sent, sent.Batch.Length);
+                entries.Payload = sent;
+                entries.PayloadBytes = sent.Batch.Length;
             }
             else if (message is InstallSnapshot)
             {
@@ -116,13 +129,15 @@ internal static class MessageCodec
 
             return message;
         }
-        catch (Exception e) when (e is JsonException or InvalidProtocolBufferException or ArgumentException or IndexOutOfRangeException)
+        catch (Exception e)
+            when (e is JsonException or InvalidProtocolBufferException or ArgumentException or IndexOutOfRangeException)
         {
             throw new InvalidDataException("What came is no message between nodes.", e);
         }
     }
 
-    // The fields of the two messages that go with every batch of writes: JSON takes several times as long. Null for all others.
+    // The fields of the two messages that go with every batch of writes: JSON takes several times as long. Null for all
+    // others.
     private static IMessage? FieldsOf(Message message) => message switch
     {
         AppendEntries { Terms: null, Configs: null } entries => new EntriesFields
@@ -158,8 +173,10 @@ internal static class MessageCodec
         var (message, sender) = type == typeof(AppendEntries)
             ? Read(EntriesFields.Parser.ParseFrom(bytes))
             : Read(ResponseFields.Parser.ParseFrom(bytes));
-        (message.ClusterId, message.Term) = (sender.ClusterId, sender.Term);
-        (message.StoreId, message.CommitIndex) = (sender.StoreId, sender.CommitIndex);
+        message.ClusterId = sender.ClusterId;
+        message.Term = sender.Term;
+        message.StoreId = sender.StoreId;
+        message.CommitIndex = sender.CommitIndex;
         return message;
     }
 
@@ -173,7 +190,8 @@ internal static class MessageCodec
         }, fields.Sender);
 
     private static (Message Message, Sender Sender) Read(ResponseFields fields) =>
-        (new AppendResponse(fields.MatchIndex, fields.VisibleIndex, fields.VisibleAbove.Count > 0 ? fields.VisibleAbove : null)
+        (new AppendResponse(
+            fields.MatchIndex, fields.VisibleIndex, fields.VisibleAbove.Count > 0 ? fields.VisibleAbove : null)
         {
             ProbeNumber = fields.ProbeNumber,
             NeedsProbe = fields.NeedsProbe,
@@ -185,7 +203,13 @@ internal static class MessageCodec
         }, fields.Sender);
 
     private static Sender SenderOf(Message message) =>
-        new() { ClusterId = message.ClusterId, Term = message.Term, StoreId = message.StoreId, CommitIndex = message.CommitIndex };
+        new()
+        {
+            ClusterId = message.ClusterId,
+            Term = message.Term,
+            StoreId = message.StoreId,
+            CommitIndex = message.CommitIndex
+        };
 }
 
 /// <summary>What is false, 0 or null is left out.</summary>

@@ -5,12 +5,16 @@ using KvStore.Node.Replication;
 namespace KvStore.Node.Peers;
 
 /// <summary>
-/// A connection to another node: a stream of messages (<see cref="MessageCodec"/>) one way each, with no request and no answer.
+/// A connection to another node: a stream of messages (<see cref="MessageCodec"/>) one way each, with no request and no
+/// answer.
 /// </summary>
 /// <param name="receive">Takes what comes.</param>
-/// <param name="canSend">Told when the other node has taken what it was slow to take: more may be waiting for <see cref="Flush"/>.</param>
+/// <param name="canSend">
+/// Told when the other node has taken what it was slow to take: more may be waiting for <see cref="Flush"/>.
+/// </param>
 /// <remarks>Sending is the loop's alone, so there is no lock.</remarks>
-internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Message> receive, Action canSend, TimeProvider time)
+internal sealed class PeerConnection(
+    IDuplexPipe pipe, Action<PeerConnection, Message> receive, Action canSend, TimeProvider time)
     : IPeerConnection
 {
     private const int WaitingBytesMax = MessageCodec.MaxMessageBytes;
@@ -52,7 +56,8 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
     {
         if (_waiting.WrittenCount > 0 && !_isWriting) // Or the next one takes it along.
         {
-            // Large buffers stay while large messages go: to grow new ones for each follower made more garbage than all else.
+            // Large buffers stay while large messages go: to grow new ones for each follower made more garbage than all
+            // else.
             _sentAt = time.GetTimestamp();
             _largeAt = _waiting.WrittenCount > KeptBytesMax / 2 ? _sentAt : _largeAt;
             var isTooLarge = _leaving.Capacity > KeptBytesMax && time.GetElapsedTime(_largeAt, _sentAt) > Silence;
@@ -85,7 +90,8 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
     /// <exception cref="InvalidDataException">What comes is no message.</exception>
     public async Task ReadAsync(CancellationToken cancellationToken)
     {
-        await using var end = cancellationToken.UnsafeRegister(static connection => ((PeerConnection)connection!).Abort(), this);
+        await using var end =
+            cancellationToken.UnsafeRegister(static connection => ((PeerConnection)connection!).Abort(), this);
         try
         {
             while (true)
@@ -116,7 +122,8 @@ internal sealed class PeerConnection(IDuplexPipe pipe, Action<PeerConnection, Me
 
     public void Abort() => pipe.Input.CancelPendingRead(); // Whoever reads ends the connection.
 
-    private static bool IsEnd(Exception e) => e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
+    private static bool IsEnd(Exception e) =>
+        e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
 
     private async Task WriteAsync(ReadOnlyMemory<byte> bytes)
     {
@@ -144,7 +151,8 @@ internal sealed class StreamPipe(Stream stream) : IDuplexPipe
 {
     private const int BufferBytes = 64 << 10;
 
-    public PipeReader Input { get; } = PipeReader.Create(stream, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
+    public PipeReader Input { get; } =
+        PipeReader.Create(stream, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
 
     public PipeWriter Output { get; } = PipeWriter.Create(stream, new StreamPipeWriterOptions(leaveOpen: true));
 }

@@ -18,13 +18,19 @@ using Microsoft.Extensions.ServiceDiscovery;
 namespace KvStore.Node.Peers;
 
 /// <summary>
-/// Keeps one connection to each other node. The one that comes first in <c>NODES</c> dials: an HTTP request on <see cref="Path"/>
-/// with the cluster's secret, which becomes a stream of messages (RFC 9110, section 7.8). In its headers the two tell one another
-/// who they are.
+/// Keeps one connection to each other node. The one that comes first in <c>NODES</c> dials: an HTTP request on
+/// <see cref="Path"/> with the cluster's secret, which becomes a stream of messages (RFC 9110, section 7.8). In its
+/// headers the two tell one another who they are.
 /// </summary>
 internal sealed class PeerConnectionManager(
-    NodeOptions options, ReplicationLoop loop, PubSubRelay broadcast, ClientConnections clients, ServiceEndpointResolver resolver, IServer server,
-    TimeProvider time, ILogger<PeerConnectionManager> logger) : IHostedLifecycleService, IDisposable
+    NodeOptions options,
+    ReplicationLoop loop,
+    PubSubRelay broadcast,
+    ClientConnections clients,
+    ServiceEndpointResolver resolver,
+    IServer server,
+    TimeProvider time,
+    ILogger<PeerConnectionManager> logger) : IHostedLifecycleService, IDisposable
 {
     /// <summary>Where a node takes the connections of others.</summary>
     public const string Path = "/replicate";
@@ -42,7 +48,8 @@ internal sealed class PeerConnectionManager(
     private const string WrittenHeader = "KvStore-Written-Format"; // What it has.
 
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan DialTimeout = TimeSpan.FromSeconds(10); // Whoever starts on a busy machine takes seconds to answer.
+    // Whoever starts on a busy machine takes seconds to answer.
+    private static readonly TimeSpan DialTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan TransferPatience = TimeSpan.FromSeconds(3);
 
@@ -50,7 +57,8 @@ internal sealed class PeerConnectionManager(
     private readonly string _nodes = string.Join(',', options.Nodes);
     private readonly string _process = $"{Guid.NewGuid()}";
 
-    // Nodes talk to one another directly, whatever proxy the environment names, and no connection belongs to one write's trace.
+    // Nodes talk to one another directly, whatever proxy the environment names, and no connection belongs to one
+    // write's trace.
     private readonly HttpMessageInvoker _http = new(new SocketsHttpHandler
     {
         ConnectTimeout = ConnectTimeout,
@@ -65,7 +73,8 @@ internal sealed class PeerConnectionManager(
 
     /// <summary>How Redis clients reach this node; empty when it serves none.</summary>
     /// <remarks>Clients of both listeners come by the same way, so the host is the same.</remarks>
-    public string RedisUrl => (options.RedisPublicPort ?? loop.RedisPort) is { } port ? $"redis://{new Uri(FindUrl()).Host}:{port}" : "";
+    public string RedisUrl =>
+        (options.RedisPublicPort ?? loop.RedisPort) is { } port ? $"redis://{new Uri(FindUrl()).Host}:{port}" : "";
 
     /// <summary>Waits for the sockets of other nodes; null where the runtime does.</summary>
     public Poller? Poller => loop.Poller;
@@ -75,7 +84,9 @@ internal sealed class PeerConnectionManager(
         ? $"{options.NodeId} is cut off from the other nodes, as somebody has asked for."
         : null;
 
-    /// <summary>Cuts this node off from all others for a while, as a pulled network cable would. Clients still reach it.</summary>
+    /// <summary>
+    /// Cuts this node off from all others for a while, as a pulled network cable would. Clients still reach it.
+    /// </summary>
     public void Isolate(TimeSpan duration)
     {
         Volatile.Write(ref _cutUntil, time.GetTimestamp() + (long)(duration.TotalSeconds * time.TimestampFrequency));
@@ -93,12 +104,17 @@ internal sealed class PeerConnectionManager(
     /// <param name="peer">Who it is.</param>
     public string? AcceptHandshake(HttpContext context, bool hasSecret, out RemoteNode? peer)
     {
-        var (caller, answer) = (context.Request.Headers, context.Response.Headers);
-        var (from, to, nodes) = (caller[FromHeader], caller[ToHeader], caller[NodesHeader]);
+        var caller = context.Request.Headers;
+        var answer = context.Response.Headers;
+        var from = caller[FromHeader];
+        var to = caller[ToHeader];
+        var nodes = caller[NodesHeader];
         peer = loop.FindPeer(from);
         var fault = CertificateFaultOf(context, from) is { } wrong ? wrong
-            : !hasSecret ? $"{from} and {options.NodeId} have different secrets: give every node the same CLUSTER_SECRET."
-            : nodes != _nodes ? $"NODES names {_nodes} on {options.NodeId} and {nodes} on {from}: give every node the same list."
+            : !hasSecret
+                ? $"{from} and {options.NodeId} have different secrets: give every node the same CLUSTER_SECRET."
+            : nodes != _nodes
+                ? $"NODES names {_nodes} on {options.NodeId} and {nodes} on {from}: give every node the same list."
             : to != options.NodeId || peer is null
                 ? $"This is {options.NodeId}, and {from} looks for {to} here: NODES has a wrong address."
             : FormatOf(caller[FormatHeader]) < loop.Visible.Format ? TooOld(from!)
@@ -110,14 +126,17 @@ internal sealed class PeerConnectionManager(
         {
             if (peer is { Connection: null })
             {
-                (peer.ConnectionError, peer.IsRefused) = (fault, true); // People look at either of the two.
+                peer.ConnectionError = fault;
+                peer.IsRefused = true; // People look at either of the two.
             }
 
             return fault;
         }
 
         peer!.ApplyHandshake(caller[UrlHeader], caller[RedisHeader], FormatOf(caller[FormatHeader]));
-        (peer.ConnectionError, peer.IsRefused, peer.ProcessId) = (null, false, caller[ProcessHeader]);
+        peer.ConnectionError = null;
+        peer.IsRefused = false;
+        peer.ProcessId = caller[ProcessHeader];
         (answer[UrlHeader], answer[RedisHeader], answer[FormatHeader]) = (FindUrl(), RedisUrl, $"{options.Format}");
         return null;
     }
@@ -163,7 +182,8 @@ internal sealed class PeerConnectionManager(
     public Task StartedAsync(CancellationToken cancellationToken)
     {
         var before = options.Nodes.TakeWhile(node => node != options.NodeId).Count();
-        _links = Task.WhenAll(loop.Peers.Select((peer, number) => number < before ? ResolveAsync(peer) : KeepConnectedAsync(peer)));
+        _links = Task.WhenAll(
+            loop.Peers.Select((peer, number) => number < before ? ResolveAsync(peer) : KeepConnectedAsync(peer)));
         return Task.CompletedTask;
     }
 
@@ -207,7 +227,8 @@ internal sealed class PeerConnectionManager(
             try
             {
                 await using var stream = await DialAsync(peer);
-                (peer.ConnectionError, peer.IsRefused) = (null, false);
+                peer.ConnectionError = null;
+                peer.IsRefused = false;
                 await RunConnectionAsync(peer, new StreamPipe(stream));
             }
             catch (Exception e)
@@ -220,7 +241,8 @@ internal sealed class PeerConnectionManager(
                             + "correct it, or start that node.",
                         !peer.WasConnected),
                     HttpRequestException { InnerException: AuthenticationException fault } => (fault.Message, true),
-                    OperationCanceledException => ($"{peer.Address} does not answer within {DialTimeout.TotalSeconds:0} s.", false),
+                    OperationCanceledException =>
+                        ($"{peer.Address} does not answer within {DialTimeout.TotalSeconds:0} s.", false),
                     _ => (e.Message, e is RefusedException),
                 };
                 if (isRefusal && trouble != peer.ConnectionError)
@@ -228,8 +250,10 @@ internal sealed class PeerConnectionManager(
                     logger.PeerConnectionRefused(peer.Id, trouble);
                 }
 
-                (peer.ConnectionError, peer.IsRefused) = (trouble, isRefusal);
-                if (e is not (RefusedException or HttpRequestException or IOException or SocketException or OperationCanceledException))
+                peer.ConnectionError = trouble;
+                peer.IsRefused = isRefusal;
+                if (e is not (RefusedException or HttpRequestException or IOException or SocketException
+                    or OperationCanceledException))
                 {
                     logger.PeerConnectFailed(peer.Id, e); // Nobody foresaw it, and the next time may be better.
                 }
@@ -243,24 +267,29 @@ internal sealed class PeerConnectionManager(
     private string? CertificateFaultOf(HttpContext context, string? from) =>
         options.GetAddress(options.NodeId).Scheme == Uri.UriSchemeHttp || loop.FindPeer(from) is not { } caller ? null
             : !context.Request.IsHttps ? $"{from} comes without TLS: NODES must say https:// on every node."
-            : options.Certificates?.GetValidationError(context.Features.Get<RemoteCertificate>(), caller.Id, options.GetAddress(caller.Id).Host);
+            : options.Certificates?.GetValidationError(
+                context.Features.Get<RemoteCertificate>(), caller.Id, options.GetAddress(caller.Id).Host);
 
-    private static int FormatOf(string? header) => int.TryParse(header, CultureInfo.InvariantCulture, out var format) ? format : 0;
+    private static int FormatOf(string? header) =>
+        int.TryParse(header, CultureInfo.InvariantCulture, out var format) ? format : 0;
 
-    private static string TooOld(string node) => $"{node} runs an older version than the others, and cannot read what they write by now: "
-        + "start the newer version there.";
+    private static string TooOld(string node) =>
+        $"{node} runs an older version than the others, and cannot read what they write by now: "
+            + "start the newer version there.";
 
     private static async ValueTask<Stream> ConnectAsync(
         NodeOptions options, ReplicationLoop loop, SocketsHttpConnectionContext to, CancellationToken cancellationToken)
     {
         var stream = await ConnectionStream.ConnectAsync(to.DnsEndPoint, loop.Poller, cancellationToken);
-        if (to.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttp || options.Certificates is not { } certificates)
+        if (to.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttp
+            || options.Certificates is not { } certificates)
         {
             return stream;
         }
 
         var peer = to.InitialRequestMessage.Headers.GetValues(ToHeader).First();
-        return await certificates.ConnectAsync(stream, peer, options.GetAddress(peer).Host, Protocol, cancellationToken);
+        return await certificates.ConnectAsync(
+            stream, peer, options.GetAddress(peer).Host, Protocol, cancellationToken);
     }
 
     private async Task<Stream> DialAsync(RemoteNode peer)
@@ -274,7 +303,9 @@ internal sealed class PeerConnectionManager(
         limited.CancelAfter(DialTimeout);
         await ResolveAsync(peer);
         using var request = new HttpRequestMessage(HttpMethod.Get, new Uri(peer.Address, Path));
-        request.Headers.Authorization = options.ClusterSecret is { } secret ? new AuthenticationHeaderValue("Bearer", secret) : null;
+        request.Headers.Authorization = options.ClusterSecret is { } secret
+            ? new AuthenticationHeaderValue("Bearer", secret)
+            : null;
         request.Headers.Connection.Add("Upgrade");
         request.Headers.Upgrade.Add(ProductHeaderValue.Parse(Protocol));
         request.Headers.Add(FromHeader, options.NodeId);
@@ -302,7 +333,9 @@ internal sealed class PeerConnectionManager(
         using (response)
         {
             var refusal = $"{peer.Address} refuses: {await ReadDetailAsync(response, limited.Token)}";
-            throw response.StatusCode < HttpStatusCode.InternalServerError ? new RefusedException(refusal) : new IOException(refusal);
+            throw response.StatusCode < HttpStatusCode.InternalServerError
+                ? new RefusedException(refusal)
+                : new IOException(refusal);
         }
 
         string? Read(string header) => response.Headers.TryGetValues(header, out var values) ? values.First() : null;
@@ -322,7 +355,8 @@ internal sealed class PeerConnectionManager(
         var found = await resolver.GetEndpointsAsync(configured.GetLeftPart(UriPartial.Authority), _ended.Token);
         if (found.Endpoints is [var first, ..] && first.ToString() is { } endpoint)
         {
-            peer.Address = new Uri(endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : $"{configured.Scheme}://{endpoint}");
+            peer.Address = new Uri(
+                endpoint.Contains("://", StringComparison.Ordinal) ? endpoint : $"{configured.Scheme}://{endpoint}");
         }
     }
 

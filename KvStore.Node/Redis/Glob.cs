@@ -1,21 +1,28 @@
 namespace KvStore.Node.Redis;
 
-/// <summary>Patterns as <c>KEYS</c> has them: <c>*</c>, <c>?</c>, <c>[a-z]</c>, <c>[^a]</c>, and <c>\</c> before any sign.</summary>
+/// <summary>
+/// Patterns as <c>KEYS</c> has them: <c>*</c>, <c>?</c>, <c>[a-z]</c>, <c>[^a]</c>, and <c>\</c> before any sign.
+/// </summary>
 internal static class Glob
 {
     public static bool IsMatch(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
     {
         // It comes back to the last star alone, so the time does not explode with their number.
-        var (at, i, star, starredTo) = (0, 0, -1, 0);
+        var at = 0;
+        var i = 0;
+        var star = -1;
+        var starredTo = 0;
         while (i < text.Length)
         {
             if (at < pattern.Length && pattern[at] == '*')
             {
-                (star, starredTo) = (at, i);
+                star = at;
+                starredTo = i;
             }
             else if (at < pattern.Length && IsMatch(pattern[at..], text[i], out var length))
             {
-                (at, i) = (at + length, i + 1);
+                at = at + length;
+                i = i + 1;
                 continue;
             }
             else if (star >= 0)
@@ -36,14 +43,16 @@ internal static class Glob
             }
 
             starredTo += skipped;
-            (at, i) = (star + 1 + word.Length, starredTo + word.Length);
+            at = star + 1 + word.Length;
+            i = starredTo + word.Length;
         }
 
         return pattern[at..].Trim((byte)'*').IsEmpty;
     }
 
     /// <summary>What everything begins with that matches.</summary>
-    public static ReadOnlyMemory<byte> GetLiteralPrefix(ReadOnlyMemory<byte> pattern) => pattern[..WordOf(pattern.Span).Length];
+    public static ReadOnlyMemory<byte> GetLiteralPrefix(ReadOnlyMemory<byte> pattern) =>
+        pattern[..WordOf(pattern.Span).Length];
 
     // Up to the first sign that stands for others.
     private static ReadOnlySpan<byte> WordOf(ReadOnlySpan<byte> pattern) =>
@@ -63,7 +72,8 @@ internal static class Glob
         for (length = isNegated ? 2 : 1; length < pattern.Length && pattern[length] != ']'; length++)
         {
             length += pattern[length] == '\\' && length + 1 < pattern.Length ? 1 : 0;
-            var (from, to) = (pattern[length], pattern[length]);
+            var from = pattern[length];
+            var to = pattern[length];
             if (length + 2 < pattern.Length && pattern[length + 1] == '-')
             {
                 to = pattern[length += 2];

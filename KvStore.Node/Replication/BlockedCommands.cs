@@ -4,8 +4,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The commands that have found nothing, and wait until one of their keys gets a value: who came first decides anew first. They cost
-/// nothing meanwhile. Of the loop alone.
+/// The commands that have found nothing, and wait until one of their keys gets a value: who came first decides anew
+/// first. They cost nothing meanwhile. Of the loop alone.
 /// </summary>
 /// <param name="read">The newest value of a key.</param>
 internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimeProvider time)
@@ -49,7 +49,8 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
             }
         }
 
-        (command.BlockSequence, command.ArrivedAt) = (0, time.GetTimestamp()); // What it waited for others is none of this node's latency.
+        // What it waited for others is none of this node's latency.
+        (command.BlockSequence, command.ArrivedAt) = (0, time.GetTimestamp());
         Volatile.Write(ref _count, _count - 1);
         return true;
     }
@@ -74,14 +75,18 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
         }
     }
 
-    /// <summary>Takes the next one that may find something now. If it does not, it comes back, and has the last place.</summary>
+    /// <summary>
+    /// Takes the next one that may find something now. If it does not, it comes back, and has the last place.
+    /// </summary>
     public PendingCommand? DequeueReady()
     {
         while (_changed.TryPeek(out var changed))
         {
             if (_byKey.TryGetValue(changed.Key, out var waiting) && read(changed.Key) is var found
                 && waiting.Values.FirstOrDefault(
-                    command => command.BlockingType is not { } kind || (found.Value is not null && found.Type == kind)) is { } next
+                    command =>
+                        command.BlockingType is not { } kind
+                        || (found.Value is not null && found.Type == kind)) is { } next
                 && next.BlockSequence <= changed.LastTicket)
             {
                 Remove(next);

@@ -5,8 +5,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What stands between clients and the loop: commands, which any thread adds and the loop takes in turn, and their answers, which leave in
-/// batches.
+/// What stands between clients and the loop: commands, which any thread adds and the loop takes in turn, and their
+/// answers, which leave in batches.
 /// </summary>
 /// <param name="newest">Where commands read: the end of the log.</param>
 internal sealed class CommandQueue(
@@ -37,17 +37,19 @@ internal sealed class CommandQueue(
     public BlockedCommands Blocked { get; } = new(key => newest.Read(key.Span), time);
 
     /// <summary>
-    /// Takes a command; <see cref="PendingCommand.Completion"/> has the answer. It decides on what the keys hold now, before its turn comes: so
-    /// the loop does not wait for the disk. Any thread.
+    /// Takes a command; <see cref="PendingCommand.Completion"/> has the answer. It decides on what the keys hold now,
+    /// before its turn comes: so the loop does not wait for the disk. Any thread.
     /// </summary>
     /// <returns>
-    /// Ends when the client's next command may be decided: at once, or when what this one reads has come from disk. Behind one that
-    /// <see cref="PendingCommand.IsLongRunning"/> then, it waits for the answer.
+    /// Ends when the client's next command may be decided: at once, or when what this one reads has come from disk.
+    /// Behind one that <see cref="PendingCommand.IsLongRunning"/> then, it waits for the answer.
     /// </returns>
     public Task SubmitAsync(PendingCommand command)
     {
         Interlocked.Increment(ref _open);
-        return !command.IsLongRunning && TryExecute(command, MaxShortSteps, isInMemory: true) ? Task.CompletedTask : ExecuteOnWorkerAsync(command);
+        return !command.IsLongRunning && TryExecute(command, MaxShortSteps, isInMemory: true)
+            ? Task.CompletedTask
+            : ExecuteOnWorkerAsync(command);
     }
 
     /// <summary>Has a command decide, perhaps anew, where nobody waits for it. Then it takes its turn.</summary>
@@ -80,11 +82,14 @@ internal sealed class CommandQueue(
         command.BlockingKeys = null; // Its turn may be yet to come.
     }
 
-    /// <summary>Gives all that wait for keys their turn: the leader has to tell them that it can take no writes.</summary>
+    /// <summary>
+    /// Gives all that wait for keys their turn: the leader has to tell them that it can take no writes.
+    /// </summary>
     public void UnblockAll() => Blocked.RemoveAll().ForEach(Enqueue);
 
     /// <inheritdoc cref="GroupCommit.GetDelay"/>
-    public TimeSpan GetBatchDelay() => _groupCommit.GetDelay(QueuedCount, InFlightCount - Volatile.Read(ref _undecided), clock.Elapsed);
+    public TimeSpan GetBatchDelay() =>
+        _groupCommit.GetDelay(QueuedCount, InFlightCount - Volatile.Read(ref _undecided), clock.Elapsed);
 
     /// <summary>Takes the command whose turn it is; null when there is none.</summary>
     /// <param name="isSettingsTurn">Whether that may be a change of the settings.</param>
@@ -100,10 +105,14 @@ internal sealed class CommandQueue(
         return command;
     }
 
-    /// <summary>It is decided what a client is told, which leaves with the next <see cref="FlushCompletions"/>.</summary>
+    /// <summary>
+    /// It is decided what a client is told, which leaves with the next <see cref="FlushCompletions"/>.
+    /// </summary>
     public void Complete(PendingCommand command, WriteResult result)
     {
-        command.Result = BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _answered is [var first, ..] ? first.Result : result;
+        command.Result = BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _answered is [var first, ..]
+            ? first.Result
+            : result;
         _answered.Add(command);
     }
 
@@ -125,14 +134,17 @@ internal sealed class CommandQueue(
         {
             if (command.Execute is not null)
             {
-                var transaction = command.Transaction = new Transaction(newest) { StepBudget = stepsMax, IsCacheOnly = isInMemory };
+                var transaction =
+                    command.Transaction = new Transaction(newest) { StepBudget = stepsMax, IsCacheOnly = isInMemory };
                 transaction.Begin(clock.NowMs);
                 command.Execute(transaction);
                 transaction.PackWrites();
                 command.ExecutionCount++;
 
-                // If it decides anew, all wait for it. What has changed is in memory, and hardly ever does it ask for another key then.
-                (transaction.StepBudget, transaction.IsCacheOnly) = (StepsAgainMax, false);
+                // If it decides anew, all wait for it. What has changed is in memory, and hardly ever does it ask for
+                // another key then.
+                transaction.StepBudget = StepsAgainMax;
+                transaction.IsCacheOnly = false;
             }
 
             Enqueue(command);
@@ -183,7 +195,8 @@ internal sealed class CompletionBatch(List<PendingCommand> answered, Action<int>
 
     public void Execute()
     {
-        // The newest first: a connection that waits for its oldest write then finds the others answered too, and sends all in one packet.
+        // The newest first: a connection that waits for its oldest write then finds the others answered too, and sends
+        // all in one packet.
         for (var i = answered.Count - 1; i >= 0; i--)
         {
             answered[i].PublishResult();

@@ -23,15 +23,21 @@ internal sealed class FollowerSpans(TimeProvider time)
     {
         foreach (var entry in traced.Where(entry => entry.Index >= first))
         {
-            var (index, context, arrivedAt) = (entry.Index, entry.Context.ToByteArray(), time.GetTimestamp());
+            var index = entry.Index;
+            var context = entry.Context.ToByteArray();
+            var arrivedAt = time.GetTimestamp();
             var parent = new ActivityContext(
-                ActivityTraceId.CreateFromBytes(context.AsSpan(0, 16)), ActivitySpanId.CreateFromBytes(context.AsSpan(16)),
-                ActivityTraceFlags.Recorded, isRemote: true);
-            _atSync.Add(() => NodeTracing.Record("append", parent, time.GetUtcNow(), time.GetElapsedTime(arrivedAt), index));
+                ActivityTraceId.CreateFromBytes(context.AsSpan(0, 16)),
+                ActivitySpanId.CreateFromBytes(context.AsSpan(16)),
+                ActivityTraceFlags.Recorded,
+                isRemote: true);
+            _atSync.Add(() =>
+                NodeTracing.Record("append", parent, time.GetUtcNow(), time.GetElapsedTime(arrivedAt), index));
             if (entries?.LagMs?[(int)(index - entries.FirstIndex)] is > 0 and var lagMs)
             {
                 _atEndOfLag[index] = () =>
-                    NodeTracing.Record("simulated lag", parent, time.GetUtcNow(), TimeSpan.FromMilliseconds(lagMs), index);
+                    NodeTracing.Record(
+                        "simulated lag", parent, time.GetUtcNow(), TimeSpan.FromMilliseconds(lagMs), index);
             }
         }
     }

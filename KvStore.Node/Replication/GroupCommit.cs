@@ -1,11 +1,11 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Decides whether the leader's next batch waits for more writes. Clients that wait for one another's fsyncs drift into many small
-/// batches, each with its fsyncs and messages on every node; one that waits a moment for the writers that were just answered has
-/// nearly all of them, and all are answered sooner. (PostgreSQL's <c>commit_delay</c> and MySQL's
-/// <c>binlog_group_commit_sync_delay</c> are fixed; here the delay follows the writers, and one writer never waits.)
-/// Without it a follower takes 40 % more CPU for a write, and the leader 10 % more.
+/// Decides whether the leader's next batch waits for more writes. Clients that wait for one another's fsyncs drift into
+/// many small batches, each with its fsyncs and messages on every node; one that waits a moment for the writers that
+/// were just answered has nearly all of them, and all are answered sooner. (PostgreSQL's <c>commit_delay</c> and
+/// MySQL's <c>binlog_group_commit_sync_delay</c> are fixed; here the delay follows the writers, and one writer never
+/// waits.) Without it a follower takes 40 % more CPU for a write, and the leader 10 % more.
 /// </summary>
 /// <remarks>Counts and times come in, a goal goes out: no clock and no thread of its own.</remarks>
 internal sealed class GroupCommit
@@ -44,7 +44,8 @@ internal sealed class GroupCommit
         }
 
         var (writes, limit) = _isWaiting ? _goal : PlanBatch(open, now);
-        var left = _askedAt!.Value + (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients) ? TimeSpan.FromDays(1) : limit) - now;
+        var left = _askedAt!.Value
+            + (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients) ? TimeSpan.FromDays(1) : limit) - now;
         _isWaiting = waiting < writes && left > TimeSpan.Zero;
         Volatile.Write(ref _wakeAt, _isWaiting ? writes : 0);
         if (_isWaiting)
@@ -57,24 +58,29 @@ internal sealed class GroupCommit
     }
 
     /// <summary>There are writes to take.</summary>
-    /// <param name="open">Writes that have arrived and are not answered, those that would be taken now among them.</param>
+    /// <param name="open">
+    /// Writes that have arrived and are not answered, those that would be taken now among them.
+    /// </param>
     /// <param name="now">The time, from any fixed instant.</param>
     /// <returns>How many to wait for, and how long at most.</returns>
     public (int Writes, TimeSpan Limit) PlanBatch(int open, TimeSpan now)
     {
         _writers = Math.Max(open, (_writers * Kept) + (open * (1 - Kept)));
         _elapsed = (_elapsed * Kept) + (now - (_askedAt ?? now)).TotalSeconds;
-        (_askedAt, _goal) = (now, default);
+        _askedAt = now;
+        _goal = default;
         if (_skipped > 0)
         {
             _skipped--;
             return _goal;
         }
 
-        // By Little's law a write takes so long as it takes to take as many as are open. Writers that were just answered are
-        // back in a part of that; those that come when they like, and would only be held up, are not.
+        // By Little's law a write takes so long as it takes to take as many as are open. Writers that were just
+        // answered are back in a part of that; those that come when they like, and would only be held up, are not.
         var batches = 1 / (1 - Kept);
-        var latency = _taken > 0 ? TimeSpan.FromSeconds((_writers * _elapsed / _taken) - (_waited / batches)) : TimeSpan.Zero;
+        var latency = _taken > 0
+            ? TimeSpan.FromSeconds((_writers * _elapsed / _taken) - (_waited / batches))
+            : TimeSpan.Zero;
         if (latency >= LimitMin)
         {
             // All but a tenth: whoever comes late must not hold up the others.
@@ -95,11 +101,13 @@ internal sealed class GroupCommit
             return;
         }
 
-        _writers = writes < _goal.Writes ? writes : _writers; // Some have gone. Those whose writes are open count again the next time.
+        // Some have gone. Those whose writes are open count again the next time.
+        _writers = writes < _goal.Writes ? writes : _writers;
         _shortfalls = writes >= _goal.Writes / 2 ? 0 : _shortfalls + 1;
         if (_shortfalls >= ShortfallsBorne)
         {
-            // They do not come back that fast, such as when a follower is far away: try again after a while, a longer one each time.
+            // They do not come back that fast, such as when a follower is far away: try again after a while, a longer
+            // one each time.
             _skipped = 1 << Math.Min(_shortfalls - ShortfallsBorne, DoublingsMax);
         }
     }

@@ -3,7 +3,10 @@ using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>What the node's loop hands out: messages to the other nodes, answers to clients, and work to threads that may take long.</summary>
+/// <summary>
+/// What the node's loop hands out: messages to the other nodes, answers to clients, and work to threads that may take
+/// long.
+/// </summary>
 internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal signal, SocketThreads threads)
     : IReplicaOutput, IDisposable
 {
@@ -14,7 +17,8 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
     private readonly SemaphoreSlim _long = new(LongMax);
 
     /// <summary>The other nodes, by their names.</summary>
-    public Dictionary<string, RemoteNode> Peers { get; } = others.ToDictionary(node => node.Id, node => new RemoteNode(node));
+    public Dictionary<string, RemoteNode> Peers { get; } =
+        others.ToDictionary(node => node.Id, node => new RemoteNode(node));
 
     public void Send(string to, Message message) => Peers[to].Connection?.Send(message);
 
@@ -26,7 +30,8 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         }
     }
 
-    public string? GetRefusal(string peer) => Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
+    public string? GetRefusal(string peer) =>
+        Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
     public void DispatchCompletions(CompletionBatch answers)
     {
@@ -45,7 +50,9 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
     // A few at once, since the pool has everybody's replies to send. What takes long has threads of its own.
     public async Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        var (places, options) = isLongRunning ? (_long, TaskCreationOptions.LongRunning) : (_diskReads, TaskCreationOptions.None);
+        var (places, options) = isLongRunning
+            ? (_long, TaskCreationOptions.LongRunning)
+            : (_diskReads, TaskCreationOptions.None);
         await places.WaitAsync();
         try
         {
@@ -57,8 +64,11 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
         }
     }
 
-    /// <summary>Lets a thread of the pool read the disk where it is, as one of those few. Others get no place; nobody waits.</summary>
-    public DiskReadPermit TryAcquireDiskReadPermit() => new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
+    /// <summary>
+    /// Lets a thread of the pool read the disk where it is, as one of those few. Others get no place; nobody waits.
+    /// </summary>
+    public DiskReadPermit TryAcquireDiskReadPermit() =>
+        new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
 
     /// <summary>Waits for what still runs elsewhere, which may be reading the disk, and begins nothing more.</summary>
     public void Dispose()

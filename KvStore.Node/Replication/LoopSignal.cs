@@ -3,14 +3,18 @@ using KvStore.Node.Transport;
 namespace KvStore.Node.Replication;
 
 /// <summary>Where the loop's thread sleeps, until its time is over or somebody wakes it.</summary>
-/// <param name="poller">Reads the sockets of other nodes meanwhile, on the same thread; null where the runtime reads them.</param>
+/// <param name="poller">
+/// Reads the sockets of other nodes meanwhile, on the same thread; null where the runtime reads them.
+/// </param>
 internal sealed class LoopSignal(Poller? poller = null)
 {
     private readonly object _gate = new();
     private bool _isCalled;
     private Thread? _loop;
 
-    /// <summary>Wakes the loop, or has it look once more before it sleeps; any thread. The loop's own does so anyway.</summary>
+    /// <summary>
+    /// Wakes the loop, or has it look once more before it sleeps; any thread. The loop's own does so anyway.
+    /// </summary>
     public void Wake()
     {
         if (poller is null)
@@ -27,7 +31,9 @@ internal sealed class LoopSignal(Poller? poller = null)
         }
     }
 
-    /// <summary>Waits for <see cref="Wake"/>, or until <paramref name="timeout"/> has passed. Only the loop may call it.</summary>
+    /// <summary>
+    /// Waits for <see cref="Wake"/>, or until <paramref name="timeout"/> has passed. Only the loop may call it.
+    /// </summary>
     public void Wait(TimeSpan timeout)
     {
         _loop = Thread.CurrentThread;

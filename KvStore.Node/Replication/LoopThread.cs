@@ -4,8 +4,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The node's one loop: a thread that waits, and has the replica take its turns. The process ends when its disk fails in one of them, or
-/// does not answer: a node whose fsync hangs is worse than none.
+/// The node's one loop: a thread that waits, and has the replica take its turns. The process ends when its disk fails
+/// in one of them, or does not answer: a node whose fsync hangs is worse than none.
 /// </summary>
 internal sealed partial class LoopThread : IDisposable
 {
@@ -26,9 +26,14 @@ internal sealed partial class LoopThread : IDisposable
     private volatile int _turnSeconds = BetweenTurns; // Counted, since a machine that stands still has no hanging disk.
     private volatile bool _isStopping;
 
-    public LoopThread(string nodeId, Replica replica, LoopSignal signal, IReadOnlyCollection<RemoteNode> peers, TimeProvider time)
+    public LoopThread(
+        string nodeId, Replica replica, LoopSignal signal, IReadOnlyCollection<RemoteNode> peers, TimeProvider time)
     {
-        (_nodeId, _replica, _signal, _peers, _time) = (nodeId, replica, signal, peers, time);
+        _nodeId = nodeId;
+        _replica = replica;
+        _signal = signal;
+        _peers = peers;
+        _time = time;
         _watchdog = time.CreateTimer(_ => CountSecond(), null, Second, Second);
         _thread = new Thread(Run) { Name = "replica", IsBackground = true };
         _thread.Start();
@@ -95,15 +100,17 @@ internal sealed partial class LoopThread : IDisposable
         }
     }
 
-    // As a crash would, which the others and the next start know how to handle: what is on disk is known only after a start, and an orderly
-    // end would wait for that disk. A process that waits for its disk is gone only when that answers; its clients need not wait so long.
+    // As a crash would, which the others and the next start know how to handle: what is on disk is known only after a
+    // start, and an orderly end would wait for that disk. A process that waits for its disk is gone only when that
+    // answers; its clients need not wait so long.
     private void FailFast(string reason)
     {
         const string Files = "/proc/self/fd";
         Console.Error.WriteLine($"{_nodeId} ends itself, since {reason}");
         foreach (var file in Directory.Exists(Files) ? Directory.GetFiles(Files) : [])
         {
-            _ = Shutdown(int.Parse(Path.GetFileName(file), CultureInfo.InvariantCulture), how: 2); // What is no socket stays as it is.
+            // What is no socket stays as it is.
+            _ = Shutdown(int.Parse(Path.GetFileName(file), CultureInfo.InvariantCulture), how: 2);
         }
 
         using var process = Process.GetCurrentProcess();

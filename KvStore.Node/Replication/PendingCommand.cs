@@ -4,8 +4,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What a client wants done at the end of the leader's log, until it is answered: it decides, waits for its turn, and may change nothing.
-/// In the log it is a <see cref="LoggedWrite"/>.
+/// What a client wants done at the end of the leader's log, until it is answered: it decides, waits for its turn, and
+/// may change nothing. In the log it is a <see cref="LoggedWrite"/>.
 /// </summary>
 /// <param name="key">The key, or the first of several; for reports.</param>
 /// <param name="arrivedAt">The timestamp of its arrival; 0 when it is the leader's own, and nobody waits.</param>
@@ -14,7 +14,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     // Whoever waits sends the answer and nothing more, so it goes on in the thread that answers.
     private readonly TaskCompletionSource<WriteResult> _answer = new();
 
-    /// <summary>Decides what changes: one entry of the log. Called again if what it read has changed. Null for settings.</summary>
+    /// <summary>
+    /// Decides what changes: one entry of the log. Called again if what it read has changed. Null for settings.
+    /// </summary>
     public Action<Transaction>? Execute { get; init; }
 
     /// <summary>Makes new settings out of the newest ones in the log; null for a write.</summary>
@@ -38,11 +40,14 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>The request's span, if it is sampled.</summary>
     public ActivityContext Trace { get; init; }
 
-    /// <summary>Whether whoever waits for it sends a short answer, and leaves the thread where it came before anything else.</summary>
+    /// <summary>
+    /// Whether whoever waits for it sends a short answer, and leaves the thread where it came before anything else.
+    /// </summary>
     public bool HasShortReply { get; set; }
 
     /// <summary>
-    /// If it has <see cref="HasEmptyResult"/>, it waits until one of these keys gets a value. Null when it does not wait, or no longer.
+    /// If it has <see cref="HasEmptyResult"/>, it waits until one of these keys gets a value. Null when it does not
+    /// wait, or no longer.
     /// </summary>
     public IReadOnlyList<ByteString>? BlockingKeys { get; set; }
 

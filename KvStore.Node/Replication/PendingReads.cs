@@ -33,12 +33,13 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
         now + patience, complete);
 
     /// <summary>
-    /// Something was read at the end of this leader's log, and waits until it is committed and S followers have said that nobody
-    /// else leads.
+    /// Something was read at the end of this leader's log, and waits until it is committed and S followers have said
+    /// that nobody else leads.
     /// </summary>
     public void AddLinearizableRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
-        var (term, round) = (raft.Term, _round ??= raft.ReadIndex());
+        var term = raft.Term;
+        var round = _round ??= raft.ReadIndex();
         Add(
             () => raft.Role != Role.Leader || raft.Term != term ? ReadOutcome.NotLeader
                 : index <= raft.CommitIndex && raft.IsTermConfirmed(round) ? ReadOutcome.Ready
@@ -48,7 +49,8 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan patience)
 
     /// <summary>Why this node cannot read the newest, or write, for a session; null when it can.</summary>
     /// <remarks>
-    /// Whoever has seen a later term knows that another node leads. What this leader's log lacks of earlier ones is lost.
+    /// Whoever has seen a later term knows that another node leads. What this leader's log lacks of earlier ones is
+    /// lost.
     /// </remarks>
     public ReadOutcome? CheckLeaderAccess(LogPosition after) =>
         raft.Role != Role.Leader || after.Term > raft.Term ? ReadOutcome.NotLeader

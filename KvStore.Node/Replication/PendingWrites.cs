@@ -1,18 +1,21 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>A command that has its place in the log, where nobody changes it any more, and whose client waits for followers.</summary>
+/// <summary>
+/// A command that has its place in the log, where nobody changes it any more, and whose client waits for followers.
+/// </summary>
 /// <param name="IsDuplicate">Whether it was in the log already, under its idempotency key.</param>
 /// <param name="Deadline">When its client is told that it is unknown what becomes of it.</param>
-internal sealed record LoggedWrite(PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsDuplicate, TimeSpan Deadline)
+internal sealed record LoggedWrite(
+    PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsDuplicate, TimeSpan Deadline)
 {
     /// <summary>Who waited for the same place before; null for nobody.</summary>
     public LoggedWrite? Previous { get; init; }
 }
 
 /// <summary>
-/// The writes that clients wait for, and when they are answered (Rule 10): when W followers have acknowledged them and they are
-/// committed. Where nothing can be committed, the leader's disk and W acknowledgements are enough, and the answer says so. A leader
-/// that is replaced goes on waiting: the next one tells it how its entries fare.
+/// The writes that clients wait for, and when they are answered (Rule 10): when W followers have acknowledged them and
+/// they are committed. Where nothing can be committed, the leader's disk and W acknowledgements are enough, and the
+/// answer says so. A leader that is replaced goes on waiting: the next one tells it how its entries fare.
 /// </summary>
 /// <param name="commands">Takes the answers.</param>
 internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteStatistics statistics)
@@ -24,7 +27,9 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
 
     public TimeSpan NextDeadline => _byDeadline.TryPeek(out var first) ? first.Deadline : TimeSpan.MaxValue;
 
-    /// <summary>A client waits for an entry: a new one, or one that is there already, since it sent its write again.</summary>
+    /// <summary>
+    /// A client waits for an entry: a new one, or one that is there already, since it sent its write again.
+    /// </summary>
     public void Add(LoggedWrite write)
     {
         var index = write.Position.Index;
@@ -62,7 +67,8 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     /// <summary>Answers what a step has decided, and what waits no longer.</summary>
     public void CompleteReady(TimeSpan now)
     {
-        var (decidedIndex, canCommit) = (Math.Min(raft.CommitIndex, raft.PersistedIndex), raft.CanCommit);
+        var decidedIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
+        var canCommit = raft.CanCommit;
         CompleteAcknowledged(_decidedIndex + 1, decidedIndex);
         if (_byIndex.Count > 0 && (canCommit != _couldCommit || raft.Role != Role.Leader))
         {
@@ -76,7 +82,8 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
             Answer(write => write.Command.RequiresCommit || write.WriteQuorum > answering, DescribeLostQuorum(raft));
         }
 
-        (_decidedIndex, _couldCommit) = (decidedIndex, canCommit);
+        _decidedIndex = decidedIndex;
+        _couldCommit = canCommit;
         while (_byDeadline.TryPeek(out var first) && (first.Command.Result is not null || first.Deadline <= now))
         {
             Answer(_byDeadline.Dequeue(), "The followers did not confirm it in time.");
@@ -99,12 +106,17 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     }
 
     private void Answer(Func<LoggedWrite, bool> isMeant, string? unknownBecause) =>
-        _byIndex.Values.Where(isMeant).OrderBy(write => write.Position.Index).ToList().ForEach(write => Answer(write, unknownBecause));
+        _byIndex.Values
+            .Where(isMeant)
+            .OrderBy(write => write.Position.Index)
+            .ToList()
+            .ForEach(write => Answer(write, unknownBecause));
 
     private bool IsDone(LoggedWrite write)
     {
         var (term, index) = write.Position;
-        var isCommitted = (index <= raft.CommitIndex || BugInjection.IsActive(InjectedBug.RespondsBeforeCommit)) && raft.Terms.TermAt(index) == term;
+        var isCommitted = (index <= raft.CommitIndex || BugInjection.IsActive(InjectedBug.RespondsBeforeCommit))
+            && raft.Terms.TermAt(index) == term;
         return index <= raft.PersistedIndex
             && (isCommitted || (raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit))
             && raft.CountAcknowledgements(index) >= write.WriteQuorum;
@@ -124,7 +136,8 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         {
             var lag = statistics.OnCompleted(write, unknownBecause);
             commands.Complete(write.Command, unknownBecause is null
-                ? new WriteResult.Success(index, term, count, write.WriteQuorum, index <= raft.CommitIndex, write.IsDuplicate, lag)
+                ? new WriteResult.Success(
+                    index, term, count, write.WriteQuorum, index <= raft.CommitIndex, write.IsDuplicate, lag)
                 : new WriteResult.Unknown(index, term, count, write.WriteQuorum, unknownBecause));
         }
     }

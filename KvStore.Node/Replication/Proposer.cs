@@ -6,13 +6,19 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Takes the commands whose turn it is, looks whether what they have decided still holds, and puts what they change into the log. This is
-/// the one way there. Of the loop alone.
+/// Takes the commands whose turn it is, looks whether what they have decided still holds, and puts what they change
+/// into the log. This is the one way there. Of the loop alone.
 /// </summary>
 /// <param name="writes">Takes what is in the log, and waits for its followers.</param>
 internal sealed class Proposer(
-    ReplicaOptions options, NodeStore store, RaftNode raft, CommandQueue commands, PendingWrites writes, PendingReads reads,
-    ClusterTime clock, ILogger log)
+    ReplicaOptions options,
+    NodeStore store,
+    RaftNode raft,
+    CommandQueue commands,
+    PendingWrites writes,
+    PendingReads reads,
+    ClusterTime clock,
+    ILogger log)
 {
     private const int ExpiredMax = 1_000;
     private const int DecisionsMax = 20;
@@ -33,13 +39,19 @@ internal sealed class Proposer(
     private bool HaveAwaited => commands.Blocked.HasReadyKeys && !IsFull;
 
     // Rule 12.
-    private bool IsFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
+    private bool IsFull =>
+        raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
+        || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
     /// <summary>Takes no more: whoever comes is refused.</summary>
     public void Stop() => _isStopping = true;
 
-    /// <summary>Has the leader delete what has ended, which nobody shows any more. It reads the disk; any one thread.</summary>
-    /// <param name="isLeader">Whether this node leads, as its status says: what <c>raft</c> knows is the loop's alone.</param>
+    /// <summary>
+    /// Has the leader delete what has ended, which nobody shows any more. It reads the disk; any one thread.
+    /// </summary>
+    /// <param name="isLeader">
+    /// Whether this node leads, as its status says: what <c>raft</c> knows is the loop's alone.
+    /// </param>
     /// <returns>Whether there is more.</returns>
     public bool SweepExpiredKeys(bool isLeader)
     {
@@ -73,8 +85,13 @@ internal sealed class Proposer(
         var endsAt = clock.Elapsed + TakingMax;
         while (HasPending && clock.Elapsed < endsAt)
         {
-            var (batch, first, bytes, isFull) = (new EntryBatch(), raft.LastIndex + 1, 0, IsFull);
-            while (bytes < options.Limits.MaxMessageBytes && clock.Elapsed < endsAt && Next(isFirst: batch.Entries.Count == 0) is { } command)
+            var batch = new EntryBatch();
+            var first = raft.LastIndex + 1;
+            var bytes = 0;
+            var isFull = IsFull;
+            while (bytes < options.Limits.MaxMessageBytes
+                && clock.Elapsed < endsAt
+                && Next(isFirst: batch.Entries.Count == 0) is { } command)
             {
                 switch (Validate(command, isFull))
                 {
@@ -87,17 +104,22 @@ internal sealed class Proposer(
                     case Decision.Log:
                         var entry = MakeEntry(command, first + batch.Entries.Count);
                         batch.Entries.Add(entry);
-                        bytes += entry.Mutations.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
+                        bytes += entry.Mutations.Count == 0
+                            ? entry.Key.Length + entry.Value.Length
+                            : entry.CalculateSize();
                         break;
                     case Decision.Repeat { Index: var index }:
                         // Of what is cut from the log nobody knows the quorum any more: it waits as a new write would.
-                        var quorum = index < raft.FirstIndex ? raft.Settings!.WriteQuorum : store.ReadEntry(index)!.WriteQuorum;
+                        var quorum = index < raft.FirstIndex
+                            ? raft.Settings!.WriteQuorum
+                            : store.ReadEntry(index)!.WriteQuorum;
                         Await(command, new LogPosition(raft.Terms.TermAt(index), index), quorum, isRepetition: true);
                         break;
                     case Decision.Wait:
                         commands.Blocked.Add(command); // Nothing has come between the look and this.
                         break;
-                    case Decision.DecideElsewhere when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
+                    case Decision.DecideElsewhere
+                        when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
                         _ = commands.ExecuteOnWorkerAsync(command);
                         break;
                     case Decision.Answer answer:
@@ -129,9 +151,11 @@ internal sealed class Proposer(
         switch (reads.CheckLeaderAccess(command.SessionPosition))
         {
             case ReadOutcome.SessionLost:
-                return new Decision.Answer(new WriteResult.SessionLost(), raft.LastIndex); // When what stands here is committed.
+                // When what stands here is committed.
+                return new Decision.Answer(new WriteResult.SessionLost(), raft.LastIndex);
             case not null:
-                return new Decision.Answer(new WriteResult.NotLeader(raft.Role == Role.Leader ? null : raft.ActiveLeaderId));
+                return new Decision.Answer(
+                    new WriteResult.NotLeader(raft.Role == Role.Leader ? null : raft.ActiveLeaderId));
         }
 
         // Before the limit: a write that is in the log already must not be told that it was rejected.
@@ -158,7 +182,8 @@ internal sealed class Proposer(
             return Decision.Logged; // Settings.
         }
 
-        if (!transaction.Validate(clock.NowMs, command.IsLongRunning ? LongLateMs : LateMs) && !BugInjection.IsActive(InjectedBug.SkipsValidation))
+        if (!transaction.Validate(clock.NowMs, command.IsLongRunning ? LongLateMs : LateMs)
+            && !BugInjection.IsActive(InjectedBug.SkipsValidation))
         {
             if (command.IsLongRunning)
             {
@@ -219,20 +244,26 @@ internal sealed class Proposer(
 
     private Entry MakeEntry(PendingCommand command, long index)
     {
-        var (changes, dropped) = (command.Transaction!.Writes, command.Transaction.DroppedCollectionIds);
+        var changes = command.Transaction!.Writes;
+        var dropped = command.Transaction.DroppedCollectionIds;
         var entry = command.Transaction.PackedWrites is { } rows ? new Entry { PackedRows = rows }
             : changes.Count == 1 ? changes.First()
             : new Entry { Mutations = { changes } };
-        (entry.Index, entry.Term) = (index, raft.Term);
+        entry.Index = index;
+        entry.Term = raft.Term;
         foreach (var part in entry.Mutations)
         {
-            (part.Index, part.Term) = (index, raft.Term);
+            part.Index = index;
+            part.Term = raft.Term;
         }
 
         entry.DroppedCollectionIds.AddRange(dropped);
         entry.WriteQuorum = raft.Settings!.WriteQuorum;
-        entry.TimeMs = Math.Max(clock.NowMs, command.Transaction.NowMs); // A clock that is put right may have gone back since it decided.
-        (entry.IdempotencyKey, entry.Fingerprint, entry.Writer) = (command.IdempotencyKey ?? "", command.Fingerprint, command.Writer);
+        // A clock that is put right may have gone back since it decided.
+        entry.TimeMs = Math.Max(clock.NowMs, command.Transaction.NowMs);
+        entry.IdempotencyKey = command.IdempotencyKey ?? "";
+        entry.Fingerprint = command.Fingerprint;
+        entry.Writer = command.Writer;
         store.Add(entry);
         commands.Blocked.SignalKeys(changes);
         command.Transaction = null; // What it has read need not live as long as its client waits.

@@ -42,10 +42,14 @@ internal sealed class RemoteNode(NodeAddress node)
     /// <summary>The newest format that it can read; version 1.0 does not say it.</summary>
     public int Format { get; private set; }
 
-    /// <summary>Why there is no connection, in words; null when there is one, or when nothing is known of that.</summary>
+    /// <summary>
+    /// Why there is no connection, in words; null when there is one, or when nothing is known of that.
+    /// </summary>
     public string? ConnectionError { get; set; }
 
-    /// <summary>Whether that is a fault in somebody's settings, which does not pass when the other node is started.</summary>
+    /// <summary>
+    /// Whether that is a fault in somebody's settings, which does not pass when the other node is started.
+    /// </summary>
     public bool IsRefused { get; set; }
 
     /// <summary>Whether it was connected since this node's start.</summary>

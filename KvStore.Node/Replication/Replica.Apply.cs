@@ -14,11 +14,12 @@ internal sealed partial class Replica
     private int _applyFrom;
     private bool _isApplying; // On another thread.
 
-    // In bulk: now and then, or when enough has come together. How much that is differs each time: if all nodes were busy with it at
-    // once, the writes of that moment would wait for their quorum.
+    // In bulk: now and then, or when enough has come together. How much that is differs each time: if all nodes were
+    // busy with it at once, the writes of that moment would wait for their quorum.
     private TimeSpan Apply()
     {
-        var (target, now) = (_raft.ApplicableIndex, Now);
+        var target = _raft.ApplicableIndex;
+        var now = Now;
         var waiting = target - _store.AppliedIndex;
         if (waiting <= 0 || _isApplying)
         {

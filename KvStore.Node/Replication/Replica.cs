@@ -5,8 +5,9 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The body of a node's loop: takes commands and messages, and works them off turn by turn. What <see cref="RaftNode"/> decides is carried
-/// out here, on the store and for whoever waits. It has no thread, clock or waiting of its own, so the simulation runs the same code.
+/// The body of a node's loop: takes commands and messages, and works them off turn by turn. What <see cref="RaftNode"/>
+/// decides is carried out here, on the store and for whoever waits. It has no thread, clock or waiting of its own, so
+/// the simulation runs the same code.
 /// </summary>
 internal sealed partial class Replica
 {
@@ -30,12 +31,19 @@ internal sealed partial class Replica
 
     /// <summary>Begins on what the store holds.</summary>
     /// <exception cref="ArgumentException">The store's cluster consists of other nodes than NODES names.</exception>
-    public Replica(ReplicaOptions options, NodeStore store, IReplicaOutput output, TimeProvider time, Random random, ILogger log)
+    public Replica(
+        ReplicaOptions options, NodeStore store, IReplicaOutput output, TimeProvider time, Random random, ILogger log)
     {
-        (_options, _store, _output, _time, _random, _log) = (options, store, output, time, random, log);
+        _options = options;
+        _store = store;
+        _output = output;
+        _time = time;
+        _random = random;
+        _log = log;
         CheckNodes(store.Saved.Configs is [.., var newest] ? newest.Config : null);
         _raft = new RaftNode(options, store.StoreId, store.Saved, store.Bounds, random);
-        (_clock, _spans) = (new ClusterTime(time), new FollowerSpans(time));
+        _clock = new ClusterTime(time);
+        _spans = new FollowerSpans(time);
         Statistics = new WriteStatistics([.. options.Nodes.Where(node => node != options.NodeId)], time);
         Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output, log);
         _writes = new PendingWrites(_raft, Commands, Statistics);
@@ -62,7 +70,9 @@ internal sealed partial class Replica
 
     private TimeSpan Now => _clock.Elapsed;
 
-    /// <summary>Has the next <see cref="RunIteration"/> begin with something; any thread. If that fails, the node does.</summary>
+    /// <summary>
+    /// Has the next <see cref="RunIteration"/> begin with something; any thread. If that fails, the node does.
+    /// </summary>
     public void Post(Action<Replica> action)
     {
         _posted.Enqueue(action);
@@ -77,7 +87,9 @@ internal sealed partial class Replica
         _heard.Add(() => _raft.SetConnected(peer, isConnected, format));
 
     /// <summary>Works off what has come in, with one fsync at most, and hands out messages and answers.</summary>
-    /// <returns>After how long it must be called again, unless <see cref="IReplicaOutput.Wake"/> asks for it earlier.</returns>
+    /// <returns>
+    /// After how long it must be called again, unless <see cref="IReplicaOutput.Wake"/> asks for it earlier.
+    /// </returns>
     /// <exception cref="StorageException">The disk failed: the process must end.</exception>
     public TimeSpan RunIteration()
     {
@@ -88,7 +100,8 @@ internal sealed partial class Replica
 
         Tick();
         var delay = Commands.GetBatchDelay();
-        var takesCommands = delay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
+        var takesCommands = delay == TimeSpan.Zero
+            && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
         if (takesCommands)
         {
             Proposer.ProposePending();
@@ -103,13 +116,21 @@ internal sealed partial class Replica
         var wait = Shorter(Apply(), PublishStatus());
         wait = Shorter(wait, Shorter(_raft.NextTimer, Shorter(_writes.NextDeadline, _reads.NextDeadline)) - Now);
         wait = delay > TimeSpan.Zero ? Shorter(wait, delay) : wait;
-        return wait < TimeSpan.Zero || !_posted.IsEmpty || (takesCommands && Proposer.HasPending) ? TimeSpan.Zero : wait;
+        return wait < TimeSpan.Zero || !_posted.IsEmpty || (takesCommands && Proposer.HasPending)
+            ? TimeSpan.Zero
+            : wait;
     }
 
-    /// <summary>Waits until a session may read here: what it reads in <paramref name="complete"/> holds what it has seen.</summary>
-    public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) => _reads.AddSessionRead(after, Now, complete);
+    /// <summary>
+    /// Waits until a session may read here: what it reads in <paramref name="complete"/> holds what it has seen.
+    /// </summary>
+    public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) =>
+        _reads.AddSessionRead(after, Now, complete);
 
-    /// <summary>Waits until what was read at the end of the log is certain: it is committed, and this node still leads (Rule 14).</summary>
+    /// <summary>
+    /// Waits until what was read at the end of the log is certain: it is committed, and this node still leads (Rule
+    /// 14).
+    /// </summary>
     /// <param name="read">Up to here the log was read, in this step of the loop.</param>
     public void ConfirmLatest(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
     {
@@ -132,10 +153,12 @@ internal sealed partial class Replica
         _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
 
     /// <summary>
-    /// The next changes from an index on, in the order of the log, as far as they are committed and everything up to there is visible here.
-    /// Called on the loop.
+    /// The next changes from an index on, in the order of the log, as far as they are committed and everything up to
+    /// there is visible here. Called on the loop.
     /// </summary>
-    /// <returns>What reads them, on any other thread. It returns null when the log does not reach back so far.</returns>
+    /// <returns>
+    /// What reads them, on any other thread. It returns null when the log does not reach back so far.
+    /// </returns>
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
         var last = _raft.ApplicableIndex;
@@ -149,17 +172,26 @@ internal sealed partial class Replica
     }
 
     /// <summary>Everything that is visible here now. Called on the loop, read by any one thread.</summary>
-    /// <param name="isPrefix">Whether it ends before the first hidden entry, and so is one beginning of the log.</param>
+    /// <param name="isPrefix">
+    /// Whether it ends before the first hidden entry, and so is one beginning of the log.
+    /// </param>
     public StateView OpenView(bool isPrefix) => _store.OpenView(_raft.VisibleIndex, isPrefix, _clock.NowMs);
 
-    /// <summary>Everything in the log, committed or not: what another cluster can be founded with. Called on the loop.</summary>
+    /// <summary>
+    /// Everything in the log, committed or not: what another cluster can be founded with. Called on the loop.
+    /// </summary>
     public SnapshotReader OpenBackup() => _store.OpenBackup(_clock.NowMs);
 
-    /// <summary>The state at <see cref="ReplicaStatus.AppliedIndex"/>: equal on all nodes at equal indexes. Called on the loop.</summary>
+    /// <summary>
+    /// The state at <see cref="ReplicaStatus.AppliedIndex"/>: equal on all nodes at equal indexes. Called on the loop.
+    /// </summary>
     public StateView OpenAppliedView() => _store.OpenAppliedView();
 
-    /// <summary>The write at an index; null when there is none, or the log no longer has it. Called on the loop.</summary>
-    public Entry? ReadWrite(long index) => index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;
+    /// <summary>
+    /// The write at an index; null when there is none, or the log no longer has it. Called on the loop.
+    /// </summary>
+    public Entry? ReadWrite(long index) =>
+        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;
 
     /// <summary>The process ends: whoever waits is answered, and no more writes are taken.</summary>
     public void Stop()
@@ -169,7 +201,10 @@ internal sealed partial class Replica
         _reads.Stop();
     }
 
-    /// <summary>After the last <see cref="RunIteration"/>: ends the snapshots that are on their way, which would keep the store open.</summary>
+    /// <summary>
+    /// After the last <see cref="RunIteration"/>: ends the snapshots that are on their way, which would keep the store
+    /// open.
+    /// </summary>
     public void CloseSnapshots() => Array.ForEach([.. _snapshots.Keys], CloseSnapshot);
 
     private void Flush()
@@ -213,7 +248,8 @@ internal sealed partial class Replica
         }
     }
 
-    // The log is changed, messages leave while it is written, and what says that it is on disk leaves after the fsync (DURABLE).
+    // The log is changed, messages leave while it is written, and what says that it is on disk leaves after the fsync
+    // (DURABLE).
     private void ProcessReady(Ready ready)
     {
         _clock.Offset = _raft.ClockOffset;
@@ -227,7 +263,10 @@ internal sealed partial class Replica
             var isWarning = what is RaftEvent.StoppedLeading or RaftEvent.Truncated or RaftEvent.TransferFailed
                 or RaftEvent.DiskRenewed or RaftEvent.CommittedLost;
             _log.Log(
-                isWarning ? LogLevel.Warning : LogLevel.Information, new EventId(200 + (int)what, $"{what}"), text, null,
+                isWarning ? LogLevel.Warning : LogLevel.Information,
+                new EventId(200 + (int)what, $"{what}"),
+                text,
+                null,
                 static (text, _) => text);
         }
 
@@ -265,7 +304,9 @@ internal sealed partial class Replica
         }
 
         var committedAt = Now;
-        var isSynced = _store.Commit(ready.HardState, sync: !(BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader));
+        var isSynced = _store.Commit(
+            ready.HardState,
+            sync: !(BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader));
         var syncTime = Now - committedAt;
         _spans.OnPersisted();
         var persistedAt = _time.GetTimestamp();
@@ -303,12 +344,14 @@ internal sealed partial class Replica
             case LogChange.Append { Message: var message, FirstIndex: var first }:
                 // Decoded once, and stored as it came.
                 var sent = (EntriesPayload)message.Payload!;
-                foreach (var entry in EntryBatch.Parser.ParseFrom(sent.Batch).Entries.Skip((int)(first - message.FirstIndex)))
+                foreach (var entry in EntryBatch.Parser.ParseFrom(sent.Batch)
+                    .Entries.Skip((int)(first - message.FirstIndex)))
                 {
                     _store.Add(entry);
                 }
 
-                _store.AppendRow(new LogSlice(message.FirstIndex, message.Count, sent.Batch).Slice(first, message.LastIndex));
+                _store.AppendRow(
+                    new LogSlice(message.FirstIndex, message.Count, sent.Batch).Slice(first, message.LastIndex));
                 _spans.OnEntriesReceived(sent.Traced, message as AppendEntries, first);
                 break;
             case LogChange.InstallChunk install:
@@ -332,7 +375,8 @@ internal sealed partial class Replica
             if (part.ChunkNumber == 0)
             {
                 CloseSnapshot(to);
-                _snapshots[to] = new(_store.OpenSnapshot(_options.Limits.MaxMessageBytes), RunOnWorker, read => _output.Send(to, read));
+                _snapshots[to] = new(
+                    _store.OpenSnapshot(_options.Limits.MaxMessageBytes), RunOnWorker, read => _output.Send(to, read));
             }
 
             _snapshots[to].Send(part);

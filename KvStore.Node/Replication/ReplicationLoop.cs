@@ -26,11 +26,13 @@ internal sealed class ReplicationLoop : IDisposable
 
     /// <summary>Opens the store and starts the thread.</summary>
     /// <exception cref="StorageException">The store cannot be opened, or is damaged.</exception>
-    public ReplicationLoop(NodeOptions options, SocketThreads threads, NodeMetrics metrics, TimeProvider time, ILogger<Replica> logger)
+    public ReplicationLoop(
+        NodeOptions options, SocketThreads threads, NodeMetrics metrics, TimeProvider time, ILogger<Replica> logger)
     {
         Poller = options.UsesRuntimeSockets ? null : new Poller();
         var signal = new LoopSignal(Poller);
-        (_time, _output) = (time, new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads));
+        _time = time;
+        _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
         _store = NodeStore.Open(options.DataDirectory, options.NodeId);
         try
         {
@@ -48,7 +50,8 @@ internal sealed class ReplicationLoop : IDisposable
             _endings = Task.Run(RunActiveExpirationAsync);
         }
 
-        metrics.CreateInstruments(() => (Status.Term, Status.IsLeader), () => _lags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
+        metrics.CreateInstruments(
+            () => (Status.Term, Status.IsLeader), () => _lags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
     }
 
     /// <summary>The other nodes, in the order of <c>NODES</c>.</summary>
@@ -99,8 +102,11 @@ internal sealed class ReplicationLoop : IDisposable
     public Task SubmitAsync(PendingCommand command) => _replica.Commands.SubmitAsync(command);
 
     /// <summary>Has the loop do something between two steps.</summary>
-    /// <returns>What it returned. The caller goes on in the pool, or on its own thread if the loop was quicker.</returns>
-    public Task<T> QueryAsync<T>(Func<Replica, T> function) => AwaitAsync<T>((replica, end) => end(() => function(replica)));
+    /// <returns>
+    /// What it returned. The caller goes on in the pool, or on its own thread if the loop was quicker.
+    /// </returns>
+    public Task<T> QueryAsync<T>(Func<Replica, T> function) =>
+        AwaitAsync<T>((replica, end) => end(() => function(replica)));
 
     /// <inheritdoc cref="QueryAsync"/>
     public Task InvokeAsync(Action<Replica> action) => QueryAsync(replica =>
@@ -120,7 +126,8 @@ internal sealed class ReplicationLoop : IDisposable
         {
             WriteResult.Success => null,
             WriteResult.NotLeader { LeaderId: { } leader } => $"{leader} leads: ask it.",
-            WriteResult.Unknown unknown => $"The change is in the log, but is not committed, and may stay or vanish. {unknown.Reason}",
+            WriteResult.Unknown unknown =>
+                $"The change is in the log, but is not committed, and may stay or vanish. {unknown.Reason}",
             WriteResult.Rejected rejected => rejected.Reason,
             _ => "Nobody leads now: try again in a few seconds.",
         };
@@ -136,34 +143,45 @@ internal sealed class ReplicationLoop : IDisposable
         }
 
         Post(static replica => replica.Raft.ResetFailbackBackoff());
-        return await ReadWhenAsync(raft => raft.ActiveLeaderId == to, timeout, replica => replica.Raft.ActiveLeaderId) == to
+        return await ReadWhenAsync(
+            raft => raft.ActiveLeaderId == to, timeout, replica => replica.Raft.ActiveLeaderId) == to
             ? null
             : $"{to} is the preferred leader now, but could not take over yet. It will when it has the whole log and hears a majority.";
     }
 
-    /// <summary>Transfers leadership to another node, if this one leads, and waits until its writes are answered.</summary>
+    /// <summary>
+    /// Transfers leadership to another node, if this one leads, and waits until its writes are answered.
+    /// </summary>
     /// <returns>Whether it has led, and leads no more.</returns>
     public async Task<bool> ResignLeadershipAsync(TimeSpan timeout)
     {
         var wasLeader = Status.IsLeader;
         await InvokeAsync(static replica => replica.Raft.TransferLeadership());
         return await ReadWhenAsync(
-            raft => !raft.IsTransferringLeadership && raft.ActiveLeaderId is not null, timeout, replica => wasLeader && replica.Raft.Role != Role.Leader);
+            raft => !raft.IsTransferringLeadership && raft.ActiveLeaderId is not null,
+            timeout,
+            replica => wasLeader && replica.Raft.Role != Role.Leader);
     }
 
     /// <summary>
-    /// Reads keys as of one moment, as this node shows them. What is in memory is read in place, on the thread that the request came on;
-    /// what is on disk, in the pool; and what takes long, on a thread of its own. So neither sockets nor the loop wait for it.
+    /// Reads keys as of one moment, as this node shows them. What is in memory is read in place, on the thread that the
+    /// request came on; what is on disk, in the pool; and what takes long, on a thread of its own. So neither sockets
+    /// nor the loop wait for it.
     /// </summary>
     /// <param name="read">Called again if one of them changes meanwhile.</param>
-    /// <param name="after">What the client's session has seen, and this node must show first; null without a session.</param>
-    /// <param name="isLatest">Whether it is the end of the log, and nothing that could be lost: only the leader can tell.</param>
+    /// <param name="after">
+    /// What the client's session has seen, and this node must show first; null without a session.
+    /// </param>
+    /// <param name="isLatest">
+    /// Whether it is the end of the log, and nothing that could be lost: only the leader can tell.
+    /// </param>
     /// <param name="tryInline">False for who has tried it, and got a <see cref="OffloadRequiredException"/>.</param>
     /// <exception cref="OffloadRequiredException">They change faster than it can read.</exception>
     public async Task<(ReadOutcome Outcome, T? Result)> ReadAsync<T>(
         Func<Transaction, T> read, LogPosition? after = null, bool isLatest = false, bool tryInline = true)
     {
-        var (txn, result) = (new Transaction(isLatest ? _store.LogTail : Visible), default(T));
+        var txn = new Transaction(isLatest ? _store.LogTail : Visible);
+        var result = default(T);
         for (var attempt = tryInline ? 0 : 1; ; attempt++)
         {
             try
@@ -174,7 +192,9 @@ internal sealed class ReplicationLoop : IDisposable
                 }
                 else
                 {
-                    await _output.RunOnWorkerAsync(() => Read(attempt == 1 ? CommandQueue.MaxShortSteps : long.MaxValue), isLongRunning: attempt > 1);
+                    await _output.RunOnWorkerAsync(
+                        () => Read(attempt == 1 ? CommandQueue.MaxShortSteps : long.MaxValue),
+                        isLongRunning: attempt > 1);
                 }
 
                 return isLatest ? await AwaitAsync<(ReadOutcome, T?)>(ConfirmLatest)
@@ -189,7 +209,8 @@ internal sealed class ReplicationLoop : IDisposable
 
         void Read(long stepsMax, bool isInMemory = false)
         {
-            (txn.StepBudget, txn.IsCacheOnly) = (stepsMax, isInMemory);
+            txn.StepBudget = stepsMax;
+            txn.IsCacheOnly = isInMemory;
             txn.Begin(ClusterTimeMs);
             result = read(txn);
         }
@@ -205,7 +226,8 @@ internal sealed class ReplicationLoop : IDisposable
         {
             if (!IsCurrent(txn))
             {
-                (txn.StepBudget, txn.IsCacheOnly) = (CommandQueue.MaxShortSteps, true);
+                txn.StepBudget = CommandQueue.MaxShortSteps;
+                txn.IsCacheOnly = true;
                 txn.BeginReexecution(ClusterTimeMs);
                 result = read(txn);
             }
@@ -237,7 +259,8 @@ internal sealed class ReplicationLoop : IDisposable
             replica.SetConnected(peer.Id, false);
         }
 
-        (peer.Connection, peer.WasConnected) = (connection, true);
+        peer.Connection = connection;
+        peer.WasConnected = true;
         replica.SetConnected(peer.Id, true, peer.Format);
     });
 

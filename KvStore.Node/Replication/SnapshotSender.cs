@@ -3,12 +3,13 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The state on its way to another node. Another thread reads the parts, one after another, so that no write waits for them. Of the loop
-/// alone.
+/// The state on its way to another node. Another thread reads the parts, one after another, so that no write waits for
+/// them. Of the loop alone.
 /// </summary>
 /// <param name="runElsewhere">Does its first action on another thread, and then its second on the loop.</param>
 /// <param name="send">Takes a part that has its rows.</param>
-internal sealed class SnapshotSender(SnapshotReader reader, Action<Action, Action> runElsewhere, Action<InstallSnapshot> send) : IDisposable
+internal sealed class SnapshotSender(
+    SnapshotReader reader, Action<Action, Action> runElsewhere, Action<InstallSnapshot> send) : IDisposable
 {
     private readonly Queue<InstallSnapshot> _parts = new(); // The first is being read.
     private readonly Lock _reading = new();

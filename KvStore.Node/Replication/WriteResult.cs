@@ -39,6 +39,8 @@ internal abstract record WriteResult
     /// <summary>The idempotency key names another write; nothing was logged.</summary>
     internal sealed record IdempotencyConflict : WriteResult;
 
-    /// <summary>What the client's session has seen is not in the log: it was lost in a failover. Nothing was logged.</summary>
+    /// <summary>
+    /// What the client's session has seen is not in the log: it was lost in a failover. Nothing was logged.
+    /// </summary>
     internal sealed record SessionLost : WriteResult;
 }

@@ -3,8 +3,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What became of all writes since this node's start, and the stories of the newest thousands: counted for every write, where traces
-/// show some of them. The loop writes and reads it, so it has no lock.
+/// What became of all writes since this node's start, and the stories of the newest thousands: counted for every write,
+/// where traces show some of them. The loop writes and reads it, so it has no lock.
 /// </summary>
 /// <param name="followers">All other nodes, by whose places here a write's story names them.</param>
 internal sealed class WriteStatistics(string[] followers, TimeProvider time)
@@ -28,7 +28,11 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
 
     /// <summary>The slowest of the newest thousands, slowest first.</summary>
     public IEnumerable<WriteTimeline> Slowest =>
-        _newest.OfType<WriteTimeline>().Where(write => write.CompletedAt > 0).OrderByDescending(GetLatency).Take(SlowestMax);
+        _newest
+            .OfType<WriteTimeline>()
+            .Where(write => write.CompletedAt > 0)
+            .OrderByDescending(GetLatency)
+            .Take(SlowestMax);
 
     public TimeSpan GetLatency(WriteTimeline write) => GetElapsed(write, write.CompletedAt);
 
@@ -48,7 +52,8 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     /// <returns>For those that are sampled, the spans under which the follower's own are to hang.</returns>
     public IEnumerable<TracedEntry> OnSent(string follower, AppendEntries entries)
     {
-        var (number, now) = (Array.IndexOf(followers, follower), time.GetTimestamp());
+        var number = Array.IndexOf(followers, follower);
+        var now = time.GetTimestamp();
         for (var i = 0; i < entries.Count; i++)
         {
             var span = FindByIndex(entries.FirstIndex + i)?.OnSent(number, entries.LagMs?[i] ?? 0, now) ?? default;
@@ -82,7 +87,8 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
         }
 
         WriteCount++;
-        var (now, story) = (time.GetTimestamp(), Find(write.Position));
+        var now = time.GetTimestamp();
+        var story = Find(write.Position);
         story?.OnCompleted(unknownBecause, now);
         if (unknownBecause is not null)
         {
@@ -97,13 +103,18 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     }
 
     /// <summary>The story of a write; null when it is none of the newest that were written through this node.</summary>
-    public WriteTimeline? Find(LogPosition at) => FindByIndex(at.Index) is { } write && write.Position == at ? write : null;
+    public WriteTimeline? Find(LogPosition at) =>
+        FindByIndex(at.Index) is { } write && write.Position == at ? write : null;
 
     /// <summary>The same, of whatever was written last at an index.</summary>
-    public WriteTimeline? FindByIndex(long index) => _newest[index & (NewestMax - 1)] is { } write && write.Position.Index == index ? write : null;
+    public WriteTimeline? FindByIndex(long index) =>
+        _newest[index & (NewestMax - 1)] is { } write && write.Position.Index == index ? write : null;
 
-    private static bool IsCounted(LoggedWrite write) => write is { IsDuplicate: false, Command: { HasClient: true, UpdateSettings: null } };
+    private static bool IsCounted(LoggedWrite write) =>
+        write is { IsDuplicate: false, Command: { HasClient: true, UpdateSettings: null } };
 }
 
-/// <summary>Successful writes with one quorum: how many, the sum of their latencies, and that of the lags that they waited for.</summary>
+/// <summary>
+/// Successful writes with one quorum: how many, the sum of their latencies, and that of the lags that they waited for.
+/// </summary>
 internal readonly record struct QuorumLatency(long Count, TimeSpan Sum, TimeSpan LagSum);

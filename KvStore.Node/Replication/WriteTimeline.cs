@@ -3,12 +3,12 @@ using KvStore.Node.Telemetry;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// When a write came, was on disk, answered, and seen by each follower, for statistics and for <c>GET /writes/{version}</c>: timestamps,
-/// 0 for not yet. Of the loop alone, which uses it again for a later write.
+/// When a write came, was on disk, answered, and seen by each follower, for statistics and for
+/// <c>GET /writes/{version}</c>: timestamps, 0 for not yet. Of the loop alone, which uses it again for a later write.
 /// </summary>
 /// <remarks>
-/// A sampled write has spans as well, all under its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>, and for each follower
-/// <c>replicate followerN</c>, under which that follower's own spans hang.
+/// A sampled write has spans as well, all under its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>, and for
+/// each follower <c>replicate followerN</c>, under which that follower's own spans hang.
 /// </remarks>
 internal sealed class WriteTimeline(string[] followers)
 {
@@ -50,12 +50,19 @@ internal sealed class WriteTimeline(string[] followers)
         }
 
         Array.Clear(_parts);
-        ((Key, ArrivedAt), Position, WriteQuorum) = ((write.Command.Key, write.Command.ArrivedAt), write.Position, write.WriteQuorum);
-        (PersistedAt, CompletedAt, _request, _wait, _commit) = (0, 0, write.Command.Trace, null, null);
+        ((Key, ArrivedAt), Position, WriteQuorum) =
+            ((write.Command.Key, write.Command.ArrivedAt), write.Position, write.WriteQuorum);
+        PersistedAt = 0;
+        CompletedAt = 0;
+        _request = write.Command.Trace;
+        _wait = null;
+        _commit = null;
         if (IsSampled)
         {
-            _wait = NodeTracing.Start($"wait for {WriteQuorum} of {followers.Length} followers", ActivityKind.Internal, _request);
-            _commit = NodeTracing.Start("commit", ActivityKind.Internal, _request)?.SetTag("kvstore.version", Position.Index);
+            _wait = NodeTracing.Start(
+                $"wait for {WriteQuorum} of {followers.Length} followers", ActivityKind.Internal, _request);
+            _commit = NodeTracing.Start("commit", ActivityKind.Internal, _request)
+                ?.SetTag("kvstore.version", Position.Index);
         }
     }
 

@@ -1,12 +1,17 @@
 namespace KvStore.Node.Telemetry;
 
-/// <summary>The log messages of what stands around the replica: 1xx start and stop, 2xx clients, 3xx other nodes.</summary>
+/// <summary>
+/// The log messages of what stands around the replica: 1xx start and stop, 2xx clients, 3xx other nodes.
+/// </summary>
 internal static partial class Log
 {
     [LoggerMessage(100, LogLevel.Information, "{NodeId} opened its store {StoreId} in {DataDirectory}")]
     public static partial void StoreOpened(this ILogger logger, string nodeId, string storeId, string dataDirectory);
 
-    [LoggerMessage(101, LogLevel.Warning, "No CLUSTER_SECRET is set: whoever reaches this node can replicate to it and administer it")]
+    [LoggerMessage(
+        101,
+        LogLevel.Warning,
+        "No CLUSTER_SECRET is set: whoever reaches this node can replicate to it and administer it")]
     public static partial void NoClusterSecret(this ILogger logger);
 
     [LoggerMessage(102, LogLevel.Information, "Listening on {Addresses}")]
@@ -15,7 +20,8 @@ internal static partial class Log
     [LoggerMessage(103, LogLevel.Information, "Listening for Redis clients on {Address}")]
     public static partial void ListeningForRedis(this ILogger logger, string address);
 
-    [LoggerMessage(104, LogLevel.Information, "Up to {Clients} clients are served at once: the process may open {Files} files")]
+    [LoggerMessage(
+        104, LogLevel.Information, "Up to {Clients} clients are served at once: the process may open {Files} files")]
     public static partial void ClientLimit(this ILogger logger, int clients, int files);
 
     [LoggerMessage(105, LogLevel.Error, "The new certificates cannot be used. {Reason}")]
@@ -45,6 +51,7 @@ internal static partial class Log
     [LoggerMessage(302, LogLevel.Warning, "The replication to {Follower} was {Change}")]
     public static partial void ReplicationPaused(this ILogger logger, string follower, string change);
 
-    [LoggerMessage(303, LogLevel.Warning, "{NodeId} is cut off from the other nodes for {Seconds} s, as somebody has asked for")]
+    [LoggerMessage(
+        303, LogLevel.Warning, "{NodeId} is cut off from the other nodes for {Seconds} s, as somebody has asked for")]
     public static partial void NodeIsolated(this ILogger logger, string nodeId, long seconds);
 }

@@ -17,16 +17,28 @@ internal sealed class NodeMetrics(IMeterFactory factory)
 
     /// <summary>Begins to measure.</summary>
     /// <param name="term">The node's term, and whether it leads.</param>
-    /// <param name="lags">By follower, while this node leads: how many entries it does not show yet, and the age of the oldest.</param>
-    public void CreateInstruments(Func<(long Term, bool IsLeader)> term, Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> lags)
+    /// <param name="lags">
+    /// By follower, while this node leads: how many entries it does not show yet, and the age of the oldest.
+    /// </param>
+    public void CreateInstruments(
+        Func<(long Term, bool IsLeader)> term, Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> lags)
     {
         _duration = _meter.CreateHistogram(
-            "kvstore.write.duration", "s", "From a write's arrival to its answer, by kvstore.outcome.", advice: Seconds);
+            "kvstore.write.duration",
+            "s",
+            "From a write's arrival to its answer, by kvstore.outcome.",
+            advice: Seconds);
         _overhead = _meter.CreateHistogram(
-            "kvstore.write.overhead", "s", "Write duration less the W-th smallest simulated lag drawn for the write.", advice: Seconds);
+            "kvstore.write.overhead",
+            "s",
+            "Write duration less the W-th smallest simulated lag drawn for the write.",
+            advice: Seconds);
         _meter.CreateObservableGauge(
-            "kvstore.leader", () => term().IsLeader ? 1 : 0, description: "1 on the node that leads, 0 on every other.");
-        _meter.CreateObservableGauge("kvstore.term", () => term().Term, description: "The term: it goes up with each election.");
+            "kvstore.leader",
+            () => term().IsLeader ? 1 : 0,
+            description: "1 on the node that leads, 0 on every other.");
+        _meter.CreateObservableGauge(
+            "kvstore.term", () => term().Term, description: "The term: it goes up with each election.");
         _meter.CreateObservableGauge(
             "kvstore.replication.lag.entries", () => lags().Select(lag => Of(lag.Follower, lag.Entries)), "{entry}",
             "Entries that a follower does not show yet.");

@@ -7,13 +7,16 @@ internal static class NodeTracing
 
     /// <summary>Starts a span under another.</summary>
     /// <returns>Null when the parent is not sampled or nobody listens.</returns>
-    public static Activity? Start(string name, ActivityKind kind, ActivityContext parent, DateTimeOffset startedAt = default) =>
+    public static Activity? Start(
+        string name, ActivityKind kind, ActivityContext parent, DateTimeOffset startedAt = default) =>
         parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded) ? StartApart(name, kind, parent, startedAt) : null;
 
     /// <summary>Starts the span of a request that came by another way than HTTP.</summary>
     /// <returns>Null when it is not sampled.</returns>
     public static Activity? StartRequest(string name) =>
-        Source.HasListeners() && StartApart(name, ActivityKind.Server) is { IsAllDataRequested: true } span ? span : null;
+        Source.HasListeners() && StartApart(name, ActivityKind.Server) is { IsAllDataRequested: true } span
+            ? span
+            : null;
 
     // With no influence from, or on, what the calling thread runs in.
     private static Activity? StartApart(

@@ -4,7 +4,9 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>A connection as a stream, for what takes nothing else, and reads and writes asynchronously. It ends with the stream.</summary>
+/// <summary>
+/// A connection as a stream, for what takes nothing else, and reads and writes asynchronously. It ends with the stream.
+/// </summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
     private const int MaxUnsentBytes = 64 << 10;
@@ -20,11 +22,16 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 
     public override long Length => throw new NotSupportedException();
 
-    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+    public override long Position
+    {
+        get => throw new NotSupportedException();
+        set => throw new NotSupportedException();
+    }
 
     /// <summary>Connects to another node.</summary>
     /// <param name="poller">Waits for the socket from then on; null where the runtime does.</param>
-    public static async ValueTask<Stream> ConnectAsync(EndPoint endpoint, Poller? poller, CancellationToken cancellationToken)
+    public static async ValueTask<Stream> ConnectAsync(
+        EndPoint endpoint, Poller? poller, CancellationToken cancellationToken)
     {
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
@@ -36,9 +43,13 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
             }
 
             // On a thread of its own: to have the runtime wait for the socket would bind it to the runtime.
-            await using var cancel = cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
+            await using var cancel =
+                cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
             await Task.Factory.StartNew(
-                () => socket.Connect(endpoint), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                () => socket.Connect(endpoint),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default);
             return new ConnectionStream(new SocketConnection(socket, poller, MaxUnsentBytes));
         }
         catch

@@ -2,7 +2,9 @@ using System.Runtime.InteropServices;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>The system calls that the transport makes itself; errors are in <see cref="Marshal.GetLastPInvokeError"/>.</summary>
+/// <summary>
+/// The system calls that the transport makes itself; errors are in <see cref="Marshal.GetLastPInvokeError"/>.
+/// </summary>
 internal static unsafe partial class Linux
 {
     /// <summary>Nothing to read, or no room to write: an event will tell.</summary>
@@ -31,7 +33,8 @@ internal static unsafe partial class Linux
     private const int NoSignal = 0x4000;
 
     /// <summary>How long an event is, and where its data begin: the structure is packed on x86-64 alone.</summary>
-    public static readonly (int Bytes, int DataAt) EpollEventLayout = RuntimeInformation.ProcessArchitecture == Architecture.X64 ? (12, 4) : (16, 8);
+    public static readonly (int Bytes, int DataAt) EpollEventLayout =
+        RuntimeInformation.ProcessArchitecture == Architecture.X64 ? (12, 4) : (16, 8);
 
     public static int CreateEpoll() => epoll_create1(CloseOnExec);
 
@@ -46,7 +49,8 @@ internal static unsafe partial class Linux
         return epoll_ctl(epoll, operation, fd, epollEvent);
     }
 
-    public static int EpollWait(int epoll, byte* events, int max, int milliseconds) => epoll_wait(epoll, events, max, milliseconds);
+    public static int EpollWait(int epoll, byte* events, int max, int milliseconds) =>
+        epoll_wait(epoll, events, max, milliseconds);
 
     public static void SignalEventFd(int eventFd)
     {
@@ -56,7 +60,8 @@ internal static unsafe partial class Linux
 
     public static int Receive(int socket, Span<byte> bytes) => (int)recv(socket, bytes, bytes.Length, DontWait);
 
-    public static int Send(int socket, ReadOnlySpan<byte> bytes) => (int)send(socket, bytes, bytes.Length, DontWait | NoSignal);
+    public static int Send(int socket, ReadOnlySpan<byte> bytes) =>
+        (int)send(socket, bytes, bytes.Length, DontWait | NoSignal);
 
     [LibraryImport("libc", EntryPoint = "close")]
     public static partial int Close(int file);

@@ -5,8 +5,9 @@ using System.Runtime.InteropServices;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Waits for many sockets at once, and runs whatever waited for them right there, one after another: what they have brought is one batch,
-/// and no thread changes in between. One thread waits; any other may wake it and hand it work. (Linux alone: epoll.)
+/// Waits for many sockets at once, and runs whatever waited for them right there, one after another: what they have
+/// brought is one batch, and no thread changes in between. One thread waits; any other may wake it and hand it work.
+/// (Linux alone: epoll.)
 /// </summary>
 internal sealed unsafe class Poller
 {
@@ -17,12 +18,15 @@ internal sealed unsafe class Poller
 
     private readonly int _epoll = ThrowIfError(Linux.CreateEpoll());
     private readonly int _eventFd = ThrowIfError(Linux.CreateEventFd());
-    private readonly byte[] _events = GC.AllocateUninitializedArray<byte>(MaxEvents * Linux.EpollEventLayout.Bytes, pinned: true);
+    private readonly byte[] _events =
+        GC.AllocateUninitializedArray<byte>(MaxEvents * Linux.EpollEventLayout.Bytes, pinned: true);
     private readonly ConcurrentDictionary<long, SocketConnection> _sockets = []; // By their numbers, which come once.
     private readonly ConcurrentQueue<IThreadPoolWorkItem> _work = new();
     private int _state;
 
-    public Poller() => ThrowIfError(Linux.EpollControl(_epoll, Linux.EpollAdd, _eventFd, Linux.Readable | Linux.EdgeTriggered, data: 0));
+    public Poller() =>
+        ThrowIfError(
+            Linux.EpollControl(_epoll, Linux.EpollAdd, _eventFd, Linux.Readable | Linux.EdgeTriggered, data: 0));
 
     // Only when neither a thread nor a connection knows it any more: the system gives the files' numbers to others.
     ~Poller()
@@ -35,12 +39,16 @@ internal sealed unsafe class Poller
     [field: ThreadStatic]
     public static Poller? Current { get; private set; }
 
-    /// <summary>Waits until a socket is ready, somebody calls, or so much time has passed, and carries out what there is to do.</summary>
+    /// <summary>
+    /// Waits until a socket is ready, somebody calls, or so much time has passed, and carries out what there is to do.
+    /// </summary>
     public void Wait(TimeSpan timeout)
     {
         Current = this;
         var mayWait = Interlocked.CompareExchange(ref _state, Asleep, Awake) == Awake && _work.IsEmpty;
-        var milliseconds = !mayWait ? 0 : timeout == Timeout.InfiniteTimeSpan ? -1 : (int)Math.Ceiling(Math.Max(0, timeout.TotalMilliseconds));
+        var milliseconds = !mayWait ? 0
+            : timeout == Timeout.InfiniteTimeSpan ? -1
+            : (int)Math.Ceiling(Math.Max(0, timeout.TotalMilliseconds));
         var events = (byte*)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(_events));
         var count = Linux.EpollWait(_epoll, events, MaxEvents, milliseconds);
         Interlocked.Exchange(ref _state, Awake);
@@ -93,5 +101,6 @@ internal sealed unsafe class Poller
         _sockets.TryRemove(socket.Id, out _);
     }
 
-    private static int ThrowIfError(int result) => result >= 0 ? result : throw new Win32Exception(Marshal.GetLastPInvokeError());
+    private static int ThrowIfError(int result) =>
+        result >= 0 ? result : throw new Win32Exception(Marshal.GetLastPInvokeError());
 }

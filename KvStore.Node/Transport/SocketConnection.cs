@@ -16,17 +16,26 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     private int _isClosed;
     private volatile Poller _poller;
 
-    /// <summary>Takes a connected socket, on which the runtime has waited for nothing: it would go on looking at it.</summary>
+    /// <summary>
+    /// Takes a connected socket, on which the runtime has waited for nothing: it would go on looking at it.
+    /// </summary>
     /// <param name="poller">Waits for it, and runs what has waited for it.</param>
     /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
     public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes)
     {
-        (_socket, _poller, FileDescriptor) = (socket, poller, (int)socket.Handle);
+        _socket = socket;
+        _poller = poller;
+        FileDescriptor = (int)socket.Handle;
         socket.NoDelay = true;
-        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true); // Who is silent for days may be gone.
-        (LocalEndPoint, RemoteEndPoint, ConnectionClosed) = (socket.LocalEndPoint, socket.RemoteEndPoint, _closed.Token);
-        (_input, _output) = (new SocketReader(this), new SocketWriter(this, maxUnsentBytes));
-        (Transport, Application) = (this, this);
+        // Who is silent for days may be gone.
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        LocalEndPoint = socket.LocalEndPoint;
+        RemoteEndPoint = socket.RemoteEndPoint;
+        ConnectionClosed = _closed.Token;
+        _input = new SocketReader(this);
+        _output = new SocketWriter(this, maxUnsentBytes);
+        Transport = this;
+        Application = this;
         Features.Set(this);
         poller.Add(this);
     }
@@ -38,12 +47,15 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     /// <summary>The socket, as the system knows it.</summary>
     public int FileDescriptor { get; }
 
-    /// <summary>Names it for ever. Another may get the same <see cref="FileDescriptor"/> while an event of this one is on its way.</summary>
+    /// <summary>
+    /// Names it for ever. Another may get the same <see cref="FileDescriptor"/> while an event of this one is on its
+    /// way.
+    /// </summary>
     public long Id { get; } = Interlocked.Increment(ref _lastId);
 
     /// <summary>
-    /// Whether this thread may go on with what has come: it is the connection's own, or one that waits for no other sockets. Else it has
-    /// only sent something, and its own sockets wait.
+    /// Whether this thread may go on with what has come: it is the connection's own, or one that waits for no other
+    /// sockets. Else it has only sent something, and its own sockets wait.
     /// </summary>
     public bool CanContinueInline => Poller.Current is not { } here || here == _poller;
 

@@ -6,8 +6,8 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Reads a socket when somebody wants to read, into memory that the connection has only while there is something in it. It reads once and
-/// then lets the thread's other sockets have their turn.
+/// Reads a socket when somebody wants to read, into memory that the connection has only while there is something in it.
+/// It reads once and then lets the thread's other sockets have their turn.
 /// </summary>
 internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValueTaskSource<ReadResult>
 {
@@ -33,7 +33,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     {
         lock (_gate)
         {
-            (_isReadable, _isHungUp) = (true, _isHungUp || isHungUp);
+            _isReadable = true;
+            _isHungUp = _isHungUp || isHungUp;
         }
 
         TryCompleteRead();
@@ -82,7 +83,9 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
             }
         }
 
-        return cancellationToken.CanBeCanceled ? ReadAsync(new(this, _pendingRead.Version), cancellationToken) : new(this, _pendingRead.Version);
+        return cancellationToken.CanBeCanceled
+            ? ReadAsync(new(this, _pendingRead.Version), cancellationToken)
+            : new(this, _pendingRead.Version);
     }
 
     public override bool TryRead(out ReadResult result)
@@ -143,7 +146,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     {
         lock (_gate)
         {
-            (_isClosed, _isCompleted) = (true, true);
+            _isClosed = true;
+            _isCompleted = true;
             ReturnBuffer();
             if (_isReadPending)
             {
@@ -162,7 +166,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
 
     private async ValueTask<ReadResult> ReadAsync(ValueTask<ReadResult> read, CancellationToken cancellationToken)
     {
-        await using var cancel = cancellationToken.UnsafeRegister(static reader => ((SocketReader)reader!).CancelPendingRead(), this);
+        await using var cancel =
+            cancellationToken.UnsafeRegister(static reader => ((SocketReader)reader!).CancelPendingRead(), this);
         var result = await read;
         cancellationToken.ThrowIfCancellationRequested();
         return result;
@@ -188,8 +193,10 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         var count = Linux.Receive(socket.FileDescriptor, _buffer.AsSpan(_end));
         if (count > 0)
         {
-            (_end, _hasUnexaminedData) = (_end + count, true);
-            _isReadable = _isHungUp || _end == _buffer!.Length; // If it had more room, the socket was empty: the next will be told.
+            _end = _end + count;
+            _hasUnexaminedData = true;
+            // If it had more room, the socket was empty: the next will be told.
+            _isReadable = _isHungUp || _end == _buffer!.Length;
             return true;
         }
 
@@ -206,7 +213,9 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         }
 
         _isCompleted = true;
-        _error = error == 0 ? null : new ConnectionResetException($"The connection has broken: {Marshal.GetPInvokeErrorMessage(error)}.");
+        _error = error == 0
+            ? null
+            : new ConnectionResetException($"The connection has broken: {Marshal.GetPInvokeErrorMessage(error)}.");
         return true;
     }
 
@@ -222,7 +231,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
             var larger = ArrayPool<byte>.Shared.Rent(Math.Max(BufferBytes, 2 * unread));
             _buffer.AsSpan(_start, unread).CopyTo(larger);
             ReturnBuffer();
-            (_buffer, _end) = (larger, unread);
+            _buffer = larger;
+            _end = unread;
         }
     }
 
@@ -230,7 +240,9 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     {
         if (_buffer is { } buffer)
         {
-            (_buffer, _start, _end) = (null, 0, 0);
+            _buffer = null;
+            _start = 0;
+            _end = 0;
             ArrayPool<byte>.Shared.Return(buffer);
         }
     }

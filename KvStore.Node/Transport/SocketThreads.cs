@@ -1,8 +1,9 @@
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// The threads that wait for clients' sockets. A request is read, carried out and answered on one of them, so whatever runs there must not
-/// block and must be short: all other clients of the thread wait for it. What takes longer goes on in the thread pool.
+/// The threads that wait for clients' sockets. A request is read, carried out and answered on one of them, so whatever
+/// runs there must not block and must be short: all other clients of the thread wait for it. What takes longer goes on
+/// in the thread pool.
 /// </summary>
 internal sealed class SocketThreads : IDisposable
 {
@@ -16,7 +17,11 @@ internal sealed class SocketThreads : IDisposable
     /// <param name="isEnabled">Whether there are any; without them the runtime's sockets call the thread pool.</param>
     public SocketThreads(bool isEnabled)
     {
-        _pollers = [.. Enumerable.Range(0, isEnabled ? Math.Clamp(Environment.ProcessorCount / 2, 1, MaxThreads) : 0).Select(_ => new Poller())];
+        _pollers =
+        [
+            .. Enumerable.Range(0, isEnabled ? Math.Clamp(Environment.ProcessorCount / 2, 1, MaxThreads) : 0)
+                .Select(_ => new Poller())
+        ];
         foreach (var poller in _pollers)
         {
             new Thread(() => Run(poller)) { Name = "sockets", IsBackground = true }.UnsafeStart();

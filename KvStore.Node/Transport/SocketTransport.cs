@@ -6,11 +6,13 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Takes connections whose sockets a few threads share, in place of the runtime's transport: a request costs two system calls, and no
-/// change of threads. (Linux alone.)
+/// Takes connections whose sockets a few threads share, in place of the runtime's transport: a request costs two system
+/// calls, and no change of threads. (Linux alone.)
 /// </summary>
 /// <param name="threads">Wait for the sockets.</param>
-/// <param name="maxUnsentBytes">What may wait to be sent on a connection before a flush waits for the other side to read.</param>
+/// <param name="maxUnsentBytes">
+/// What may wait to be sent on a connection before a flush waits for the other side to read.
+/// </param>
 /// <param name="pools">Makes the memory that Kestrel writes its answers to.</param>
 internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
@@ -78,7 +80,8 @@ internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes,
                 }
                 catch (SocketException)
                 {
-                    client?.Dispose(); // It was gone before it was served; or this process has no files left, until another is gone.
+                    // It was gone before it was served; or this process has no files left, until another is gone.
+                    client?.Dispose();
                     await Task.Delay(AcceptRetryDelay, cancellationToken);
                 }
             }

@@ -5,11 +5,12 @@ using System.Threading.Tasks.Sources;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Writes to a socket in the thread that flushes. What the system does not take at once waits, and leaves when it has room; a flush waits
-/// only while that is too much.
+/// Writes to a socket in the thread that flushes. What the system does not take at once waits, and leaves when it has
+/// room; a flush waits only while that is too much.
 /// </summary>
 /// <param name="maxUnsentBytes">How much may wait.</param>
-internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes) : PipeWriter, IValueTaskSource<FlushResult>
+internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
+    : PipeWriter, IValueTaskSource<FlushResult>
 {
     private const int BufferBytes = 4 << 10;
     private const int LargeBufferBytes = 64 << 10;
@@ -166,7 +167,8 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes) 
     {
         if (_buffer is { } buffer)
         {
-            (_buffer, _unsentBytes) = (null, _unsentBytes + _written);
+            _buffer = null;
+            _unsentBytes = _unsentBytes + _written;
             _unsent.Enqueue(new(buffer, 0, _written));
             _written = 0;
         }
@@ -194,11 +196,13 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes) 
             else if (count == left.Length)
             {
                 ArrayPool<byte>.Shared.Return(_unsent.Dequeue().Array!);
-                (_firstSegmentOffset, _unsentBytes) = (0, _unsentBytes - count);
+                _firstSegmentOffset = 0;
+                _unsentBytes = _unsentBytes - count;
             }
             else
             {
-                (_firstSegmentOffset, _unsentBytes) = (_firstSegmentOffset + count, _unsentBytes - count);
+                _firstSegmentOffset = _firstSegmentOffset + count;
+                _unsentBytes = _unsentBytes - count;
             }
         }
 
@@ -210,7 +214,8 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes) 
 
     private void MarkBroken()
     {
-        (_isBroken, _unsentBytes) = (true, 0);
+        _isBroken = true;
+        _unsentBytes = 0;
         while (_unsent.TryDequeue(out var chunk))
         {
             ArrayPool<byte>.Shared.Return(chunk.Array!);

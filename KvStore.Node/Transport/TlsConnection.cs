@@ -4,12 +4,19 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>A client's connection with TLS: what is written to it leaves encrypted on another one, and what that brings is decrypted.</summary>
-/// <remarks>It reads ahead, since to give up a read of an <see cref="SslStream"/> costs an exception, and whoever is woken does so.</remarks>
+/// <summary>
+/// A client's connection with TLS: what is written to it leaves encrypted on another one, and what that brings is
+/// decrypted.
+/// </summary>
+/// <remarks>
+/// It reads ahead, since to give up a read of an <see cref="SslStream"/> costs an exception, and whoever is woken does
+/// so.
+/// </remarks>
 internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
 {
     private const int MaxUnreadBytes = 64 << 10;
-    private const byte HandshakeRecordType = 22; // How a record of that type begins (RFC 8446, section 5.1). No request in plain text begins so.
+    // How a record of that type begins (RFC 8446, section 5.1). No request in plain text begins so.
+    private const byte HandshakeRecordType = 22;
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
 
@@ -22,10 +29,18 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
     /// <param name="certificate">What the client is shown.</param>
     /// <param name="plaintextError">What a client reads that does not begin with TLS.</param>
     /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
-    public TlsConnection(ConnectionContext connection, SslStreamCertificateContext certificate, byte[] plaintextError, int maxUnsentBytes)
+    public TlsConnection(
+        ConnectionContext connection,
+        SslStreamCertificateContext certificate,
+        byte[] plaintextError,
+        int maxUnsentBytes)
     {
-        (_connection, _sent, Transport, ConnectionClosed) = (connection, CreatePipe(maxUnsentBytes), this, connection.ConnectionClosed);
-        (LocalEndPoint, RemoteEndPoint) = (connection.LocalEndPoint, connection.RemoteEndPoint);
+        _connection = connection;
+        _sent = CreatePipe(maxUnsentBytes);
+        Transport = this;
+        ConnectionClosed = connection.ConnectionClosed;
+        LocalEndPoint = connection.LocalEndPoint;
+        RemoteEndPoint = connection.RemoteEndPoint;
         _sending = SendAsync(certificate, plaintextError);
     }
 
@@ -75,7 +90,8 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         }
         catch (Exception e)
         {
-            await _received.Writer.CompleteAsync(new IOException("There is no connection with TLS.", e)); // For whoever reads.
+            // For whoever reads.
+            await _received.Writer.CompleteAsync(new IOException("There is no connection with TLS.", e));
         }
         finally
         {

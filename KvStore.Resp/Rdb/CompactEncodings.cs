@@ -18,7 +18,8 @@ internal static class CompactEncodings
             {
                 < 0x80 => RdbReader.FormatInteger(first),
                 < 0xC0 => pack.Read(first & 0x3F),
-                < 0xE0 => RdbReader.FormatInteger((((first & 0x1F) << 8) | pack.ReadByte()) << 19 >> 19), // 13 bits with their sign.
+                // 13 bits with their sign.
+                < 0xE0 => RdbReader.FormatInteger((((first & 0x1F) << 8) | pack.ReadByte()) << 19 >> 19),
                 < 0xF0 => pack.Read(((first & 0x0F) << 8) | pack.ReadByte()),
                 0xF0 => pack.Read((uint)pack.ReadInteger(4)),
                 0xF1 or 0xF2 or 0xF3 => RdbReader.FormatInteger(pack.ReadInteger(first - 0xEF)),
@@ -59,7 +60,8 @@ internal static class CompactEncodings
     public static IEnumerable<ReadOnlyMemory<byte>> ReadIntSet(RdbReader input)
     {
         var pack = new RdbReader(input.ReadString());
-        var (bytes, count) = (pack.ReadInteger(4), pack.ReadInteger(4));
+        var bytes = pack.ReadInteger(4);
+        var count = pack.ReadInteger(4);
         RdbException.ThrowIf(bytes is not (2 or 4 or 8));
         for (; count > 0; count--)
         {

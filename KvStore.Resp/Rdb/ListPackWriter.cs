@@ -38,7 +38,8 @@ internal sealed class ListPackWriter
         return bytes;
     }
 
-    // Behind each element stands how long it is, in 7 bits of each byte, for those who come from behind: all but the first go on.
+    // Behind each element stands how long it is, in 7 bits of each byte, for those who come from behind: all but the
+    // first go on.
     private void Add(ReadOnlySpan<byte> head, ReadOnlySpan<byte> body)
     {
         _count++;

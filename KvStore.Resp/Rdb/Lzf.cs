@@ -8,7 +8,8 @@ internal static class Lzf
     /// <exception cref="RdbException">It does not come to so many bytes.</exception>
     public static byte[] Decompress(ReadOnlySpan<byte> packed, int length)
     {
-        var (bytes, at) = (new byte[length], 0);
+        var bytes = new byte[length];
+        var at = 0;
         while (!packed.IsEmpty)
         {
             var code = Take(ref packed, 1)[0];

@@ -13,11 +13,20 @@ internal static class RdbConverter
         { Value: null } => null,
         { Type: DataType.String, Value: { } text } => new(DataType.String, [new(text)]),
         { Type: DataType.Hash } => new(DataType.Hash,
-            [.. RedisHash.Find(txn, key)!.Fields().Select(field => new RdbElement(field.Field, field.Value, ExpiresAtMs: field.EndsAtMs))]),
+            [
+                .. RedisHash.Find(txn, key)!
+                    .Fields()
+                    .Select(field => new RdbElement(field.Field, field.Value, ExpiresAtMs: field.EndsAtMs))
+            ]),
         { Type: DataType.SortedSet } => new(DataType.SortedSet,
-            [.. RedisSortedSet.Find(txn, key)!.Members().Select(member => new RdbElement(member.Member, Score: member.Score))]),
+            [
+                .. RedisSortedSet.Find(txn, key)!
+                    .Members()
+                    .Select(member => new RdbElement(member.Member, Score: member.Score))
+            ]),
         { Type: DataType.Stream } => new(DataType.Stream, [], Describe(RedisStream.Find(txn, key)!)),
-        { Type: var kind } => new(kind, [.. CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element))]),
+        { Type: var kind } =>
+            new(kind, [.. CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element))]),
     };
 
     /// <summary>Puts a value under a key, in place of what that holds.</summary>
@@ -34,7 +43,9 @@ internal static class RdbConverter
         switch (value.Type)
         {
             case DataType.Hash:
-                Fill(new RedisHash(txn, key, rows), value.Elements.Where(field => field.ExpiresAtMs == 0 || field.ExpiresAtMs > txn.StartTimeMs));
+                Fill(
+                    new RedisHash(txn, key, rows),
+                    value.Elements.Where(field => field.ExpiresAtMs == 0 || field.ExpiresAtMs > txn.StartTimeMs));
                 rows.MarkModified(); // If all have ended, the key goes.
                 break;
             case DataType.List:
@@ -58,9 +69,15 @@ internal static class RdbConverter
     }
 
     private static RdbStream Describe(RedisStream stream) => new(
-        [.. stream.Entries().Select(entry => (entry.Id, entry.Entry!))], stream.LastId, stream.MaxDeletedId, stream.Collection.Metadata.EntriesAdded,
+        [.. stream.Entries().Select(entry => (entry.Id, entry.Entry!))],
+        stream.LastId,
+        stream.MaxDeletedId,
+        stream.Collection.Metadata.EntriesAdded,
         [.. ConsumerGroup.GetAll(stream).Select(group => new RdbConsumerGroup(
-            group.Name, group.State, group.PendingEntries().ToDictionary(given => given.Id, given => given.Entry), [.. group.Consumers()]))]);
+            group.Name,
+            group.State,
+            group.PendingEntries().ToDictionary(given => given.Id, given => given.Entry),
+            [.. group.Consumers()]))]);
 
     private static void Fill(RedisHash hash, IEnumerable<RdbElement> fields)
     {
@@ -80,13 +97,16 @@ internal static class RdbConverter
     private static void Fill(RedisStream stream, RdbStream value)
     {
         value.Entries.ForEach(entry => stream.Add(entry.Id, entry.Entry));
-        (stream.LastId, stream.MaxDeletedId) = (value.LastId, value.MaxDeletedId);
+        stream.LastId = value.LastId;
+        stream.MaxDeletedId = value.MaxDeletedId;
         stream.Collection.Metadata.EntriesAdded = value.EntriesAdded ?? value.Entries.Count;
         stream.Collection.MarkModified();
         foreach (var (name, state, given, consumers) in value.Groups)
         {
             var group = ConsumerGroup.Create(stream, name, state);
-            group.State.EntriesRead = value.EntriesAdded is null ? stream.CountUpTo(group.LastDeliveredId) ?? -1 : state.EntriesRead;
+            group.State.EntriesRead = value.EntriesAdded is null
+                ? stream.CountUpTo(group.LastDeliveredId) ?? -1
+                : state.EntriesRead;
             group.Save();
             consumers.ForEach(consumer => group.PutConsumer(consumer.Name, consumer.State));
             foreach (var (id, entry) in given)

@@ -4,12 +4,17 @@ namespace KvStore.Resp.Rdb;
 /// <param name="Payload">The value as <c>DUMP</c> gives it; null when that is too long for <c>RESTORE</c>.</param>
 /// <param name="Value">Null when the store has no such values.</param>
 /// <param name="ExpiresAtMs">In milliseconds since 1970; 0 for never.</param>
-internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
+internal sealed record RdbKey(
+    ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
 {
     private const int MaxPayloadBytes = (8 << 20) - (16 << 10); // A request to a node has at most 8 MiB.
 
     public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs) =>
-        new(name, payload.Length <= MaxPayloadBytes ? payload : null, TryRead(() => RdbPayload.Read(payload, long.MaxValue)), expiresAtMs);
+        new(
+            name,
+            payload.Length <= MaxPayloadBytes ? payload : null,
+            TryRead(() => RdbPayload.Read(payload, long.MaxValue)),
+            expiresAtMs);
 
     /// <summary>Reads a key whose name and value come next.</summary>
     /// <param name="version">Of the formats.</param>
@@ -18,7 +23,9 @@ internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? P
         var name = input.ReadString();
         input.BeginCapture();
         var value = TryRead(() => RdbValue.Read(type, input));
-        ReadOnlyMemory<byte>? payload = input.EndCapture(MaxPayloadBytes) is { } kept ? RdbPayload.Wrap(type, kept.Span, version).AsMemory() : null;
+        ReadOnlyMemory<byte>? payload = input.EndCapture(MaxPayloadBytes) is { } kept
+            ? RdbPayload.Wrap(type, kept.Span, version).AsMemory()
+            : null;
         return new RdbKey(name, payload, value, expiresAtMs);
     }
 
@@ -39,7 +46,9 @@ internal sealed record RdbKey(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? P
 /// <param name="database">Whose keys are wanted.</param>
 internal sealed class RdbFile(RdbReader input, int database)
 {
-    /// <summary>How many keys the database has, more or less, once the first one was read; 0 when the file does not say.</summary>
+    /// <summary>
+    /// How many keys the database has, more or less, once the first one was read; 0 when the file does not say.
+    /// </summary>
     public long EstimatedKeyCount { get; private set; }
 
     /// <summary>The other databases that have keys, and how many.</summary>
@@ -53,7 +62,9 @@ internal sealed class RdbFile(RdbReader input, int database)
     public IEnumerable<RdbKey> ReadKeys()
     {
         input.BeginChecksum();
-        var (version, current, expiresAtMs) = (ReadVersion(), 0, 0L);
+        var version = ReadVersion();
+        var current = 0;
+        var expiresAtMs = 0L;
         for (var code = input.ReadByte(); code != 0xFF; code = input.ReadByte())
         {
             switch (code)
@@ -68,7 +79,9 @@ internal sealed class RdbFile(RdbReader input, int database)
                     expiresAtMs = input.ReadInteger(sizeof(long));
                     break;
                 case 0xFB:
-                    EstimatedKeyCount = (long)input.ReadLength() is var count && current == database ? count : EstimatedKeyCount;
+                    EstimatedKeyCount = (long)input.ReadLength() is var count && current == database
+                        ? count
+                        : EstimatedKeyCount;
                     input.ReadLength(); // How many of them end.
                     break;
                 case 0xFA: // What is good to know, such as the server's version.

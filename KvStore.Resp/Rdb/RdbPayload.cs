@@ -5,8 +5,9 @@ using KvStore.Storage.Types;
 namespace KvStore.Resp.Rdb;
 
 /// <summary>
-/// A value as <c>DUMP</c> gives it and <c>RESTORE</c> takes it: the number of its form, the value, the version of Redis's formats, and a
-/// checksum. It is written as the oldest Redis did that has such values, since none reads what is newer than itself.
+/// A value as <c>DUMP</c> gives it and <c>RESTORE</c> takes it: the number of its form, the value, the version of
+/// Redis's formats, and a checksum. It is written as the oldest Redis did that has such values, since none reads what
+/// is newer than itself.
 /// </summary>
 internal static class RdbPayload
 {
@@ -19,7 +20,8 @@ internal static class RdbPayload
     private const int TailBytes = sizeof(ushort) + sizeof(ulong);
 
     /// <summary>The CRC-64 of Jones.</summary>
-    public static Crc64ParameterSet Checksum { get; } = Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
+    public static Crc64ParameterSet Checksum { get; } =
+        Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
 
     /// <summary>Whether it is whole, whatever is in it.</summary>
     public static bool HasValidChecksum(ReadOnlySpan<byte> payload) =>
@@ -42,7 +44,8 @@ internal static class RdbPayload
     /// <exception cref="RdbException">It holds something else.</exception>
     public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
     {
-        var (input, sources) = (new RdbReader(payload[..^TailBytes], maxBytes), new List<ReadOnlyMemory<byte>>());
+        var input = new RdbReader(payload[..^TailBytes], maxBytes);
+        var sources = new List<ReadOnlyMemory<byte>>();
         while (input.Position < payload.Length - TailBytes)
         {
             RdbException.ThrowIf(input.ReadByte() != LibraryCode);
@@ -54,8 +57,9 @@ internal static class RdbPayload
 
     /// <param name="maxBytes">How much the value may come to.</param>
     /// <inheritdoc cref="RdbValue.Read"/>
-    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes) => payload.Length == TailBytes ? throw new RdbException()
-        : RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^TailBytes], maxBytes));
+    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes) =>
+        payload.Length == TailBytes ? throw new RdbException()
+            : RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^TailBytes], maxBytes));
 
     /// <summary>Makes one of what stands in an RDB file.</summary>
     public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) => Seal([type, .. value], version);
@@ -66,7 +70,8 @@ internal static class RdbPayload
         content.CopyTo(payload);
         BinaryPrimitives.WriteUInt16LittleEndian(payload.AsSpan(content.Length), version);
         var sumAt = payload.Length - sizeof(ulong);
-        BinaryPrimitives.WriteUInt64LittleEndian(payload.AsSpan(sumAt), Crc64.HashToUInt64(Checksum, payload.AsSpan(0, sumAt)));
+        BinaryPrimitives.WriteUInt64LittleEndian(
+            payload.AsSpan(sumAt), Crc64.HashToUInt64(Checksum, payload.AsSpan(0, sumAt)));
         return payload;
     }
 
@@ -176,8 +181,10 @@ internal static class RdbPayload
         WriteLength(output, (ulong)((stream.Entries.Count + EntriesInPack - 1) / EntriesInPack));
         foreach (var entries in stream.Entries.Chunk(EntriesInPack))
         {
-            var (first, pack) = (entries[0].Id, new ListPackWriter());
-            pack.Add(entries.Length); // None of them is deleted, no field is that of all, and here ends the first element.
+            var first = entries[0].Id;
+            var pack = new ListPackWriter();
+            // None of them is deleted, no field is that of all, and here ends the first element.
+            pack.Add(entries.Length);
             pack.Add(0);
             pack.Add(0);
             pack.Add(0);
@@ -216,7 +223,8 @@ internal static class RdbPayload
         // What a consumer has given back belongs to nobody, which this form cannot say: so the first one has it.
         var owners = group.Consumers.ConvertAll(consumer => UnsafeByteOperations.UnsafeWrap(consumer.Name));
         var first = owners.FirstOrDefault(ByteString.Empty);
-        var owned = group.PendingEntries.ToLookup(given => given.Value.Consumer.IsEmpty ? first : given.Value.Consumer, KeyComparer.Instance);
+        var owned = group.PendingEntries.ToLookup(
+            given => given.Value.Consumer.IsEmpty ? first : given.Value.Consumer, KeyComparer.Instance);
         var given = owners.SelectMany(owner => owned[owner]).OrderBy(given => given.Key).ToList();
         WriteLength(output, (ulong)given.Count);
         foreach (var (id, entry) in given)

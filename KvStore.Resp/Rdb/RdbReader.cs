@@ -2,7 +2,9 @@ using System.IO.Hashing;
 
 namespace KvStore.Resp.Rdb;
 
-/// <summary>Reads what all formats of Redis consist of: lengths, strings and numbers. What it returns is good for ever.</summary>
+/// <summary>
+/// Reads what all formats of Redis consist of: lengths, strings and numbers. What it returns is good for ever.
+/// </summary>
 internal sealed class RdbReader
 {
     /// <summary>What an element counts for beside its bytes: about what it takes of memory, and in the log.</summary>
@@ -22,12 +24,24 @@ internal sealed class RdbReader
     private long _bytesLeft;
 
     /// <param name="maxBytes">How much it may come to, however well it is packed (BOUNDED).</param>
-    public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue) => (_bytes, _bytesLeft) = (bytes, maxBytes);
+    public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
+    {
+        _bytes = bytes;
+        _bytesLeft = maxBytes;
+    }
 
-    public RdbReader(Stream stream) => (_stream, _bytesLeft) = (stream, long.MaxValue);
+    public RdbReader(Stream stream)
+    {
+        _stream = stream;
+        _bytesLeft = long.MaxValue;
+    }
 
     /// <summary>Begins a checksum of what is read from now on.</summary>
-    public void BeginChecksum() => (_checksum, _summed) = (new Crc64(RdbPayload.Checksum), _at);
+    public void BeginChecksum()
+    {
+        _checksum = new Crc64(RdbPayload.Checksum);
+        _summed = _at;
+    }
 
     /// <summary>The checksum up to here.</summary>
     public ulong GetChecksum()
@@ -174,7 +188,8 @@ internal sealed class RdbReader
 
     private byte[] Unpack()
     {
-        var (packedLength, length) = (ReadLength(), ReadLength());
+        var packedLength = ReadLength();
+        var length = ReadLength();
         RdbException.ThrowIf(packedLength > StringBytesMax || length > StringBytesMax);
         ChargeBytes((long)length);
         var packed = Read((long)packedLength);
@@ -193,7 +208,10 @@ internal sealed class RdbReader
             var rest = _bytes[from..];
             _buffer = new byte[Math.Max(ChunkBytes, Math.Max(rest.Length + missing, 2 * (_at - from)))];
             rest.CopyTo(_buffer);
-            (_passed, _at, _summed, _keptFrom) = (_passed + from, _at - from, _summed - from, from == _keptFrom ? 0 : -1);
+            _passed = _passed + from;
+            _at = _at - from;
+            _summed = _summed - from;
+            _keptFrom = from == _keptFrom ? 0 : -1;
             _bytes = _buffer.AsMemory(0, rest.Length);
         }
 

@@ -11,7 +11,11 @@ internal sealed record RdbConsumerGroup(
 /// <summary>What a stream consists of.</summary>
 /// <param name="EntriesAdded">How many entries it ever had; null when the form does not say.</param>
 internal sealed record RdbStream(
-    List<(StreamId Id, StreamEntry Entry)> Entries, StreamId LastId, StreamId MaxDeletedId, long? EntriesAdded, List<RdbConsumerGroup> Groups)
+    List<(StreamId Id, StreamEntry Entry)> Entries,
+    StreamId LastId,
+    StreamId MaxDeletedId,
+    long? EntriesAdded,
+    List<RdbConsumerGroup> Groups)
 {
     private const int IsDeleted = 1;
     private const int HasFieldsOfFirst = 2;
@@ -26,12 +30,16 @@ internal sealed record RdbStream(
         }
 
         RdbException.ThrowIf(
-            input.ReadLength() != (ulong)entries.Count || entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id));
-        var (lastId, deletedId, added) = (ReadId(input), StreamId.Min, (long?)null);
+            input.ReadLength() != (ulong)entries.Count
+                || entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id));
+        var lastId = ReadId(input);
+        var deletedId = StreamId.Min;
+        var added = (long?)null;
         if (version > 1)
         {
             ReadId(input); // The first.
-            (deletedId, added) = (ReadId(input), (long)input.ReadLength());
+            deletedId = ReadId(input);
+            added = (long)input.ReadLength();
         }
 
         RdbException.ThrowIf((entries.Count > 0 && entries[^1].Id > lastId) || added < entries.Count);
@@ -70,13 +78,17 @@ internal sealed record RdbStream(
             input.ChargeBytes(all.Sum(part => (long)part.Length)); // One long name may be that of many fields.
             if ((flags & IsDeleted) == 0)
             {
-                yield return (id, new StreamEntry { FieldsAndValues = { all.Select(UnsafeByteOperations.UnsafeWrap) } });
+                yield return (
+                    id, new StreamEntry { FieldsAndValues = { all.Select(UnsafeByteOperations.UnsafeWrap) } });
             }
         }
 
         ReadOnlyMemory<byte> Next() => parts.MoveNext() ? parts.Current : throw new RdbException();
 
-        long Number() => long.TryParse(Next().Span, CultureInfo.InvariantCulture, out var number) ? number : throw new RdbException();
+        long Number() =>
+            long.TryParse(Next().Span, CultureInfo.InvariantCulture, out var number)
+                ? number
+                : throw new RdbException();
 
         List<ReadOnlyMemory<byte>> Take(long count)
         {
@@ -94,13 +106,19 @@ internal sealed record RdbStream(
 
     private static RdbConsumerGroup ReadGroup(RdbReader input, int version)
     {
-        var (name, lastId) = (input.ReadString(), ReadId(input));
-        var state = new ConsumerGroupState { LastDeliveredId = ByteString.CopyFrom(lastId.ToBytes()), EntriesRead = version > 1 ? (long)input.ReadLength() : -1 };
+        var name = input.ReadString();
+        var lastId = ReadId(input);
+        var state = new ConsumerGroupState
+        {
+            LastDeliveredId = ByteString.CopyFrom(lastId.ToBytes()),
+            EntriesRead = version > 1 ? (long)input.ReadLength() : -1
+        };
         var given = new Dictionary<StreamId, PendingEntry>();
         for (var left = input.ReadLength(); left > 0; left--)
         {
             input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            var (id, givenMs) = (StreamId.Read(input.Read(StreamId.Bytes).Span), input.ReadInteger(sizeof(long)));
+            var id = StreamId.Read(input.Read(StreamId.Bytes).Span);
+            var givenMs = input.ReadInteger(sizeof(long));
             given[id] = new PendingEntry { DeliveryTimeMs = givenMs, DeliveryCount = (long)input.ReadLength() };
         }
 
@@ -108,7 +126,8 @@ internal sealed record RdbStream(
         for (var left = input.ReadLength(); left > 0; left--)
         {
             input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            var (consumerName, seenMs) = (input.ReadString(), input.ReadInteger(sizeof(long)));
+            var consumerName = input.ReadString();
+            var seenMs = input.ReadInteger(sizeof(long));
             var activeMs = version > 2 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenMs;
             consumers.Add((consumerName, new ConsumerState { SeenTimeMs = seenMs, ActiveTimeMs = activeMs }));
             var consumer = UnsafeByteOperations.UnsafeWrap(consumerName);

@@ -38,8 +38,10 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
         22 => Of(DataType.Hash, Repeat(input, ReadFieldOfValkey)),
         24 => Of(DataType.Hash, ReadFields(input)),
         25 => Of(DataType.Hash, ReadPackedFields(input)),
-        3 => Of(DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: ReadScore(input))))),
-        5 => Of(DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: input.ReadDouble())))),
+        3 => Of(
+            DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: ReadScore(input))))),
+        5 => Of(
+            DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: input.ReadDouble())))),
         12 => SortedSet(CompactEncodings.ReadZipList(input)),
         17 => SortedSet(CompactEncodings.ReadListPack(input)),
         15 => Of(RdbStream.Read(input, version: 1)),
@@ -61,15 +63,21 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
     private static RdbValue Hash(IEnumerable<ReadOnlyMemory<byte>> parts) =>
         Of(DataType.Hash, Groups(parts, 2).Select(field => new RdbElement(field[0], field[1])));
 
-    private static RdbValue SortedSet(IEnumerable<ReadOnlyMemory<byte>> parts) => Of(DataType.SortedSet, Groups(parts, 2).Select(member =>
-        Score.TryParse(member[1].Span, out var score) ? new RdbElement(member[0], Score: score) : throw new RdbException()));
+    private static RdbValue SortedSet(IEnumerable<ReadOnlyMemory<byte>> parts) =>
+        Of(DataType.SortedSet, Groups(parts, 2).Select(member =>
+            Score.TryParse(member[1].Span, out var score)
+                ? new RdbElement(member[0], Score: score)
+                : throw new RdbException()));
 
     private static RdbValue Of(DataType kind, IEnumerable<RdbElement> elements)
     {
         var all = elements.ToList();
         RdbException.ThrowIf(all.Count == 0 || all.Exists(element => double.IsNaN(element.Score)));
         RdbException.ThrowIf(kind != DataType.List && all.Count > 1
-            && all.Select(element => UnsafeByteOperations.UnsafeWrap(element.Name)).Distinct(KeyComparer.Instance).Count() < all.Count);
+            && all
+                .Select(element => UnsafeByteOperations.UnsafeWrap(element.Name))
+                .Distinct(KeyComparer.Instance)
+                .Count() < all.Count);
         return new RdbValue(kind, all);
     }
 
@@ -113,7 +121,8 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
         return Repeat(input, input =>
         {
             var laterMs = (long)input.ReadLength();
-            return One(new(input.ReadString(), input.ReadString(), ExpiresAtMs: laterMs == 0 ? 0 : firstMs + laterMs - 1));
+            return One(
+                new(input.ReadString(), input.ReadString(), ExpiresAtMs: laterMs == 0 ? 0 : firstMs + laterMs - 1));
         });
     }
 

@@ -8,8 +8,8 @@ using System.Security.Cryptography.X509Certificates;
 namespace KvStore.ServiceDefaults.Configuration;
 
 /// <summary>
-/// The certificate of a service and the authorities that it trusts, in PEM files. These may change while it runs: connections that begin then
-/// have what is new.
+/// The certificate of a service and the authorities that it trusts, in PEM files. These may change while it runs:
+/// connections that begin then have what is new.
 /// </summary>
 public sealed class Certificates
 {
@@ -32,8 +32,12 @@ public sealed class Certificates
     /// <exception cref="CryptographicException">A file does not hold what it should.</exception>
     public Certificates(string? certificateFile, string? keyFile, string? caFile, TimeProvider time)
     {
-        (_certificateFile, _keyFile, _authoritiesFile, _time) = (certificateFile, keyFile ?? certificateFile, caFile, time);
-        (_content, _lookedAt) = (Load(ReadFiles()), time.GetTimestamp());
+        _certificateFile = certificateFile;
+        _keyFile = keyFile ?? certificateFile;
+        _authoritiesFile = caFile;
+        _time = time;
+        _content = Load(ReadFiles());
+        _lookedAt = time.GetTimestamp();
     }
 
     /// <summary>Told in words when the files cannot be used as they stand now.</summary>
@@ -63,13 +67,15 @@ public sealed class Certificates
     /// <returns>Null when none is set.</returns>
     public static Certificates? FromEnvironment(SettingsReader variables, TimeProvider time)
     {
-        var (certificate, authorities) = (variables.GetString("TLS_CERT_FILE"), variables.GetString("TLS_CA_CERT_FILE"));
+        var certificate = variables.GetString("TLS_CERT_FILE");
+        var authorities = variables.GetString("TLS_CA_CERT_FILE");
         try
         {
             return certificate is null && authorities is null ? null
                 : new Certificates(certificate, variables.GetString("TLS_KEY_FILE"), authorities, time);
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
             variables.AddError(
                 certificate is null ? "TLS_CA_CERT_FILE" : "TLS_CERT_FILE",
@@ -82,7 +88,8 @@ public sealed class Certificates
     /// <inheritdoc cref="ConnectAsync(Stream, string, string, string, CancellationToken)"/>
     public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext to, CancellationToken cancellationToken)
     {
-        var (url, socket) = (to.InitialRequestMessage.RequestUri!, new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true });
+        var url = to.InitialRequestMessage.RequestUri!;
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
             await socket.ConnectAsync(to.DnsEndPoint, cancellationToken);
@@ -97,7 +104,9 @@ public sealed class Certificates
         }
     }
 
-    /// <summary>Encrypts a connection to another service, which must show a certificate that is right for its host.</summary>
+    /// <summary>
+    /// Encrypts a connection to another service, which must show a certificate that is right for its host.
+    /// </summary>
     /// <param name="name">What people call the service.</param>
     /// <param name="protocol">What is to be spoken, beside HTTP/1.1 (ALPN, RFC 7301).</param>
     /// <exception cref="AuthenticationException">It does not; the message says why, and what to do.</exception>
@@ -123,7 +132,8 @@ public sealed class Certificates
         {
             await secure.DisposeAsync();
             throw fault is null ? e is IOException or AuthenticationException
-                    ? new AuthenticationException($"{name} at {host} does not speak TLS as this node does: {e.Message}", e)
+                    ? new AuthenticationException(
+                        $"{name} at {host} does not speak TLS as this node does: {e.Message}", e)
                     : e
                 : new AuthenticationException(fault);
         }
@@ -144,19 +154,23 @@ public sealed class Certificates
         using var chain = new X509Chain();
         chain.ChainPolicy = Policy(between);
         var isTrusted = chain.Build(shown);
-        return shown.NotAfter < _time.GetLocalNow() ? $"{which} ended on {shown.NotAfter:yyyy-MM-dd}: put a new one into its TLS_CERT_FILE."
-            : shown.NotBefore > _time.GetLocalNow() ? $"{which} is for later than {shown.NotBefore:yyyy-MM-dd HH:mm}: look at the clocks."
+        return shown.NotAfter < _time.GetLocalNow()
+                ? $"{which} ended on {shown.NotAfter:yyyy-MM-dd}: put a new one into its TLS_CERT_FILE."
+            : shown.NotBefore > _time.GetLocalNow()
+                ? $"{which} is for later than {shown.NotBefore:yyyy-MM-dd HH:mm}: look at the clocks."
             : !isTrusted
                 ? $"{which} is from nobody whom this node trusts: give {name} another one, or name its authority in TLS_CA_CERT_FILE. "
                     + $"({chain.ChainStatus.Select(status => status.StatusInformation.Trim()).FirstOrDefault()})"
-            : !shown.MatchesHostname(host) ? $"{which} is not for {host}, where {name} is: give it one that names that host."
+            : !shown.MatchesHostname(host)
+                ? $"{which} is not for {host}, where {name} is: give it one that names that host."
             : null;
     }
 
     private X509ChainPolicy Policy(X509Certificate2Collection between)
     {
         var content = Current;
-        var policy = new X509ChainPolicy { RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true };
+        var policy =
+            new X509ChainPolicy { RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true };
         policy.ExtraStore.AddRange(content.Between);
         policy.ExtraStore.AddRange(between);
         if (content.Authorities is { } authorities)
@@ -177,12 +191,14 @@ public sealed class Certificates
             _content = files == _content.Files ? _content : Load(files);
             _problem = null;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
             if (e.Message != _problem)
             {
                 _problem = e.Message;
-                OnReloadFailed?.Invoke($"{e.Message} What the files of TLS_CERT_FILE and the others had before counts until they are mended.");
+                OnReloadFailed?.Invoke(
+                    $"{e.Message} What the files of TLS_CERT_FILE and the others had before counts until they are mended.");
             }
         }
     }
@@ -196,7 +212,8 @@ public sealed class Certificates
 
     private static Content Load((string? Certificate, string? Key, string? Authorities) files)
     {
-        var (between, authorities) = (new X509Certificate2Collection(), files.Authorities is null ? null : new X509Certificate2Collection());
+        var between = new X509Certificate2Collection();
+        var authorities = files.Authorities is null ? null : new X509Certificate2Collection();
         authorities?.ImportFromPem(files.Authorities);
         if (authorities is { Count: 0 })
         {

@@ -8,8 +8,9 @@ namespace KvStore.ServiceDefaults.Configuration;
 public static partial class ClusterSecretFile
 {
     /// <summary>
-    /// The secret in the file; whichever process comes first makes it. The file is written aside and linked into place, which fails
-    /// where there is one already: a process that loses the race reads the winner's secret, and never half of it.
+    /// The secret in the file; whichever process comes first makes it. The file is written aside and linked into place,
+    /// which fails where there is one already: a process that loses the race reads the winner's secret, and never half
+    /// of it.
     /// </summary>
     /// <param name="path">The file, in a folder that all of them reach.</param>
     /// <exception cref="IOException">The file cannot be made or read.</exception>
@@ -29,7 +30,8 @@ public static partial class ClusterSecretFile
                 }
                 else if (Link(aside, path) != 0)
                 {
-                    // File.Move would look whether there is one, and then rename, which replaces one that came in between.
+                    // File.Move would look whether there is one, and then rename, which replaces one that came in
+                    // between.
                     throw new IOException(new Win32Exception(Marshal.GetLastPInvokeError()).Message);
                 }
             }
@@ -43,10 +45,13 @@ public static partial class ClusterSecretFile
             }
         }
 
-        return File.ReadAllText(path).Trim() is { Length: > 0 } secret ? secret : throw new InvalidDataException("the file is empty.");
+        return File.ReadAllText(path).Trim() is { Length: > 0 } secret
+            ? secret
+            : throw new InvalidDataException("the file is empty.");
     }
 
-    // On disk before anybody can read it under its name: a secret that a crash takes back would shut nodes out from one another.
+    // On disk before anybody can read it under its name: a secret that a crash takes back would shut nodes out from one
+    // another.
     private static void WriteDurably(string path, string secret)
     {
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };

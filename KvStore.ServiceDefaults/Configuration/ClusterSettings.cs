@@ -12,8 +12,14 @@ public static class ClusterSettings
     /// <returns>All nodes in their order; none when that is wrong.</returns>
     public static IReadOnlyList<NodeAddress> GetNodes(this SettingsReader variables)
     {
-        var parts = (variables.GetString("NODES") ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        var nodes = parts.Select(ReadNode).OfType<NodeAddress>().DistinctBy(node => node.Id).DistinctBy(node => node.Address).ToList();
+        var parts = (variables.GetString("NODES") ?? "")
+            .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        var nodes = parts
+            .Select(ReadNode)
+            .OfType<NodeAddress>()
+            .DistinctBy(node => node.Id)
+            .DistinctBy(node => node.Address)
+            .ToList();
         if (nodes.Count is >= 2 and <= 9 && nodes.Count == parts.Length)
         {
             return nodes;
@@ -37,13 +43,15 @@ public static class ClusterSettings
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
             {
-                variables.AddError("CLUSTER_SECRET_FILE", $"a file that can be read, or made where there is none. {e.Message}");
+                variables.AddError(
+                    "CLUSTER_SECRET_FILE", $"a file that can be read, or made where there is none. {e.Message}");
             }
         }
 
         if (secret?.All(c => c is >= ' ' and <= '~') == false)
         {
-            variables.AddError("CLUSTER_SECRET", "letters, digits and signs of ASCII, since it travels in a header", isSecret: true);
+            variables.AddError(
+                "CLUSTER_SECRET", "letters, digits and signs of ASCII, since it travels in a header", isSecret: true);
         }
 
         return secret;
@@ -51,7 +59,8 @@ public static class ClusterSettings
 
     private static NodeAddress? ReadNode(string part) =>
         part.Split('=', 2, StringSplitOptions.TrimEntries) is [{ Length: > 0 } id, var url]
-        && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.') // It travels in headers and stands in paths.
+        // It travels in headers and stands in paths.
+        && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
         && Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https"
             ? new NodeAddress(id, address)
             : null;

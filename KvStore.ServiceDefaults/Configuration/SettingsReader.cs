@@ -3,7 +3,9 @@ using Microsoft.Extensions.Options;
 
 namespace KvStore.ServiceDefaults.Configuration;
 
-/// <summary>Reads variables and collects every error before it speaks, so that a person corrects all of them in one go.</summary>
+/// <summary>
+/// Reads variables and collects every error before it speaks, so that a person corrects all of them in one go.
+/// </summary>
 /// <param name="configuration">Where the variables are; they are read when asked for.</param>
 public sealed class SettingsReader(IConfiguration configuration)
 {
@@ -12,7 +14,10 @@ public sealed class SettingsReader(IConfiguration configuration)
     /// <summary>The value without surrounding white space; null when the variable is unset or empty.</summary>
     public string? GetString(string name) => configuration[name]?.Trim() is { Length: > 0 } value ? value : null;
 
-    /// <summary>A number from <paramref name="min"/> to <paramref name="max"/>; <paramref name="defaultValue"/> when there is none.</summary>
+    /// <summary>
+    /// A number from <paramref name="min"/> to <paramref name="max"/>; <paramref name="defaultValue"/> when there is
+    /// none.
+    /// </summary>
     public double GetNumber(string name, double min, double max, double defaultValue, string description)
     {
         if (GetString(name) is not { } text)
@@ -32,7 +37,8 @@ public sealed class SettingsReader(IConfiguration configuration)
     /// <summary>An absolute http or https address; null when unset.</summary>
     public Uri? GetHttpUrl(string name)
     {
-        var isUrl = Uri.TryCreate(GetString(name), UriKind.Absolute, out var address) && address.Scheme is "http" or "https";
+        var isUrl =
+            Uri.TryCreate(GetString(name), UriKind.Absolute, out var address) && address.Scheme is "http" or "https";
         if (!isUrl && GetString(name) is not null)
         {
             AddError(name, "an absolute address such as http://localhost:4317");
@@ -42,7 +48,9 @@ public sealed class SettingsReader(IConfiguration configuration)
     }
 
     /// <summary>Throws when a variable that was read had a value that is not allowed.</summary>
-    /// <exception cref="OptionsValidationException">One message per such variable: its name, its value, what is allowed.</exception>
+    /// <exception cref="OptionsValidationException">
+    /// One message per such variable: its name, its value, what is allowed.
+    /// </exception>
     public void ThrowIfInvalid()
     {
         if (_errors.Count > 0)

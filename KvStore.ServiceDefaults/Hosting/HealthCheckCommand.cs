@@ -6,8 +6,8 @@ using System.Security.Authentication;
 namespace KvStore.ServiceDefaults.Hosting;
 
 /// <summary>
-/// Asks the process of this program that runs on this machine whether it is healthy, so that a container needs no other program for
-/// that. It is called every few seconds beside each process, so it does no more than open a socket.
+/// Asks the process of this program that runs on this machine whether it is healthy, so that a container needs no other
+/// program for that. It is called every few seconds beside each process, so it does no more than open a socket.
 /// </summary>
 public static class HealthCheckCommand
 {
@@ -17,8 +17,8 @@ public static class HealthCheckCommand
     private const int TimeLimitMs = 10_000;
 
     /// <summary>
-    /// Sends <c>GET /health</c> to the first port that <c>HTTP_PORTS</c>, <c>HTTPS_PORTS</c> or <c>URLS</c> names, with or without
-    /// <c>ASPNETCORE_</c>, as the process itself finds its port.
+    /// Sends <c>GET /health</c> to the first port that <c>HTTP_PORTS</c>, <c>HTTPS_PORTS</c> or <c>URLS</c> names, with
+    /// or without <c>ASPNETCORE_</c>, as the process itself finds its port.
     /// </summary>
     /// <param name="defaultPort">The port when no variable names one.</param>
     /// <param name="error">Gets one line that says what is wrong.</param>
@@ -54,10 +54,15 @@ public static class HealthCheckCommand
     /// <param name="defaultPort">The port when no variable names one.</param>
     public static (int Port, bool HasTls) FindPort(Func<string, string?> variable, int defaultPort)
     {
-        var (url, ports, securePorts) = (First("URLS"), First("HTTP_PORTS"), First("HTTPS_PORTS"));
+        var url = First("URLS");
+        var ports = First("HTTP_PORTS");
+        var securePorts = First("HTTPS_PORTS");
         var text = url is not null ? url[(url.LastIndexOf(':') + 1)..].TrimEnd('/') : ports ?? securePorts;
-        var hasTls = url?.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ?? (ports is null && securePorts is not null);
-        return (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port) ? port : defaultPort, hasTls);
+        var hasTls =
+            url?.StartsWith("https:", StringComparison.OrdinalIgnoreCase) ?? (ports is null && securePorts is not null);
+        return (
+            int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port) ? port : defaultPort,
+            hasTls);
 
         string? First(string name) =>
             (variable(name) ?? variable($"ASPNETCORE_{name}"))?.Split(';')[0] is { Length: > 0 } value ? value : null;

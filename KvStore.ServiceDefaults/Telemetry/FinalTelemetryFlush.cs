@@ -7,8 +7,9 @@ using OpenTelemetry.Trace;
 namespace KvStore.ServiceDefaults.Telemetry;
 
 /// <summary>
-/// Sends what telemetry is left when a service ends, and gives it a second. The SDK would do the same when it is disposed, and give each
-/// signal five: a receiver that is not there, with retries on, as Aspire sets them, would hold a service up until it is killed.
+/// Sends what telemetry is left when a service ends, and gives it a second. The SDK would do the same when it is
+/// disposed, and give each signal five: a receiver that is not there, with retries on, as Aspire sets them, would hold
+/// a service up until it is killed.
 /// </summary>
 /// <remarks>It is added ahead of all other hosted services, so it is stopped after them.</remarks>
 internal sealed class FinalTelemetryFlush(IServiceProvider services) : IHostedService

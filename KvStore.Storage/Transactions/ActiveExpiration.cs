@@ -20,14 +20,16 @@ internal static class ActiveExpiration
             }
             else if (found is { Type: DataType.Hash, Value: { } value })
             {
-                left -= DeleteFields(txn, key, CollectionMetadata.Parser.ParseFrom(value.Span), found.ExpiresAtMs, left);
+                left -= DeleteFields(
+                    txn, key, CollectionMetadata.Parser.ParseFrom(value.Span), found.ExpiresAtMs, left);
             }
         }
 
         return left == 0;
     }
 
-    private static int DeleteFields(Transaction txn, byte[] key, CollectionMetadata hash, long expiresAtMs, int countMax)
+    private static int DeleteFields(
+        Transaction txn, byte[] key, CollectionMetadata hash, long expiresAtMs, int countMax)
     {
         if (hash.NextFieldExpiryMs == 0 || hash.NextFieldExpiryMs > txn.StartTimeMs)
         {
@@ -42,7 +44,11 @@ internal static class ActiveExpiration
             txn.DeleteRow(ElementRow.CreateKey(hash.Id.Span, FieldExpiryRow.GetField(row.Key).Span));
         }
 
-        var rest = ElementRow.GetRange(hash.ExpiryIndexId.Span) with { Start = ended.Count > 0 ? ended[^1].Key : range.Start, Limit = 1 };
+        var rest = ElementRow.GetRange(hash.ExpiryIndexId.Span) with
+        {
+            Start = ended.Count > 0 ? ended[^1].Key : range.Start,
+            Limit = 1
+        };
         hash.NextFieldExpiryMs = txn.Scan(key, rest).Select(row => FieldExpiryRow.GetExpiry(row.Key)).FirstOrDefault();
         hash.Count -= ended.Count;
         if (hash.Count > 0)

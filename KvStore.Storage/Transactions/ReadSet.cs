@@ -1,10 +1,12 @@
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// What a command has read, and so what must not change until its turn comes (the read set of optimistic concurrency control). Deciding
-/// anew, it gets again from here what is as it was.
+/// What a command has read, and so what must not change until its turn comes (the read set of optimistic concurrency
+/// control). Deciding anew, it gets again from here what is as it was.
 /// </summary>
-/// <param name="isSingleKey">Whether the command reads a single key. A string is read at once, so only a collection can change meanwhile.</param>
+/// <param name="isSingleKey">
+/// Whether the command reads a single key. A string is read at once, so only a collection can change meanwhile.
+/// </param>
 internal sealed class ReadSet(IKeySource source, bool isSingleKey)
 {
     private List<KeyRead> _reads = [];
@@ -17,7 +19,8 @@ internal sealed class ReadSet(IKeySource source, bool isSingleKey)
     /// <summary>Forgets everything.</summary>
     public void Begin()
     {
-        (StartSequence, _isVoid) = (source.Changes.Sequence, false);
+        StartSequence = source.Changes.Sequence;
+        _isVoid = false;
         _reads.Clear();
     }
 
@@ -107,5 +110,6 @@ internal sealed class ReadSet(IKeySource source, bool isSingleKey)
 
     private bool IsCurrent(in KeyRead read) => source.Changes.IsUnchanged(read.Hash, StartSequence);
 
-    private readonly record struct KeyRead(byte[] Key, int Hash, ReadResult Found, RowRange Range = default, List<StateRow>? Rows = null);
+    private readonly record struct KeyRead(
+        byte[] Key, int Hash, ReadResult Found, RowRange Range = default, List<StateRow>? Rows = null);
 }

@@ -3,15 +3,17 @@ using System.Runtime.InteropServices;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// What a command reads and changes on the leader: the end of the log, where no other write comes between. Only what it changes is
-/// logged, so conditions, counters and clocks cannot come to another result on another node.
+/// What a command reads and changes on the leader: the end of the log, where no other write comes between. Only what it
+/// changes is logged, so conditions, counters and clocks cannot come to another result on another node.
 /// </summary>
 /// <remarks>
-/// A command reads before its turn comes, on another thread, since that may take a disk's time. When its turn comes, it is looked whether
-/// what it read has changed meanwhile; then it decides anew, and only what has changed is read again. (Optimistic concurrency control:
-/// H. T. Kung, J. T. Robinson, 1981.)
+/// A command reads before its turn comes, on another thread, since that may take a disk's time. When its turn comes, it
+/// is looked whether what it read has changed meanwhile; then it decides anew, and only what has changed is read again.
+/// (Optimistic concurrency control: H. T. Kung, J. T. Robinson, 1981.)
 /// </remarks>
-/// <param name="isSingleKey">Whether it reads a single key. A string is read at once, so only a collection can change meanwhile.</param>
+/// <param name="isSingleKey">
+/// Whether it reads a single key. A string is read at once, so only a collection can change meanwhile.
+/// </param>
 internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
 {
     /// <summary>How many bytes of keys and values it may write: no node takes a message of more than 64 MiB.</summary>
@@ -20,14 +22,16 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     private const int KeptMax = 100;
     private const int PackedMin = 100;
     private const int PackedFormat = 1;
-    private const int NamedMax = 100; // Elements that an entry deletes one by one; a range costs the state more than some rows.
+    // Elements that an entry deletes one by one; a range costs the state more than some rows.
+    private const int NamedMax = 100;
     private const int NamedBytesMax = 4 << 10; // A command may delete thousands of collections.
     private const int BytesInStep = 4 << 10;
     private const int ChangesInStep = 32;
 
     private readonly ReadSet _reads = new(source, isSingleKey);
     private Dictionary<ByteString, Entry> _changes = new(KeyComparer.Instance);
-    private Dictionary<ByteString, List<ByteString>> _elements = new(KeyComparer.Instance); // Those among them, by their collections.
+    // Those among them, by their collections.
+    private Dictionary<ByteString, List<ByteString>> _elements = new(KeyComparer.Instance);
     private Action? _atEnd;
     private bool _replacesNone; // Whether a key was written that may hold a collection by now.
     private long _clockBegan;
@@ -49,7 +53,9 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     /// <summary>The same for who would not decide otherwise a little later.</summary>
     public long StartTimeMs { get; private set; }
 
-    /// <summary>The same in microseconds when it is first asked for. From there it moves on, for scripts that wait for that.</summary>
+    /// <summary>
+    /// The same in microseconds when it is first asked for. From there it moves on, for scripts that wait for that.
+    /// </summary>
     public long ClockUs
     {
         get
@@ -75,20 +81,25 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     /// <summary>The bytes of values that may be read yet.</summary>
     public long RemainingReadBytes { get; set; }
 
-    /// <summary>Whether more was to be read, or written. Further keys are not looked for, so what the command came to is void.</summary>
+    /// <summary>
+    /// Whether more was to be read, or written. Further keys are not looked for, so what the command came to is void.
+    /// </summary>
     public bool IsTooLarge => RemainingReadBytes < 0 || WrittenBytes > MaxWrittenBytes;
 
     /// <summary>What every node can read; see <see cref="FormatVersions"/>.</summary>
     public int Format => source.Format;
 
-    /// <summary>Whether it changes something to what not every node can read: then nothing of it may be logged.</summary>
+    /// <summary>
+    /// Whether it changes something to what not every node can read: then nothing of it may be logged.
+    /// </summary>
     public bool NeedsNewerFormat { get; private set; }
 
     /// <summary>The bytes of all changes, also of those that later ones have replaced.</summary>
     public long WrittenBytes { get; private set; }
 
     /// <summary>
-    /// What it takes to decide anew, beside keys: rows of collections, long values, and as many steps of a script as take as long.
+    /// What it takes to decide anew, beside keys: rows of collections, long values, and as many steps of a script as
+    /// take as long.
     /// </summary>
     /// <exception cref="OffloadRequiredException">They are more than <see cref="StepBudget"/>.</exception>
     public long Steps { get; set => field = value <= StepBudget ? value : throw new OffloadRequiredException(); }
@@ -162,11 +173,15 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     /// <param name="key">Where the collection stands: no element changes without it.</param>
     public IEnumerable<StateRow> Scan(ReadOnlySpan<byte> key, RowRange range)
     {
-        var own = _elements.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(ElementRow.GetCollectionPrefix(range.Start.Span), out var elements)
+        var own = _elements.GetAlternateLookup<ReadOnlySpan<byte>>()
+                .TryGetValue(ElementRow.GetCollectionPrefix(range.Start.Span), out var elements)
             ? elements : [];
         RemainingReadBytes -= own.Count;
         Steps += own.Count / ChangesInStep;
-        var changes = own.Where(element => range.Contains(element.Span)).Select(element => StateRow.FromWrite(_changes[element])).ToList();
+        var changes = own
+            .Where(element => range.Contains(element.Span))
+            .Select(element => StateRow.FromWrite(_changes[element]))
+            .ToList();
         changes.Sort((a, b) => range.IsReverse ? StateRow.Compare(b, a) : StateRow.Compare(a, b));
         var deleted = changes.Count(change => change.IsDeleted);
         var limit = (int)Math.Min(int.MaxValue, (long)range.Limit + deleted);
@@ -177,12 +192,13 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     }
 
     /// <summary>
-    /// All keys from one on, in the order of their bytes, with what this command has changed. It does not decide anew when others come and
-    /// go meanwhile.
+    /// All keys from one on, in the order of their bytes, with what this command has changed. It does not decide anew
+    /// when others come and go meanwhile.
     /// </summary>
     public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from = default)
     {
-        var own = Writes.Where(change => !ElementRow.IsElementKey(change.Key.Span) && change.Key.Span.SequenceCompareTo(from.Span) >= 0)
+        var own = Writes.Where(change =>
+            !ElementRow.IsElementKey(change.Key.Span) && change.Key.Span.SequenceCompareTo(from.Span) >= 0)
             .Select(StateRow.FromWrite).ToList();
         own.Sort(StateRow.Compare);
         return StateRow.Merge(own, source.ScanKeys(from, IsCacheOnly)).Where(row =>
@@ -190,7 +206,8 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     }
 
     /// <summary>Whether a key may have changed since a moment, though it may be as it was again.</summary>
-    public bool HasChanged(ReadOnlySpan<byte> key, long since) => !source.Changes.IsUnchanged(KeyChangeTracker.HashKey(key), since);
+    public bool HasChanged(ReadOnlySpan<byte> key, long since) =>
+        !source.Changes.IsUnchanged(KeyChangeTracker.HashKey(key), since);
 
     /// <summary>Whoever is to read what this writes needs a format.</summary>
     public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;
@@ -198,7 +215,8 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     /// <summary>Makes a number for a new collection that no other has ever had.</summary>
     public ByteString CreateCollectionId()
     {
-        var id = new byte[ElementRow.IdBytes]; // By their time new ones stand behind all others, and are not merged with them on disk.
+        // By their time new ones stand behind all others, and are not merged with them on disk.
+        var id = new byte[ElementRow.IdBytes];
         BinaryPrimitives.WriteInt64BigEndian(id, StartTimeMs);
         source.GenerateId(id.AsSpan(sizeof(long)));
         return UnsafeByteOperations.UnsafeWrap(id);
@@ -212,7 +230,9 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         PutRow(key, value, DataType.String, expiresAtMs);
     }
 
-    /// <summary>Gives a key what another one holds, or held. The elements of a collection belong to this key from now on.</summary>
+    /// <summary>
+    /// Gives a key what another one holds, or held. The elements of a collection belong to this key from now on.
+    /// </summary>
     public void Move(ReadOnlyMemory<byte> key, in ReadResult value)
     {
         DeleteElements(key.Span);
@@ -224,11 +244,14 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     public void SetExpiry(ReadOnlyMemory<byte> key, in ReadResult value, long expiresAtMs) =>
         PutRow(key, value.Value!.Value, value.Type, expiresAtMs);
 
-    /// <summary>Has the elements go of what a key holds, ended or not: another value is about to take its place.</summary>
+    /// <summary>
+    /// Has the elements go of what a key holds, ended or not: another value is about to take its place.
+    /// </summary>
     public void DeleteElements(ReadOnlySpan<byte> key)
     {
         var change = FindChange(key);
-        if (change is null && !source.Changes.HasCollections) // While nobody has ever used a collection, nobody pays for a look.
+        // While nobody has ever used a collection, nobody pays for a look.
+        if (change is null && !source.Changes.HasCollections)
         {
             _replacesNone = true;
             return;
@@ -248,14 +271,17 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         }
     }
 
-    /// <summary>Writes what stands under a key, or one element of a collection, and leaves all others as they are.</summary>
-    public void PutRow(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0) => Change(new Entry
-    {
-        Key = ByteString.CopyFrom(key.Span), // It may outlive the request that it came in.
-        Value = UnsafeByteOperations.UnsafeWrap(value),
-        ExpiresAtMs = expiresAtMs,
-        Type = type,
-    });
+    /// <summary>
+    /// Writes what stands under a key, or one element of a collection, and leaves all others as they are.
+    /// </summary>
+    public void PutRow(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0) =>
+        Change(new Entry
+        {
+            Key = ByteString.CopyFrom(key.Span), // It may outlive the request that it came in.
+            Value = UnsafeByteOperations.UnsafeWrap(value),
+            ExpiresAtMs = expiresAtMs,
+            Type = type,
+        });
 
     /// <summary>Takes a key's value away, with all its elements.</summary>
     /// <returns>Whether it had one; else nothing changes.</returns>
@@ -292,12 +318,22 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
 
     private void Reset(long nowMs)
     {
-        (_atEnd, _clockBegan, NeedsNewerFormat, PackedWrites) = (null, 0, false, null);
-        (StartTimeMs, _isOfThisMoment, _replacesNone) = (nowMs, false, false);
-        (ReadPosition, RemainingReadBytes, WrittenBytes, Steps, Lookups) = (default, long.MaxValue, 0, 0, default);
+        _atEnd = null;
+        _clockBegan = 0;
+        NeedsNewerFormat = false;
+        PackedWrites = null;
+        StartTimeMs = nowMs;
+        _isOfThisMoment = false;
+        _replacesNone = false;
+        ReadPosition = default;
+        RemainingReadBytes = long.MaxValue;
+        WrittenBytes = 0;
+        Steps = 0;
+        Lookups = default;
         if (_changes.Count > KeptMax)
         {
-            (_changes, _elements) = (new(KeyComparer.Instance), new(KeyComparer.Instance)); // A large one takes long to clear.
+            _changes = new(KeyComparer.Instance);
+            _elements = new(KeyComparer.Instance); // A large one takes long to clear.
         }
 
         _changes.Clear();
@@ -319,7 +355,9 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     }
 
     private Entry? FindChange(ReadOnlySpan<byte> key) =>
-        _changes.Count > 0 && _changes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var change) ? change : null;
+        _changes.Count > 0 && _changes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var change)
+            ? change
+            : null;
 
     private void Change(Entry change)
     {
@@ -332,7 +370,8 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         if (ElementRow.IsElementKey(change.Key.Span) && !_changes.ContainsKey(change.Key))
         {
             var byCollection = _elements.GetAlternateLookup<ReadOnlySpan<byte>>();
-            (CollectionsMarshal.GetValueRefOrAddDefault(byCollection, ElementRow.GetCollectionPrefix(change.Key.Span), out _) ??= [])
+            (CollectionsMarshal.GetValueRefOrAddDefault(
+                byCollection, ElementRow.GetCollectionPrefix(change.Key.Span), out _) ??= [])
                 .Add(change.Key);
         }
 

@@ -5,16 +5,20 @@ namespace KvStore.Storage.Types;
 /// <summary>What a list, a set or a sorted set consists of, whatever its rows look like.</summary>
 internal static class CollectionElements
 {
-    /// <summary>The values of a list, or the members of a set, in their order; none when the key holds nothing.</summary>
+    /// <summary>
+    /// The values of a list, or the members of a set, in their order; none when the key holds nothing.
+    /// </summary>
     /// <param name="isReverse">Whether they begin with the last one.</param>
     /// <exception cref="WrongTypeException">The key holds something else.</exception>
-    public static IEnumerable<ReadOnlyMemory<byte>> Enumerate(Transaction txn, ReadOnlyMemory<byte> key, bool isReverse = false) =>
+    public static IEnumerable<ReadOnlyMemory<byte>> Enumerate(
+        Transaction txn, ReadOnlyMemory<byte> key, bool isReverse = false) =>
         txn.Read(key.Span) switch
         {
             { Value: null } => [],
             { Type: DataType.List } => AllOf(RedisList.Find(txn, key)!, isReverse),
             { Type: DataType.Set } => AllOf(RedisSet.Find(txn, key)!, isReverse),
-            { Type: DataType.SortedSet } => RedisSortedSet.Find(txn, key)!.Range(RedisSortedSet.All, isReverse).Select(member => member.Member),
+            { Type: DataType.SortedSet } =>
+                RedisSortedSet.Find(txn, key)!.Range(RedisSortedSet.All, isReverse).Select(member => member.Member),
             _ => throw new WrongTypeException(),
         };
 

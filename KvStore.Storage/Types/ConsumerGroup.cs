@@ -1,8 +1,8 @@
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// Consumers of a stream who share its entries. The group, each consumer, and each entry that one of them was given and has not
-/// acknowledged are rows of the stream.
+/// Consumers of a stream who share its entries. The group, each consumer, and each entry that one of them was given and
+/// has not acknowledged are rows of the stream.
 /// </summary>
 internal sealed class ConsumerGroup
 {
@@ -16,7 +16,9 @@ internal sealed class ConsumerGroup
 
     private ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState state)
     {
-        (_rows, Name, State) = (stream.Collection, name, state);
+        _rows = stream.Collection;
+        Name = name;
+        State = state;
         var length = new byte[sizeof(short)]; // One name may begin like another.
         BinaryPrimitives.WriteInt16BigEndian(length, (short)name.Length);
         _consumers = [Consumer, .. length, .. name.Span];
@@ -37,13 +39,16 @@ internal sealed class ConsumerGroup
 
     /// <summary>All groups of a stream, in the order of their names' bytes.</summary>
     public static IEnumerable<ConsumerGroup> GetAll(RedisStream stream) => stream.Collection.Elements((byte[])[Group])
-        .Select(row => new ConsumerGroup(stream, row.Element[1..], ConsumerGroupState.Parser.ParseFrom(row.Value.Span)));
+        .Select(row =>
+            new ConsumerGroup(stream, row.Element[1..], ConsumerGroupState.Parser.ParseFrom(row.Value.Span)));
 
-    public static ConsumerGroup? Find(RedisStream stream, ReadOnlyMemory<byte> name) => stream.Collection.Get([Group, .. name.Span]) is { } state
-        ? new ConsumerGroup(stream, name, ConsumerGroupState.Parser.ParseFrom(state.Span)) : null;
+    public static ConsumerGroup? Find(RedisStream stream, ReadOnlyMemory<byte> name) =>
+        stream.Collection.Get([Group, .. name.Span]) is { } state
+            ? new ConsumerGroup(stream, name, ConsumerGroupState.Parser.ParseFrom(state.Span)) : null;
 
     /// <summary>Begins one, which is there once it is saved.</summary>
-    public static ConsumerGroup Create(RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState? state = null) =>
+    public static ConsumerGroup Create(
+        RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState? state = null) =>
         new(stream, name, state ?? new ConsumerGroupState());
 
     public void Save() => _rows.PutRow([Group, .. Name.Span], State.ToByteArray());
@@ -52,7 +57,11 @@ internal sealed class ConsumerGroup
     public void Delete()
     {
         _rows.RemoveRow([Group, .. Name.Span]);
-        _rows.Elements(_consumers).Concat(_rows.Elements(_pending)).ToList().ForEach(row => _rows.RemoveRow(row.Element.Span));
+        _rows
+            .Elements(_consumers)
+            .Concat(_rows.Elements(_pending))
+            .ToList()
+            .ForEach(row => _rows.RemoveRow(row.Element.Span));
     }
 
     public IEnumerable<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers() => _rows.Elements(_consumers)
@@ -66,8 +75,12 @@ internal sealed class ConsumerGroup
     /// <returns>Whether it is new.</returns>
     public bool TouchConsumer(ReadOnlyMemory<byte> consumer, long nowMs, bool isActive)
     {
-        var old = _rows.Get([.. _consumers, .. consumer.Span]) is { } found ? ConsumerState.Parser.ParseFrom(found.Span) : null;
-        PutConsumer(consumer, new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = isActive ? nowMs : old?.ActiveTimeMs ?? 0 });
+        var old = _rows.Get([.. _consumers, .. consumer.Span]) is { } found
+            ? ConsumerState.Parser.ParseFrom(found.Span)
+            : null;
+        PutConsumer(
+            consumer,
+            new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = isActive ? nowMs : old?.ActiveTimeMs ?? 0 });
         return old is null;
     }
 
@@ -89,10 +102,13 @@ internal sealed class ConsumerGroup
     public IEnumerable<(StreamId Id, PendingEntry Entry)> PendingEntries(
         StreamId from = default, StreamId? to = null, ReadOnlyMemory<byte>? consumer = null) =>
         _rows.Between(RowOf(from), [.. RowOf(to ?? StreamId.Max), 0])
-            .Select(row => (Id: StreamId.Read(row.Element.Span[_pending.Length..]), Entry: PendingEntry.Parser.ParseFrom(row.Value.Span)))
+            .Select(row =>
+                (Id: StreamId.Read(row.Element.Span[_pending.Length..]),
+                    Entry: PendingEntry.Parser.ParseFrom(row.Value.Span)))
             .Where(given => consumer is not { } one || given.Entry.Consumer.Span.SequenceEqual(one.Span));
 
-    public PendingEntry? FindPending(StreamId id) => _rows.Get(RowOf(id)) is { } given ? PendingEntry.Parser.ParseFrom(given.Span) : null;
+    public PendingEntry? FindPending(StreamId id) =>
+        _rows.Get(RowOf(id)) is { } given ? PendingEntry.Parser.ParseFrom(given.Span) : null;
 
     /// <summary>Notes that a consumer has an entry.</summary>
     public void PutPending(StreamId id, PendingEntry entry) => _rows.PutRow(RowOf(id), entry.ToByteArray());

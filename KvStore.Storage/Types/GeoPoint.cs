@@ -3,7 +3,9 @@ namespace KvStore.Storage.Types;
 /// <summary>A place on the earth, in degrees.</summary>
 internal readonly record struct GeoPoint(double Longitude, double Latitude)
 {
-    /// <summary>How many bits of a score each of the two has. They take turns, so what is near has a similar score.</summary>
+    /// <summary>
+    /// How many bits of a score each of the two has. They take turns, so what is near has a similar score.
+    /// </summary>
     public const int Steps = 26;
 
     public const double MaxLongitude = 180;
@@ -20,18 +22,24 @@ internal readonly record struct GeoPoint(double Longitude, double Latitude)
     public static GeoPoint FromScore(double score)
     {
         var (west, south, east, north) = GetCellBounds(
-            score < 0 ? (ulong)(long)score : score < ulong.MaxValue ? (ulong)score : 0, Steps); // As C has it on most machines.
+            // As C has it on most machines.
+            score < 0 ? (ulong)(long)score : score < ulong.MaxValue ? (ulong)score : 0, Steps);
         return new GeoPoint(Math.Min((west + east) / 2, MaxLongitude), Math.Min((south + north) / 2, MaxLatitude));
     }
 
     /// <summary>Whether a score stands for one, and not for what lies beyond the map.</summary>
     public static bool IsValidScore(double score) =>
-        score < 1UL << (2 * Steps) || (GetCellBounds((ulong)score, Steps) is var (west, south, _, _) && west <= MaxLongitude && south <= MaxLatitude);
+        score < 1UL << (2 * Steps)
+        || (GetCellBounds((ulong)score, Steps) is var (west, south, _, _)
+            && west <= MaxLongitude
+            && south <= MaxLatitude);
 
     /// <summary>The borders of a cell whose number has some of the steps of a score.</summary>
     public static (double West, double South, double East, double North) GetCellBounds(ulong cell, int steps)
     {
-        var (x, y, size) = (0UL, 0UL, (double)(1UL << steps));
+        var x = 0UL;
+        var y = 0UL;
+        var size = (double)(1UL << steps);
         for (var i = 0; i < 32; i++)
         {
             x |= ((cell >> ((2 * i) + 1)) & 1) << i;
@@ -47,11 +55,13 @@ internal readonly record struct GeoPoint(double Longitude, double Latitude)
     public double DistanceTo(GeoPoint other)
     {
         const double Radian = Math.PI / 180;
-        var (latitude, otherLatitude) = (Latitude * Radian, other.Latitude * Radian);
+        var latitude = Latitude * Radian;
+        var otherLatitude = other.Latitude * Radian;
         var u = Math.Sin((otherLatitude - latitude) / 2);
         var v = Math.Sin(((other.Longitude * Radian) - (Longitude * Radian)) / 2);
         return v == 0 ? EarthRadiusMeters * Math.Abs(otherLatitude - latitude)
-            : 2 * EarthRadiusMeters * Math.Asin(Math.Sqrt((u * u) + (Math.Cos(latitude) * Math.Cos(otherLatitude) * v * v)));
+            : 2 * EarthRadiusMeters
+                * Math.Asin(Math.Sqrt((u * u) + (Math.Cos(latitude) * Math.Cos(otherLatitude) * v * v)));
     }
 
     /// <summary>The geohash that other programs know, which reaches to the poles.</summary>
@@ -64,7 +74,9 @@ internal readonly record struct GeoPoint(double Longitude, double Latitude)
 
     private ulong Interleave(double latitudeMax)
     {
-        var (x, y, bits) = (Place(Longitude, MaxLongitude), Place(Latitude, latitudeMax), 0UL);
+        var x = Place(Longitude, MaxLongitude);
+        var y = Place(Latitude, latitudeMax);
+        var bits = 0UL;
         for (var i = 0; i <= Steps; i++) // What lies on the last border has one more bit.
         {
             bits |= (((x >> i) & 1) << ((2 * i) + 1)) | (((y >> i) & 1) << (2 * i));
@@ -89,13 +101,17 @@ internal sealed record GeoArea(GeoPoint Center, double Width, double Height, boo
     public List<(ulong From, ulong End)> GetScoreRanges()
     {
         var up = Math.Min(double.RadiansToDegrees(Height / 2 / GeoPoint.EarthRadiusMeters), 90);
-        var (south, north) = (Center.Latitude - up, Center.Latitude + up);
+        var south = Center.Latitude - up;
+        var north = Center.Latitude + up;
         var nearestToPole = Math.Min(Math.Max(-south, north), 90);
 
         // There the meridians are closest to each other.
-        var turn = Math.Sin(Math.Min(Width / 4 / GeoPoint.EarthRadiusMeters, Math.PI / 2)) / Math.Cos(double.DegreesToRadians(nearestToPole));
+        var turn = Math.Sin(Math.Min(Width / 4 / GeoPoint.EarthRadiusMeters, Math.PI / 2))
+            / Math.Cos(double.DegreesToRadians(nearestToPole));
         var aside = turn < 1 ? 2 * double.RadiansToDegrees(Math.Asin(turn)) : GeoPoint.MaxLongitude;
-        var ranges = new List<(ulong From, ulong End)> { (1UL << (2 * GeoPoint.Steps), 1UL << (2 * (GeoPoint.Steps + 1))) }; // The last borders.
+        // The last borders.
+        var ranges =
+            new List<(ulong From, ulong End)> { (1UL << (2 * GeoPoint.Steps), 1UL << (2 * (GeoPoint.Steps + 1))) };
         Add(cell: 0, steps: 0);
         return ranges;
 

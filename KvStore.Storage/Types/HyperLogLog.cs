@@ -3,11 +3,14 @@ using System.Numerics;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// Estimates how many different elements it was given. It keeps for each of many registers how rare a hash has come there, by the zeros
-/// that it ends with (P. Flajolet, É. Fusy, O. Gandouet, F. Meunier: HyperLogLog, 2007). The standard error is 0.8 %.
+/// Estimates how many different elements it was given. It keeps for each of many registers how rare a hash has come
+/// there, by the zeros that it ends with (P. Flajolet, É. Fusy, O. Gandouet, F. Meunier: HyperLogLog, 2007). The
+/// standard error is 0.8 %.
 /// </summary>
 /// <remarks>It has the hash and the bytes of Redis, so one can go there and back, and grow in both.</remarks>
-/// <param name="useLegacyFormat">Whether nodes of version 1.0 must be able to read it, so that a new one begins as theirs.</param>
+/// <param name="useLegacyFormat">
+/// Whether nodes of version 1.0 must be able to read it, so that a new one begins as theirs.
+/// </param>
 internal sealed class HyperLogLog(bool useLegacyFormat = false)
 {
     private const int IndexBits = 14;
@@ -71,7 +74,8 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
             return LegacyHyperLogLog.Write(_registers);
         }
 
-        // Behind the mark stands the form, and a byte that Redis leaves alone. The last one says that no estimate stands before it.
+        // Behind the mark stands the form, and a byte that Redis leaves alone. The last one says that no estimate
+        // stands before it.
         Span<byte> head = [.. Mark, Runs, _hasOldHash == true ? OldHash : (byte)0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80];
         var runs = _registers.AsSpan().ContainsAnyExceptInRange((byte)0, (byte)32) ? null : WriteRuns();
         if (runs is not null)
@@ -84,7 +88,8 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
         head.CopyTo(bytes);
         for (var register = 0; register < Size; register++)
         {
-            var (at, shift) = (HeadBytes + (register * RegisterBits / 8), register * RegisterBits % 8);
+            var at = HeadBytes + (register * RegisterBits / 8);
+            var shift = register * RegisterBits % 8;
             bytes[at] |= (byte)(_registers[register] << shift);
             if (shift > 8 - RegisterBits)
             {
@@ -95,7 +100,9 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
         return bytes;
     }
 
-    /// <summary>How many different elements there were, more or less: the same at any number (O. Ertl, arXiv:1702.01284, 2017).</summary>
+    /// <summary>
+    /// How many different elements there were, more or less: the same at any number (O. Ertl, arXiv:1702.01284, 2017).
+    /// </summary>
     public long Estimate()
     {
         Span<int> counts = stackalloc int[byte.MaxValue + 1];
@@ -106,7 +113,8 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
 
         // What the empty registers stand for; without end when all are.
         var power = counts[0] / (double)Size;
-        var (sum, before) = (power, -1.0);
+        var sum = power;
+        var before = -1.0;
         for (var factor = 1.0; sum > before; factor *= 2)
         {
             power *= power;
@@ -139,7 +147,8 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
 
         for (var register = 0; register < Size; register++)
         {
-            var (at, shift) = (register * RegisterBits / 8, register * RegisterBits % 8);
+            var at = register * RegisterBits / 8;
+            var shift = register * RegisterBits % 8;
             var bits = (body[at] >> shift) | (shift > 8 - RegisterBits ? body[at + 1] << (8 - shift) : 0);
             Raise((register, (byte)(bits & 0x3F)));
         }
@@ -147,7 +156,8 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
         return true;
     }
 
-    // 1vvvvvrr: up to 4 registers hold up to 32. 00rrrrrr, or 01rrrrrr and another byte: so many are empty. Each number is less by one.
+    // 1vvvvvrr: up to 4 registers hold up to 32. 00rrrrrr, or 01rrrrrr and another byte: so many are empty. Each number
+    // is less by one.
     private bool TryAddRuns(ReadOnlySpan<byte> body)
     {
         var register = 0;

@@ -3,8 +3,9 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// What producers call the entries that they add to a stream, so that one that is sent again is not added again. A name is a row with the
-/// entry's id, and it has another row by its place among those of its producer: the oldest are forgotten first.
+/// What producers call the entries that they add to a stream, so that one that is sent again is not added again. A name
+/// is a row with the entry's id, and it has another row by its place among those of its producer: the oldest are
+/// forgotten first.
 /// </summary>
 internal sealed class IdempotentProducers(RedisStream stream, Transaction txn)
 {
@@ -16,8 +17,11 @@ internal sealed class IdempotentProducers(RedisStream stream, Transaction txn)
     private const int CountMax = 10_000; // As in Redis.
 
     private readonly StoredCollection _rows = stream.Collection;
-    private readonly long _countMax = stream.Collection.Metadata.IdmpMaxSize is > 0 and var count ? count : CountDefault;
-    private readonly long _beforeMs = txn.NowMs - (1_000L * (stream.Collection.Metadata.IdmpDurationSeconds is > 0 and var seconds ? seconds : SecondsDefault));
+    private readonly long _countMax = stream.Collection.Metadata.IdmpMaxSize is > 0 and var count
+        ? count
+        : CountDefault;
+    private readonly long _beforeMs = txn.NowMs
+        - (1_000L * (stream.Collection.Metadata.IdmpDurationSeconds is > 0 and var seconds ? seconds : SecondsDefault));
 
     /// <summary>The entry that a producer has named so; null when none is known.</summary>
     public StreamId? Find(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> name) =>
@@ -29,9 +33,13 @@ internal sealed class IdempotentProducers(RedisStream stream, Transaction txn)
     public void Add(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> name, StreamId id)
     {
         txn.RequireFormat(format: 1);
-        var (first, now) = (RowsOf(ByPlace, producer), BigEndian(txn.NowMs));
+        var first = RowsOf(ByPlace, producer);
+        var now = BigEndian(txn.NowMs);
         var end = ElementRow.GetUpperBound(first);
-        var place = _rows.Between(first, end, isReverse: true, count: 1).Select(row => PlaceOf(row.Element)).FirstOrDefault() + 1;
+        var place = _rows
+            .Between(first, end, isReverse: true, count: 1)
+            .Select(row => PlaceOf(row.Element))
+            .FirstOrDefault() + 1;
         _rows.PutRow([.. first, .. BigEndian(place)], (byte[])[.. now, .. name.Span]);
         _rows.PutRow([.. RowsOf(ByName, producer), .. name.Span], (byte[])[.. now, .. id.ToBytes()]);
 
@@ -41,7 +49,9 @@ internal sealed class IdempotentProducers(RedisStream stream, Transaction txn)
 
         // The newest of another one too, who may never come again.
         var others = _rows.Between([ByPlace], first, isReverse: true, count: ForgottenMax).ToList();
-        Forget(others.Count > 0 ? others : _rows.Between(end, [ByPlace + 1], isReverse: true, count: ForgottenMax), upToPlace: 0);
+        Forget(
+            others.Count > 0 ? others : _rows.Between(end, [ByPlace + 1], isReverse: true, count: ForgottenMax),
+            upToPlace: 0);
     }
 
     private void Forget(IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> rows, long upToPlace)
@@ -59,9 +69,11 @@ internal sealed class IdempotentProducers(RedisStream stream, Transaction txn)
     }
 
     private static byte[] RowsOf(byte kind, ReadOnlyMemory<byte> producer) =>
-        [kind, (byte)(producer.Length >> 8), (byte)producer.Length, .. producer.Span]; // One producer may be called as another begins.
+        // One producer may be called as another begins.
+        [kind, (byte)(producer.Length >> 8), (byte)producer.Length, .. producer.Span];
 
-    private static long PlaceOf(ReadOnlyMemory<byte> element) => BinaryPrimitives.ReadInt64BigEndian(element.Span[^sizeof(long)..]);
+    private static long PlaceOf(ReadOnlyMemory<byte> element) =>
+        BinaryPrimitives.ReadInt64BigEndian(element.Span[^sizeof(long)..]);
 
     private static long TimeOf(ReadOnlyMemory<byte> value) => BinaryPrimitives.ReadInt64BigEndian(value.Span);
 

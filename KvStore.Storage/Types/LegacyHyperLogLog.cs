@@ -4,8 +4,9 @@ using System.Numerics;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// How a <see cref="HyperLogLog"/> was stored up to version 1.0: all registers, one byte each, or those that hold something, each behind
-/// its number. It had another hash, which it keeps: with that of today it would count once more what it knows.
+/// How a <see cref="HyperLogLog"/> was stored up to version 1.0: all registers, one byte each, or those that hold
+/// something, each behind its number. It had another hash, which it keeps: with that of today it would count once more
+/// what it knows.
 /// </summary>
 internal static class LegacyHyperLogLog
 {
@@ -25,7 +26,8 @@ internal static class LegacyHyperLogLog
     public static (int Register, byte Held) HashElement(ReadOnlySpan<byte> element)
     {
         var hash = XxHash3.HashToUInt64(element);
-        var zeros = BitOperations.LeadingZeroCount((hash << IndexBits) | (Size >> 1)); // Behind the bits that name the register.
+        // Behind the bits that name the register.
+        var zeros = BitOperations.LeadingZeroCount((hash << IndexBits) | (Size >> 1));
         return ((int)(hash >> (64 - IndexBits)), (byte)(zeros + 1));
     }
 
@@ -56,7 +58,10 @@ internal static class LegacyHyperLogLog
 
         for (var at = 0; at < body.Length; at += isFull ? 1 : PairBytes)
         {
-            raise(isFull ? (at, body[at]) : (BinaryPrimitives.ReadUInt16BigEndian(body[at..]) % Size, body[at + PairBytes - 1]));
+            raise(
+                isFull
+                    ? (at, body[at])
+                    : (BinaryPrimitives.ReadUInt16BigEndian(body[at..]) % Size, body[at + PairBytes - 1]));
         }
 
         return true;

@@ -61,13 +61,16 @@ internal sealed class RedisHash(Transaction txn, ReadOnlyMemory<byte> key, Store
         {
             txn.RequireFormat(format: 1);
             head.ExpiryIndexId = head.ExpiryIndexId.IsEmpty ? txn.CreateCollectionId() : head.ExpiryIndexId;
-            head.NextFieldExpiryMs = head.NextFieldExpiryMs == 0 ? expiresAtMs : Math.Min(expiresAtMs, head.NextFieldExpiryMs);
+            head.NextFieldExpiryMs = head.NextFieldExpiryMs == 0
+                ? expiresAtMs
+                : Math.Min(expiresAtMs, head.NextFieldExpiryMs);
             txn.PutRow(FieldExpiryRow.CreateKey(head.ExpiryIndexId.Span, expiresAtMs, field), default, DataType.String);
         }
     }
 
     // They are deleted soon, and there are few at a time.
     private long CountEnded() => rows.Metadata.NextFieldExpiryMs is > 0 and var nextMs && nextMs <= txn.NowMs
-        ? txn.Scan(key.Span, FieldExpiryRow.GetExpiredRange(rows.Metadata.ExpiryIndexId.Span, nextMs, txn.NowMs)).LongCount()
+        ? txn.Scan(key.Span, FieldExpiryRow.GetExpiredRange(rows.Metadata.ExpiryIndexId.Span, nextMs, txn.NowMs))
+            .LongCount()
         : 0;
 }

@@ -3,8 +3,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A list. Each element stands under its place, a number; the places are so far apart that others fit between. As long as nothing came
-/// between two elements or left from there, an index leads straight to its place.
+/// A list. Each element stands under its place, a number; the places are so far apart that others fit between. As long
+/// as nothing came between two elements or left from there, an index leads straight to its place.
 /// </summary>
 internal sealed class RedisList(StoredCollection elements)
 {
@@ -19,7 +19,8 @@ internal sealed class RedisList(StoredCollection elements)
         StoredCollection.Find(txn, key, DataType.List) is { } elements ? new RedisList(elements) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
-    public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) => new(StoredCollection.FindOrCreate(txn, key, DataType.List));
+    public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
+        new(StoredCollection.FindOrCreate(txn, key, DataType.List));
 
     /// <inheritdoc cref="StoredCollection.Flush"/>
     public void Flush() => elements.Flush();
@@ -62,13 +63,18 @@ internal sealed class RedisList(StoredCollection elements)
     /// <returns>False when none does.</returns>
     public bool Insert(ReadOnlyMemory<byte> pivotValue, ReadOnlyMemory<byte> value, bool isBefore)
     {
-        var (index, pivot) = Elements(Head.HeadPosition).Index().FirstOrDefault(element => IsEqual(element.Item.Value, pivotValue), (-1, default));
+        var (index, pivot) = Elements(Head.HeadPosition)
+            .Index()
+            .FirstOrDefault(element => IsEqual(element.Item.Value, pivotValue), (-1, default));
         if (index < 0)
         {
             return false;
         }
 
-        if (Elements(pivot.Place, isReverse: isBefore).Skip(1).Select(element => (long?)element.Place).FirstOrDefault() is not { } next)
+        if (Elements(pivot.Place, isReverse: isBefore)
+            .Skip(1)
+            .Select(element => (long?)element.Place)
+            .FirstOrDefault() is not { } next)
         {
             Push(value, isLeft: isBefore);
             return true;
@@ -91,8 +97,11 @@ internal sealed class RedisList(StoredCollection elements)
     /// <returns>How many there were.</returns>
     public long Remove(ReadOnlyMemory<byte> value, long count)
     {
-        var places = Elements(count < 0 ? Head.TailPosition : Head.HeadPosition, isReverse: count < 0).Where(element => IsEqual(element.Value, value))
-            .Select(element => element.Place).Take(count == 0 ? int.MaxValue : Clamp(count < 0 ? -(count + 1) + 1 : count)).ToList();
+        var places = Elements(count < 0 ? Head.TailPosition : Head.HeadPosition, isReverse: count < 0)
+            .Where(element => IsEqual(element.Value, value))
+            .Select(element => element.Place)
+            .Take(count == 0 ? int.MaxValue : Clamp(count < 0 ? -(count + 1) + 1 : count))
+            .ToList();
         places.ForEach(place => elements.RemoveRow(KeyOf(place)));
         Head.Count -= places.Count;
         if (places.Count > 0 && Count > 0)
@@ -134,7 +143,9 @@ internal sealed class RedisList(StoredCollection elements)
             Head.Count--;
         }
 
-        (Head.HeadPosition, Head.TailPosition) = isLeft ? (taken.LastOrDefault(), Head.TailPosition) : (Head.HeadPosition, taken.LastOrDefault());
+        (Head.HeadPosition, Head.TailPosition) = isLeft
+            ? (taken.LastOrDefault(), Head.TailPosition)
+            : (Head.HeadPosition, taken.LastOrDefault());
     }
 
     // Counted from the nearer end, where it cannot be computed.
@@ -143,8 +154,8 @@ internal sealed class RedisList(StoredCollection elements)
         : index < Count / 2 ? Elements(Head.HeadPosition).ElementAtOrDefault(Clamp(index)).Place
         : Elements(Head.TailPosition, isReverse: true).ElementAtOrDefault(Clamp(Count - 1 - index)).Place;
 
-    // Moves an element and all up to an end one step away, and says where it is now. The outermost goes first, since the next one may take
-    // its place.
+    // Moves an element and all up to an end one step away, and says where it is now. The outermost goes first, since
+    // the next one may take its place.
     private long Shift(long from, bool isLeft)
     {
         var by = isLeft ? -Step : Step;
@@ -154,7 +165,9 @@ internal sealed class RedisList(StoredCollection elements)
             elements.PutRow(KeyOf(place + by), value);
         }
 
-        (Head.HeadPosition, Head.TailPosition) = isLeft ? (Head.HeadPosition + by, Head.TailPosition) : (Head.HeadPosition, Head.TailPosition + by);
+        (Head.HeadPosition, Head.TailPosition) = isLeft
+            ? (Head.HeadPosition + by, Head.TailPosition)
+            : (Head.HeadPosition, Head.TailPosition + by);
         return from + by;
     }
 }

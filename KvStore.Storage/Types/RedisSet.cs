@@ -3,8 +3,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A set in a transaction. Its members are numbered without gaps, and each stands in two rows, by its name and by its number: so one that
-/// is picked at random is found at once, and all are equally likely.
+/// A set in a transaction. Its members are numbered without gaps, and each stands in two rows, by its name and by its
+/// number: so one that is picked at random is found at once, and all are equally likely.
 /// </summary>
 internal sealed class RedisSet(StoredCollection rows) : IScoredSet
 {
@@ -25,13 +25,15 @@ internal sealed class RedisSet(StoredCollection rows) : IScoredSet
         StoredCollection.Find(txn, key, DataType.Set) is { } rows ? new RedisSet(rows) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
-    public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) => new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
+    public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
+        new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
 
     public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(RowOf(member)) is not null;
 
     public double? GetScore(ReadOnlySpan<byte> member) => Contains(member) ? 1 : null;
 
-    public IEnumerable<ScoredMember> Members() => Collection.Elements(MemberPrefix).Select(row => new ScoredMember(row.Element[1..], 1));
+    public IEnumerable<ScoredMember> Members() =>
+        Collection.Elements(MemberPrefix).Select(row => new ScoredMember(row.Element[1..], 1));
 
     /// <returns>Whether it is new.</returns>
     public bool Add(ReadOnlyMemory<byte> member)

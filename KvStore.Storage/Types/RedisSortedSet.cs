@@ -2,12 +2,14 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Storage.Types;
 
-/// <summary>Members of a sorted set that stand side by side, by score or by name: from one border on, and before the other.</summary>
+/// <summary>
+/// Members of a sorted set that stand side by side, by score or by name: from one border on, and before the other.
+/// </summary>
 internal readonly record struct MemberRange(byte[] Start, byte[] End);
 
 /// <summary>
-/// A sorted set in a transaction. Each member stands in two rows: one has its name, and holds its score; the other has both in its name, so
-/// these rows are in the order of the scores.
+/// A sorted set in a transaction. Each member stands in two rows: one has its name, and holds its score; the other has
+/// both in its name, so these rows are in the order of the scores.
 /// </summary>
 internal sealed class RedisSortedSet : IScoredSet
 {
@@ -18,7 +20,11 @@ internal sealed class RedisSortedSet : IScoredSet
     private bool _isLowestGone;
     private bool _isHighestGone;
 
-    public RedisSortedSet(StoredCollection rows) => (Collection, rows.Saving) = (rows, UpdateEnds);
+    public RedisSortedSet(StoredCollection rows)
+    {
+        Collection = rows;
+        rows.Saving = UpdateEnds;
+    }
 
     /// <inheritdoc cref="RedisSet.MemberPrefix"/>
     public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { ByName };
@@ -51,7 +57,8 @@ internal sealed class RedisSortedSet : IScoredSet
     }
 
     /// <summary>The border before a member, or behind it, where they are in the order of their bytes.</summary>
-    public static byte[] LexBound(ReadOnlySpan<byte> member, bool isAfter) => isAfter ? [ByName, .. member, 0] : [ByName, .. member];
+    public static byte[] LexBound(ReadOnlySpan<byte> member, bool isAfter) =>
+        isAfter ? [ByName, .. member, 0] : [ByName, .. member];
 
     /// <summary>The same before the first member, or behind the last one.</summary>
     public static byte[] InfiniteLexBound(bool isAfter) => [isAfter ? ByScore : ByName];
@@ -59,17 +66,23 @@ internal sealed class RedisSortedSet : IScoredSet
     public double? GetScore(ReadOnlySpan<byte> member) =>
         Collection.Get(LexBound(member, isAfter: false)) is { } score ? Score.Read(score.Span) : null;
 
-    public IEnumerable<ScoredMember> Members() => Range(new MemberRange(InfiniteLexBound(isAfter: false), InfiniteLexBound(isAfter: true)));
+    public IEnumerable<ScoredMember> Members() =>
+        Range(new MemberRange(InfiniteLexBound(isAfter: false), InfiniteLexBound(isAfter: true)));
 
     /// <summary>The members in a range, which are read as they are asked for.</summary>
     /// <param name="count">How many at most.</param>
     public IEnumerable<ScoredMember> Range(MemberRange range, bool isReverse = false, long count = long.MaxValue)
     {
-        var (from, end) = (range.Start, range.End);
+        var from = range.Start;
+        var end = range.End;
         if (from[0] == ByScore)
         {
-            from = from.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0 ? Head.ScoreLowerBound.ToByteArray() : from;
-            end = end.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) > 0 ? Head.ScoreUpperBound.ToByteArray() : end;
+            from = from.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0
+                ? Head.ScoreLowerBound.ToByteArray()
+                : from;
+            end = end.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) > 0
+                ? Head.ScoreUpperBound.ToByteArray()
+                : end;
         }
 
         return Collection.Between(from, end, isReverse, count).Select(row => row.Element.Span[0] == ByName
@@ -77,7 +90,9 @@ internal sealed class RedisSortedSet : IScoredSet
             : new ScoredMember(row.Element[(1 + Score.Bytes)..], Score.Read(row.Element.Span[1..])));
     }
 
-    /// <summary>The members from one place to another, in the order of their scores. Places below zero count from the end.</summary>
+    /// <summary>
+    /// The members from one place to another, in the order of their scores. Places below zero count from the end.
+    /// </summary>
     public IEnumerable<ScoredMember> RangeByRank(long first, long last, bool isReverse = false)
     {
         first = Math.Max(first < 0 ? first + Count : first, 0);
@@ -114,8 +129,11 @@ internal sealed class RedisSortedSet : IScoredSet
         Collection.PutRow(LexBound(member, isAfter: false), row.AsMemory(1, Score.Bytes));
         Collection.PutRow(row, default);
         Head.Count++;
-        Head.ScoreLowerBound = Head.ScoreLowerBound.IsEmpty || row.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0 ? StartOf(row) : Head.ScoreLowerBound;
-        Head.ScoreUpperBound = row.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) >= 0 ? EndOf(row) : Head.ScoreUpperBound;
+        Head.ScoreLowerBound = Head.ScoreLowerBound.IsEmpty
+            || row.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0 ? StartOf(row) : Head.ScoreLowerBound;
+        Head.ScoreUpperBound = row.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) >= 0
+            ? EndOf(row)
+            : Head.ScoreUpperBound;
     }
 
     /// <summary>Takes out a member.</summary>
@@ -150,13 +168,16 @@ internal sealed class RedisSortedSet : IScoredSet
             Head.ScoreUpperBound = EndOf(RowOf(highest.Member.Span, highest.Score));
         }
 
-        (_isLowestGone, _isHighestGone) = (false, false);
+        _isLowestGone = false;
+        _isHighestGone = false;
     }
 
-    private static byte[] RowOf(ReadOnlySpan<byte> member, double score) => [.. ScoreBound(score, isAfter: false), .. member];
+    private static byte[] RowOf(ReadOnlySpan<byte> member, double score) =>
+        [.. ScoreBound(score, isAfter: false), .. member];
 
     // A name that is not behind a row, and one that is.
-    private static ByteString StartOf(ReadOnlySpan<byte> row) => ByteString.CopyFrom(row[..Math.Min(row.Length, EndBytesMax)]);
+    private static ByteString StartOf(ReadOnlySpan<byte> row) =>
+        ByteString.CopyFrom(row[..Math.Min(row.Length, EndBytesMax)]);
 
     private static ByteString EndOf(ReadOnlySpan<byte> row) =>
         ByteString.CopyFrom(row.Length <= EndBytesMax ? [.. row, 0] : ElementRow.GetUpperBound(row[..EndBytesMax]));

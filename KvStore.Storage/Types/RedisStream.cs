@@ -3,7 +3,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A stream in a transaction: entries in the order of their ids, and beside them the rows of its groups (<see cref="ConsumerGroup"/>).
+/// A stream in a transaction: entries in the order of their ids, and beside them the rows of its groups
+/// (<see cref="ConsumerGroup"/>).
 /// </summary>
 internal sealed class RedisStream(StoredCollection rows)
 {
@@ -44,7 +45,9 @@ internal sealed class RedisStream(StoredCollection rows)
     public static RedisStream FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.Stream));
 
-    /// <summary>The entries from one id up to another, read as they are asked for. None is null, as deleted ones are elsewhere.</summary>
+    /// <summary>
+    /// The entries from one id up to another, read as they are asked for. None is null, as deleted ones are elsewhere.
+    /// </summary>
     public IEnumerable<(StreamId Id, StreamEntry? Entry)> Entries(
         StreamId from, StreamId to, bool isReverse = false, long count = long.MaxValue)
     {
@@ -57,7 +60,9 @@ internal sealed class RedisStream(StoredCollection rows)
     public IEnumerable<(StreamId Id, StreamEntry? Entry)> Entries(bool isReverse = false, long count = long.MaxValue) =>
         Entries(StreamId.Min, StreamId.Max, isReverse, count);
 
-    /// <summary>How many entries the stream had up to an id, deleted ones too; null where deletions have left no way to tell.</summary>
+    /// <summary>
+    /// How many entries the stream had up to an id, deleted ones too; null where deletions have left no way to tell.
+    /// </summary>
     public long? CountUpTo(StreamId id)
     {
         var first = Entries(count: 1).Select(entry => entry.Id).FirstOrDefault(StreamId.Max);

@@ -41,7 +41,8 @@ internal static class Score
     /// <summary>Reads a number, or an infinity.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out double score)
     {
-        const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+        const NumberStyles Style =
+            NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
         var size = text is [(byte)'+' or (byte)'-', ..] ? text[1..] : text;
         if (Ascii.EqualsIgnoreCase(size, "inf"u8) || Ascii.EqualsIgnoreCase(size, "infinity"u8))
         {

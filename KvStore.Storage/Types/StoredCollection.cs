@@ -3,8 +3,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A hash, list, set, sorted set or stream in a transaction. What stands under its key tells of it, and each element is a row of its
-/// own: so a change costs what it changes. What stands under the key is written once the command is done.
+/// A hash, list, set, sorted set or stream in a transaction. What stands under its key tells of it, and each element is
+/// a row of its own: so a change costs what it changes. What stands under the key is written once the command is done.
 /// </summary>
 internal sealed class StoredCollection(
     Transaction txn, ReadOnlyMemory<byte> key, DataType type, CollectionMetadata metadata, long expiresAtMs = 0)
@@ -27,7 +27,8 @@ internal sealed class StoredCollection(
     /// <exception cref="WrongTypeException">It holds another kind of value.</exception>
     public static StoredCollection? Find(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         txn.Read(key.Span, type) is { Value: { } metadata } found
-            ? new StoredCollection(txn, key, type, CollectionMetadata.Parser.ParseFrom(metadata.Span), found.ExpiresAtMs)
+            ? new StoredCollection(
+                txn, key, type, CollectionMetadata.Parser.ParseFrom(metadata.Span), found.ExpiresAtMs)
             : null;
 
     /// <summary>Finds it, or begins one, which is there once it has an element.</summary>
@@ -37,10 +38,12 @@ internal sealed class StoredCollection(
 
     /// <summary>Begins an empty one, in place of what the key holds.</summary>
     /// <param name="expiresAtMs">When it ends; 0 for never.</param>
-    public static StoredCollection Create(Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0)
+    public static StoredCollection Create(
+        Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0)
     {
         txn.DeleteElements(key.Span);
-        return new StoredCollection(txn, key, type, new CollectionMetadata { Id = txn.CreateCollectionId() }, expiresAtMs);
+        return new StoredCollection(
+            txn, key, type, new CollectionMetadata { Id = txn.CreateCollectionId() }, expiresAtMs);
     }
 
     /// <summary>Copies the elements of a value, if it has any.</summary>
@@ -67,7 +70,11 @@ internal sealed class StoredCollection(
             var copyId = txn.CreateCollectionId();
             foreach (var row in from.Read(ElementRow.GetRange(id.Span), long.MaxValue))
             {
-                txn.PutRow(ElementRow.CreateKey(copyId.Span, ElementRow.GetElement(row.Key).Span), row.Value, DataType.String, row.ExpiresAtMs);
+                txn.PutRow(
+                    ElementRow.CreateKey(copyId.Span, ElementRow.GetElement(row.Key).Span),
+                    row.Value,
+                    DataType.String,
+                    row.ExpiresAtMs);
             }
 
             return copyId;
@@ -129,11 +136,14 @@ internal sealed class StoredCollection(
         }
     }
 
-    /// <summary>Takes out all elements of one that was found. What is put into it then is logged alone, however many those were.</summary>
+    /// <summary>
+    /// Takes out all elements of one that was found. What is put into it then is logged alone, however many those were.
+    /// </summary>
     public void Clear()
     {
         txn.DeleteElements(key.Span);
-        (metadata.Id, metadata.Count) = (txn.CreateCollectionId(), 0);
+        metadata.Id = txn.CreateCollectionId();
+        metadata.Count = 0;
         MarkModified();
     }
 
@@ -146,23 +156,29 @@ internal sealed class StoredCollection(
 
     /// <summary>The same with their ends.</summary>
     /// <inheritdoc cref="Elements"/>
-    public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> prefix = default, ReadOnlyMemory<byte>? from = null, bool isReverse = false)
+    public IEnumerable<StateRow> Rows(
+        ReadOnlyMemory<byte> prefix = default, ReadOnlyMemory<byte>? from = null, bool isReverse = false)
     {
         var range = ElementRow.GetRange(metadata.Id.Span, prefix.Span) with { IsReverse = isReverse };
         if (from is { } first)
         {
             // The least key behind another one has a zero more.
-            range = isReverse ? range with { End = (byte[])[.. RowOf(first.Span), 0] } : range with { Start = RowOf(first.Span) };
+            range = isReverse
+                ? range with { End = (byte[])[.. RowOf(first.Span), 0] }
+                : range with { Start = RowOf(first.Span) };
         }
 
         return Read(range, long.MaxValue).Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > txn.NowMs);
     }
 
     /// <summary>The same, from one name on and before another.</summary>
-    /// <param name="count">How many at most. No more are looked for, since many that are deleted may stand behind them.</param>
+    /// <param name="count">
+    /// How many at most. No more are looked for, since many that are deleted may stand behind them.
+    /// </param>
     public IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Between(
         ReadOnlySpan<byte> from, ReadOnlySpan<byte> end, bool isReverse = false, long count = long.MaxValue) =>
-        Read(new RowRange(RowOf(from), RowOf(end), isReverse), count).Select(static row => (ElementRow.GetElement(row.Key), row.Value));
+        Read(new RowRange(RowOf(from), RowOf(end), isReverse), count)
+            .Select(static row => (ElementRow.GetElement(row.Key), row.Value));
 
     /// <summary>Writes what stands under the key now. An empty collection is none, unless it is a stream.</summary>
     public void Flush()

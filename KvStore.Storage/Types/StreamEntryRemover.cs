@@ -16,7 +16,9 @@ internal enum StreamDeletePolicy
 /// <summary>Deletes entries of a stream, with a look at its groups.</summary>
 internal sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy policy)
 {
-    private readonly List<ConsumerGroup> _groups = policy == StreamDeletePolicy.KeepReferences ? [] : [.. ConsumerGroup.GetAll(stream)];
+    private readonly List<ConsumerGroup> _groups = policy == StreamDeletePolicy.KeepReferences
+        ? []
+        : [.. ConsumerGroup.GetAll(stream)];
 
     /// <summary>Whether somebody needs the entry, and so it stays.</summary>
     public bool IsStillReferenced(StreamId id) => policy == StreamDeletePolicy.AcknowledgedOnly

@@ -1,6 +1,8 @@
 namespace KvStore.Storage.Types;
 
-/// <summary>What an entry of a stream is called: a time in milliseconds since 1970, and a number within that millisecond.</summary>
+/// <summary>
+/// What an entry of a stream is called: a time in milliseconds since 1970, and a number within that millisecond.
+/// </summary>
 /// <param name="Value">Both in one number: greater ones come later.</param>
 internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
 {
@@ -30,14 +32,16 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public static bool operator >=(StreamId a, StreamId b) => a.Value >= b.Value;
 
     /// <summary>From 16 bytes, or from none for the least.</summary>
-    public static StreamId Read(ReadOnlySpan<byte> bytes) => bytes.IsEmpty ? Min : new(BinaryPrimitives.ReadUInt128BigEndian(bytes));
+    public static StreamId Read(ReadOnlySpan<byte> bytes) =>
+        bytes.IsEmpty ? Min : new(BinaryPrimitives.ReadUInt128BigEndian(bytes));
 
     /// <summary>Reads it as clients write it.</summary>
     /// <param name="sequence">What it has when only the time is given.</param>
     public static StreamId? Parse(ReadOnlySpan<byte> text, ulong sequence = 0)
     {
         var dash = text.IndexOf((byte)'-');
-        return TryParse(dash < 0 ? text : text[..dash], out var ms) && (dash < 0 || TryParse(text[(dash + 1)..], out sequence))
+        return TryParse(dash < 0 ? text : text[..dash], out var ms)
+                && (dash < 0 || TryParse(text[(dash + 1)..], out sequence))
             ? new StreamId(ms, sequence) : null;
 
         static bool TryParse(ReadOnlySpan<byte> text, out ulong sequence) =>

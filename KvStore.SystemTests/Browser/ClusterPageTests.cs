@@ -9,7 +9,9 @@ using static Microsoft.Playwright.Assertions;
 
 namespace KvStore.SystemTests.Browser;
 
-/// <summary>The page in a browser, with real nodes. Skipped unless <c>KVSTORE_CHROMIUM</c> says where Chromium is.</summary>
+/// <summary>
+/// The page in a browser, with real nodes. Skipped unless <c>KVSTORE_CHROMIUM</c> says where Chromium is.
+/// </summary>
 public sealed class ClusterPageTests : IAsyncLifetime
 {
     // Nothing leaves the machine, and it runs as root in a container too.
@@ -78,7 +80,8 @@ public sealed class ClusterPageTests : IAsyncLifetime
         var page = await OpenAsync();
         await Slider(page, "Write quorum").PressAsync("ArrowRight");
         await Slider(page, "Simulated lag, at least").PressAsync("ArrowRight");
-        await _web!.ShowsAsync("both settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 10, MaxDelayMs: 10 });
+        await _web!.ShowsAsync(
+            "both settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 10, MaxDelayMs: 10 });
 
         await Button(page, "Cut the leader off for 20 s").ClickAsync();
         await Expect(Card(page, "leader")).ToHaveAttributeAsync("data-state", "leads alone");
@@ -90,25 +93,30 @@ public sealed class ClusterPageTests : IAsyncLifetime
     [Fact]
     public async Task Everybody_can_read_it_in_the_dark_and_on_a_phone()
     {
-        await _web!.Part<NodeClient>().WriteAsync(_cluster.Leader.Address, "k", "v", NodeClient.TraceParent(isSampled: false), default);
-        foreach (var (width, colours) in new[] { (1280, ColorScheme.Light), (1280, ColorScheme.Dark), (390, ColorScheme.Light) })
+        await _web!.Part<NodeClient>()
+            .WriteAsync(_cluster.Leader.Address, "k", "v", NodeClient.TraceParent(isSampled: false), default);
+        foreach (var (width, colours) in
+            new[] { (1280, ColorScheme.Light), (1280, ColorScheme.Dark), (390, ColorScheme.Light) })
         {
             var page = await OpenAsync(width, colours);
             await Expect(page.Locator(".timeline .quorum")).ToBeVisibleAsync();
 
             Assert.Equal(width, await page.EvaluateAsync<int>("document.documentElement.scrollWidth"));
             var faults = (await page.RunAxe()).Violations;
-            Assert.Empty(faults.Select(fault => $"{fault.Help}: {string.Join(' ', fault.Nodes.Select(node => node.Html))}"));
+            Assert.Empty(
+                faults.Select(fault => $"{fault.Help}: {string.Join(' ', fault.Nodes.Select(node => node.Html))}"));
         }
 
         Assert.Empty(_troubles);
     }
 
-    private static ILocator Button(IPage page, string name) => page.GetByRole(AriaRole.Button, new() { Name = name, Exact = true });
+    private static ILocator Button(IPage page, string name) =>
+        page.GetByRole(AriaRole.Button, new() { Name = name, Exact = true });
 
     private static ILocator Slider(IPage page, string name) => page.GetByRole(AriaRole.Slider, new() { Name = name });
 
-    private static ILocator Card(IPage page, string node) => page.GetByRole(AriaRole.Article, new() { Name = node, Exact = true });
+    private static ILocator Card(IPage page, string node) =>
+        page.GetByRole(AriaRole.Article, new() { Name = node, Exact = true });
 
     private async Task<IPage> OpenAsync(int width = 1280, ColorScheme colours = ColorScheme.Light)
     {
@@ -120,7 +128,9 @@ public sealed class ClusterPageTests : IAsyncLifetime
         page.PageError += (_, error) => _troubles.Enqueue(error);
         page.Console += (_, message) => Note(message.Type is "error" or "warning", message.Text);
         page.Request += (_, request) =>
-            Note(!request.Url.StartsWith(_web!.Address.AbsoluteUri, StringComparison.Ordinal), $"elsewhere: {request.Url}");
+            Note(
+                !request.Url.StartsWith(_web!.Address.AbsoluteUri, StringComparison.Ordinal),
+                $"elsewhere: {request.Url}");
         await page.GotoAsync($"{_web!.Address}login?t={RunningWeb.Token}");
         await Expect(page.Locator("main[data-live]")).ToBeVisibleAsync(); // From here on it answers to clicks.
         return page;

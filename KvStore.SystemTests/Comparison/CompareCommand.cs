@@ -8,7 +8,8 @@ internal static class CompareCommand
     /// <returns>0 when they gave the same replies.</returns>
     public static async Task<int> RunAsync(string[] args)
     {
-        var (minutes, first) = (1.0, Random.Shared.Next(1 << 30));
+        var minutes = 1.0;
+        var first = Random.Shared.Next(1 << 30);
         if (args.Length > 2 || (args.Length > 0 && !double.TryParse(args[0], CultureInfo.InvariantCulture, out minutes))
             || (args.Length > 1 && !int.TryParse(args[1], CultureInfo.InvariantCulture, out first)))
         {
@@ -24,7 +25,10 @@ internal static class CompareCommand
 
         await using var server = await RedisServer.StartAsync(program);
         using var comparison = new ServerComparison(server.Port);
-        var (watch, seed, differences, toldAt) = (Stopwatch.StartNew(), first, 0, 0.0);
+        var watch = Stopwatch.StartNew();
+        var seed = first;
+        var differences = 0;
+        var toldAt = 0.0;
         for (; watch.Elapsed.TotalMinutes < minutes; seed++)
         {
             if (comparison.Compare(seed) is { } difference)

@@ -20,8 +20,12 @@ public sealed class MigrationTests(FlushableCluster cluster)
         ("set2", "for i = 1, 600 do redis.call('SADD', KEYS[1], i * 5000000) end", "SORT set2"),
         ("set3", "for i = 1, 600 do redis.call('SADD', KEYS[1], 'member ' .. i) end", "SORT set3 ALPHA"),
         ("hash", "redis.call('HSET', KEYS[1], 'a', '', 'b', 5000)", "HMGET hash a b c"),
-        ("hash2", "for i = 1, 600 do redis.call('HSET', KEYS[1], i, string.rep('x', i % 99)) end", "HMGET hash2 1 98 600"),
-        ("scores", "redis.call('ZADD', KEYS[1], 1, 'a', '-inf', 'b', 'inf', 'c', 0.125, 'd', 1e100, 'e')", "ZRANGE scores 0 -1 WITHSCORES"),
+        ("hash2",
+            "for i = 1, 600 do redis.call('HSET', KEYS[1], i, string.rep('x', i % 99)) end",
+            "HMGET hash2 1 98 600"),
+        ("scores",
+            "redis.call('ZADD', KEYS[1], 1, 'a', '-inf', 'b', 'inf', 'c', 0.125, 'd', 1e100, 'e')",
+            "ZRANGE scores 0 -1 WITHSCORES"),
         ("scores2", "for i = 1, 600 do redis.call('ZADD', KEYS[1], i / 8, i) end", "ZRANGE scores2 0 -1 WITHSCORES"),
         ("stream", """
             for i = 1, 150 do redis.call('XADD', KEYS[1], i .. '-' .. 150 - i, 'a', i, 'b', string.rep('x', i)) end
@@ -34,7 +38,10 @@ public sealed class MigrationTests(FlushableCluster cluster)
     ];
 
     public static TheoryData<string> Servers =>
-        [.. new[] { RedisServer.Installed, RedisServer.Newest, RedisServer.Valkey }.OfType<string>().DefaultIfEmpty("")];
+        [
+            .. new[] { RedisServer.Installed, RedisServer.Newest, RedisServer.Valkey }.OfType<string>()
+                .DefaultIfEmpty("")
+        ];
 
     [Theory]
     [MemberData(nameof(Servers))]
@@ -73,7 +80,8 @@ public sealed class MigrationTests(FlushableCluster cluster)
         }
 
         // What has come goes on there as if it had never left.
-        string[] writes = ["PFADD estimate 10", "PFADD estimate2 20000", "XADD stream 900-1 a 1 b 2", "XADD stream 900-2 c 3"];
+        string[] writes =
+            ["PFADD estimate 10", "PFADD estimate2 20000", "XADD stream 900-1 a 1 b 2", "XADD stream 900-2 c 3"];
         foreach (var write in writes)
         {
             Assert.Equal(await here.ExecuteAsync(write), await there.ExecuteAsync(write));

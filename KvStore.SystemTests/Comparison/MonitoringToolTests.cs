@@ -47,7 +47,9 @@ public sealed class MonitoringToolTests(FlushableCluster cluster)
         await client.ExecuteAsync("MSET small 1 large 1234567890");
 
         var found = await ChildProcess.RunAsync(
-            RedisServer.FindTool("valkey-cli")!, ["-p", $"{cluster.GetRedisPort("leader")}", "--bigkeys"], TimeSpan.FromMinutes(1));
+            RedisServer.FindTool("valkey-cli")!,
+            ["-p", $"{cluster.GetRedisPort("leader")}", "--bigkeys"],
+            TimeSpan.FromMinutes(1));
 
         Assert.Contains("found '\"large\"' has 10 bytes", found.EnsureSuccess().Output, StringComparison.Ordinal);
     }

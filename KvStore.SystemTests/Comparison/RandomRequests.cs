@@ -4,8 +4,8 @@ using KvStore.Node.Redis.Metadata;
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>
-/// Makes requests at random: of all commands on keys that both the store and a Redis server have, in the syntax that the server tells of
-/// them.
+/// Makes requests at random: of all commands on keys that both the store and a Redis server have, in the syntax that
+/// the server tells of them.
 /// </summary>
 /// <param name="docs">Its reply to <c>COMMAND DOCS</c>.</param>
 /// <param name="functions">What scripts can call there.</param>
@@ -18,8 +18,10 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
 
     private readonly ILookup<string, RequestSyntax> _syntaxes = docs.Items.Chunk(2)
         .Where(static command => Command.Find(Encoding.ASCII.GetBytes(command[0].Text!)) is DataCommand)
-        .SelectMany(static command => command[1]["subcommands"]?.Items.Chunk(2) ?? [command], static (command, part) => new RequestSyntax(
-            command[1]["group"]!.Text!, part[0].Text!.ToUpperInvariant(), part[1]["arguments"]?.Items ?? []))
+        .SelectMany(
+            static command => command[1]["subcommands"]?.Items.Chunk(2) ?? [command],
+            static (command, part) => new RequestSyntax(
+                command[1]["group"]!.Text!, part[0].Text!.ToUpperInvariant(), part[1]["arguments"]?.Items ?? []))
         .Where(static syntax => !KnownDifferences.Commands.Contains(syntax.Name))
         .ToLookup(static syntax => syntax.Group);
 
@@ -29,9 +31,12 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
         var random = new Random(seed);
         // A few kinds of values at once: with all of them, most commands would find one that is not theirs.
         string[] groups = ["generic", .. random.GetItems(Groups, random.Next(1, 4))];
-        string[][] first = [["ZADD", RequestSyntax.SameScores, "0", "", "0", "a", "0", "b", "0", "ba", "0", "c", "0", "é"]];
+        string[][] first =
+            [["ZADD", RequestSyntax.SameScores, "0", "", "0", "a", "0", "b", "0", "ba", "0", "c", "0", "é"]];
         return [first, .. Enumerable.Range(0, count).Select(_ =>
-            Enumerable.Range(0, random.Next(10) == 0 ? random.Next(2, 5) : 1).Select(_ => MakeOne(random, groups)).ToArray())];
+            Enumerable.Range(0, random.Next(10) == 0 ? random.Next(2, 5) : 1)
+                .Select(_ => MakeOne(random, groups))
+                .ToArray())];
     }
 
     private string[] MakeOne(Random random, string[] groups)

@@ -1,6 +1,8 @@
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>Small scripts: a command that a client sends too, and expressions made of everything that Lua has there.</summary>
+/// <summary>
+/// Small scripts: a command that a client sends too, and expressions made of everything that Lua has there.
+/// </summary>
 internal static class RandomScripts
 {
     /// <summary>Names all that scripts can call.</summary>
@@ -46,10 +48,51 @@ internal static class RandomScripts
 
     private static readonly string[] Values =
     [
-        "nil", "true", "false", "0", "1", "2", "3", "-1", "0.1", "3.7", "-3.7", "100", "255", "256", "1e15", "2^53", "-2^31", "2^32",
-        "1/0", "-1/0", "0/0", "''", "'a'", "'abc'", "'10'", "'0x1F'", "' 5 '", "'1e2'", "'%d'", "'%5.2f'", "'%s'", "'%q'", "'%x'", "'%g'",
+        "nil",
+        "true",
+        "false",
+        "0",
+        "1",
+        "2",
+        "3",
+        "-1",
+        "0.1",
+        "3.7",
+        "-3.7",
+        "100",
+        "255",
+        "256",
+        "1e15",
+        "2^53",
+        "-2^31",
+        "2^32",
+        "1/0",
+        "-1/0",
+        "0/0",
+        "''",
+        "'a'",
+        "'abc'",
+        "'10'",
+        "'0x1F'",
+        "' 5 '",
+        "'1e2'",
+        "'%d'",
+        "'%5.2f'",
+        "'%s'",
+        "'%q'",
+        "'%x'",
+        "'%g'",
         "'%-5d|'", "'%a+'", "'(b)(.)'", "'.'", "'[a-c]*'", "'^a'", "'%1'", "'\\1\\255é'", "'a,b,c'", "'[1,2.5,null]'",
-        "'{\"a\":{\"b\":[]}}'", "'>I2'", "'bB'", "'<i4s'", "'\\1\\2\\3\\4\\5'", "{}", "{1,2,3}", "{1,nil,3}", "{a=1}", "{3,1,2}",
+        "'{\"a\":{\"b\":[]}}'",
+        "'>I2'",
+        "'bB'",
+        "'<i4s'",
+        "'\\1\\2\\3\\4\\5'",
+        "{}",
+        "{1,2,3}",
+        "{1,nil,3}",
+        "{a=1}",
+        "{3,1,2}",
         "{'b','a'}", "{1,{2,'x'}}", "{ok='fine'}", "{err='bad'}", "{double=1.5}", "{[5]=1}", "cjson.null",
         "function(a, b) return a end", "function(a, b) return a > b end",
     ];
@@ -59,8 +102,11 @@ internal static class RandomScripts
     /// <summary>Makes a script that returns an expression, or shows what it is.</summary>
     public static string Make(Random random, string[] functions)
     {
-        var expression = Express(depth: 3).Replace("(-0)", "0", StringComparison.Ordinal); // Where Lua has met -0, it takes 0 for that too.
-        return random.Next(3) == 0 ? $"return {expression}" : Show.Replace("EXPRESSION", expression, StringComparison.Ordinal);
+        // Where Lua has met -0, it takes 0 for that too.
+        var expression = Express(depth: 3).Replace("(-0)", "0", StringComparison.Ordinal);
+        return random.Next(3) == 0
+            ? $"return {expression}"
+            : Show.Replace("EXPRESSION", expression, StringComparison.Ordinal);
 
         string Express(int depth) => (depth == 0 ? 0 : random.Next(6)) switch
         {

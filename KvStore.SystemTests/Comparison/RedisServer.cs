@@ -3,17 +3,25 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>A real Redis or Valkey, without persistence, for a test that holds the store against it. It ends with the test.</summary>
+/// <summary>
+/// A real Redis or Valkey, without persistence, for a test that holds the store against it. It ends with the test.
+/// </summary>
 internal sealed class RedisServer : IAsyncDisposable
 {
     private readonly Process _process;
 
-    private RedisServer(Process process, int port) => (_process, Port) = (process, port);
+    private RedisServer(Process process, int port)
+    {
+        _process = process;
+        Port = port;
+    }
 
     /// <summary>The program that the system has installed; null when there is none.</summary>
     public static string? Installed { get; } = In(Environment.GetEnvironmentVariable("PATH"), "redis-server");
 
-    /// <summary>The newest Redis that the tests know, of the folders in <c>KVSTORE_PEERS</c>; null when there is none.</summary>
+    /// <summary>
+    /// The newest Redis that the tests know, of the folders in <c>KVSTORE_PEERS</c>; null when there is none.
+    /// </summary>
     public static string? Newest { get; } = In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), "redis-server");
 
     /// <summary>The newest Valkey, from the same folders.</summary>
@@ -23,7 +31,8 @@ internal sealed class RedisServer : IAsyncDisposable
 
     /// <summary>Another program for Redis, from these folders or the system; null when there is none.</summary>
     public static string? FindTool(string name) =>
-        In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), name) ?? In(Environment.GetEnvironmentVariable("PATH"), name);
+        In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), name)
+        ?? In(Environment.GetEnvironmentVariable("PATH"), name);
 
     /// <summary>Starts a server on a free port, and waits until it answers.</summary>
     /// <param name="program">One of those above.</param>
@@ -32,7 +41,9 @@ internal sealed class RedisServer : IAsyncDisposable
     {
         var port = FreePort.Next();
         var server = new RedisServer(
-            Process.Start(program, ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options]), port);
+            Process.Start(
+                program,
+                ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options]), port);
         await Eventually.IsTrueAsync($"{program} listens", async () =>
         {
             try
@@ -56,5 +67,8 @@ internal sealed class RedisServer : IAsyncDisposable
     }
 
     private static string? In(string? folders, string program) =>
-        (folders ?? "").Split(Path.PathSeparator).Select(folder => Path.Combine(folder, program)).FirstOrDefault(File.Exists);
+        (folders ?? "")
+            .Split(Path.PathSeparator)
+            .Select(folder => Path.Combine(folder, program))
+            .FirstOrDefault(File.Exists);
 }

@@ -6,7 +6,8 @@ namespace KvStore.SystemTests.Comparison;
 
 /// <summary>Redis' benchmark and its Python client. <c>.ci/run</c> installs them.</summary>
 [Collection(IntegrationTests.Name)]
-public sealed partial class RedisToolTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+public sealed partial class RedisToolTests(ClusterFixture fixture, ITestOutputHelper output)
+    : ClusterTest(fixture, output)
 {
     private const string Python = "/usr/bin/python3"; // Debian's, to which the package python3-redis belongs.
 
@@ -27,7 +28,9 @@ public sealed partial class RedisToolTests(ClusterFixture fixture, ITestOutputHe
     {
         var page = await File.ReadAllTextAsync(Repository.GetPath("docs", "commands.md"));
         var ports = string.Join(", ", Cluster.Nodes.Reverse().Select(node => Cluster.GetRedisAddress(node).Port));
-        var program = Example().Match(page).Groups["code"].Value.Replace("range(6380, 6386)", $"[{ports}]", StringComparison.Ordinal);
+        var program = Example()
+            .Match(page)
+            .Groups["code"].Value.Replace("range(6380, 6386)", $"[{ports}]", StringComparison.Ordinal);
 
         var printed = await ChildProcess.RunAsync(
             Python, ["-c", $"{program}\nprint(client.set('from', 'Python'))"], Cluster.Deadline);

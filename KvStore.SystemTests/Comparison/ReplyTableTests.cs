@@ -48,15 +48,34 @@ public sealed class ReplyTableTests
     {
         string[] special =
         [
-            "set 1 2 get", "bitfield 1 get u8 0", "bitfield 1 set u8 0 1", "sort 1 store 2", "sort 1 by store get store store 2",
-            "georadius 1 0 0 1 m store 2", "georadiusbymember 1 a 1 m count 1 storedist 2", "xread count 1 streams 1 2 0 0",
-            "xreadgroup group streams c streams 1 >", "eval x 2 1 2", "eval_ro x 0 1", "fcall x 1 1", "zunionstore 2 1 1",
-            "lmpop 2 1 2 left", "msetex 1 1 2", "mset 1 1 2 2", "pfmerge 1 2", "copy 1 2", "bitop and 1 2", "publish 2 1", "subscribe 1 2",
+            "set 1 2 get",
+            "bitfield 1 get u8 0",
+            "bitfield 1 set u8 0 1",
+            "sort 1 store 2",
+            "sort 1 by store get store store 2",
+            "georadius 1 0 0 1 m store 2",
+            "georadiusbymember 1 a 1 m count 1 storedist 2",
+            "xread count 1 streams 1 2 0 0",
+            "xreadgroup group streams c streams 1 >",
+            "eval x 2 1 2",
+            "eval_ro x 0 1",
+            "fcall x 1 1",
+            "zunionstore 2 1 1",
+            "lmpop 2 1 2 left",
+            "msetex 1 1 2",
+            "mset 1 1 2 2",
+            "pfmerge 1 2",
+            "copy 1 2",
+            "bitop and 1 2",
+            "publish 2 1",
+            "subscribe 1 2",
             "psubscribe 1",
         ];
         string[] own = ["sentinel", "post", "host:"];
         var commands = Command.All.Where(command => !own.Contains(command.Name)).SelectMany(command =>
-            command.Subcommands is [] ? [command.Name] : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
+            command.Subcommands is []
+                ? [command.Name]
+                : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
         string[] rules =
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
@@ -72,16 +91,21 @@ public sealed class ReplyTableTests
             Assert.Equal("+OK", await redis.ExecuteAsync($"ACL SETUSER ana reset {rule}"));
             foreach (var request in commands.Concat(special))
             {
-                var (asked, reply) = (request, await redis.ExecuteAsync($"ACL DRYRUN ana {request}"));
+                var asked = request;
+                var reply = await redis.ExecuteAsync($"ACL DRYRUN ana {request}");
                 while (reply.StartsWith("-ERR wrong number", StringComparison.Ordinal))
                 {
                     reply = await redis.ExecuteAsync($"ACL DRYRUN ana {asked += " 1"}");
                 }
 
-                var words = asked.Split(' ').Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word)).ToArray();
+                var words = asked
+                    .Split(' ')
+                    .Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word))
+                    .ToArray();
                 var denial = user.Check(Command.Find(words[0].Span)!, Arguments.Create(words))?.Describe(user);
                 Assert.Equal(
-                    $"{rule}: {asked}: {reply}", $"{rule}: {asked}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
+                    $"{rule}: {asked}: {reply}",
+                    $"{rule}: {asked}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
             }
         }
     }

@@ -8,14 +8,17 @@ namespace KvStore.SystemTests.Comparison;
 /// <param name="Arguments">As <c>COMMAND DOCS</c> has them.</param>
 internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<ServerReply> Arguments)
 {
-    /// <summary>A sorted set whose members have one score. Only of such a one is it said what a range of names finds.</summary>
+    /// <summary>
+    /// A sorted set whose members have one score. Only of such a one is it said what a range of names finds.
+    /// </summary>
     public const string SameScores = "same";
 
     private static readonly string[] Integers = ["0", "1", "2", "3", "5", "10", "100", "-1", "-2", "-3", "-100"];
 
     private static readonly string[] Fractions =
     [
-        "0", "1", "2", "-1", ".1", "0.2", "0.3", "1.5", "-2.25", "3.", "1e3", "1e-7", "100000000000000000000", "3.14159265358979", "inf",
+        "0", "1", "2", "-1", ".1", "0.2", "0.3", "1.5", "-2.25", "3.", "1e3", "1e-7", "100000000000000000000",
+        "3.14159265358979", "inf",
         "-inf", "+inf", "1.7976931348623157e308", "5e-324", "0.30000000000000004",
     ];
 
@@ -35,14 +38,27 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
 
     private static readonly string[] Ids =
     [
-        "0", "0-0", "1", "1-1", "1-2", "2-0", "2-1", "3-5", "7-7", "9", "100-1", "0-1", "18446744073709551615-18446744073709551615",
+        "0",
+        "0-0",
+        "1",
+        "1-1",
+        "1-2",
+        "2-0",
+        "2-1",
+        "3-5",
+        "7-7",
+        "9",
+        "100-1",
+        "0-1",
+        "18446744073709551615-18446744073709551615",
     ];
 
     /// <summary>Makes a request; few of them are wrong.</summary>
     public string[] Write(Random random)
     {
         var words = Name.Split('|').ToList();
-        var (first, count) = (words.Count, random.Next(1, 4)); // Of all that is repeated: so many keys have as many weights.
+        var first = words.Count;
+        var count = random.Next(1, 4); // Of all that is repeated: so many keys have as many weights.
         foreach (var argument in Arguments)
         {
             Write(argument);
@@ -88,7 +104,10 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
                         parts.ToList().ForEach(Write);
                         break;
                     case var type:
-                        words.Add(type != "key" && random.Next(100) == 0 ? Pick(Edges) : ValueOf(type!, argument["name"]!.Text!));
+                        words.Add(
+                            type != "key" && random.Next(100) == 0
+                                ? Pick(Edges)
+                                : ValueOf(type!, argument["name"]!.Text!));
                         break;
                 }
             }
@@ -96,7 +115,8 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
 
         string ValueOf(string type, string name) => (type, name) switch
         {
-            ("key", _) => Group == "hyperloglog" ? Pick("p", "q") : Pick("a", "b", "c", "d"), // Those have a form of their own.
+            // Those have a form of their own.
+            ("key", _) => Group == "hyperloglog" ? Pick("p", "q") : Pick("a", "b", "c", "d"),
             (_, "numkeys" or "numfields" or "numids") => count.ToString(CultureInfo.InvariantCulture),
             (_, "timeout") => "0.01",
             // Whole hundreds of seconds, so that the time that a test takes does not matter.
@@ -107,8 +127,11 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
             ("pattern", _) => Pick("*", "a", "#", "a*", "*->a", "w_*", "[a-c]", "?", "\\*", "[^a]*"),
             (_, "cursor") => "0",
             (_, "lowerbound" or "upperbound") => Pick(Integers),
-            (_, "ifdeq-digest" or "ifdne-digest") => Convert.ToHexStringLower(XxHash3.Hash(Encoding.UTF8.GetBytes(Pick(Texts)))),
-            (_, "count") when Name.EndsWith("SCAN", StringComparison.Ordinal) || Name == "SPOP" || Name.Contains("RAND") => "1000",
+            (_, "ifdeq-digest" or "ifdne-digest") =>
+                Convert.ToHexStringLower(XxHash3.Hash(Encoding.UTF8.GetBytes(Pick(Texts)))),
+            (_, "count")
+                when Name.EndsWith("SCAN", StringComparison.Ordinal) || Name == "SPOP" || Name.Contains("RAND") =>
+                "1000",
             (_, "encoding") => Pick("u8", "i8", "u1", "i64", "u63", "i5", "u16", "u64", "i65"),
             (_, "offset") when Group == "bitmap" => Pick("0", "1", "7", "8", "100", "#0", "#1", "#3"),
             (_, "bit") => Pick("0", "1"),
@@ -119,12 +142,18 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
             (_, "longitude") => Pick("13.361389", "15.087269", "0", "2.5", "-7.125", "100"),
             (_, "latitude") => Pick("38.115556", "37.502669", "-85.05112878", "85", "0", "2.5"),
             (_, "radius" or "width" or "height") => Pick("0", "1", "100", "200.5", "1000", "20000000", "-1"),
-            (_, "min" or "max" or "start" or "stop" or "end") when Group == "sorted-set" && !Name.Contains("RANK") => Pick(
-                [.. Name.EndsWith("LEX", StringComparison.Ordinal) || random.Next(3) == 0 ? ["-", "+", "[a", "(a", "(b", "[c", "["]
-                    : random.Next(2) == 0 ? Integers : [.. Fractions, "(1", "(0.2", "(inf"]]),
-            (_, "threshold" or "start" or "end" or "id" or "lastid" or "last-id" or "max-deleted-id") when Group == "stream" =>
+            (_, "min" or "max" or "start" or "stop" or "end") when Group == "sorted-set" && !Name.Contains("RANK") =>
+                Pick(
+                    [
+                        .. Name.EndsWith("LEX", StringComparison.Ordinal) || random.Next(3) == 0
+                                ? ["-", "+", "[a", "(a", "(b", "[c", "["]
+                            : random.Next(2) == 0 ? Integers : [.. Fractions, "(1", "(0.2", "(inf"]
+                    ]),
+            (_, "threshold" or "start" or "end" or "id" or "lastid" or "last-id" or "max-deleted-id")
+                when Group == "stream" =>
                 random.Next(5) == 0 ? Pick("-", "+", "$", ">", "(1-1", "(2", "3-*", "7-*") : Pick(Ids),
-            (_, "increment" or "float") when type == "double" => Pick("0", "1", "-1", "0.5", "1.25", "-2.75", "1e3", "100.125"),
+            (_, "increment" or "float") when type == "double" =>
+                Pick("0", "1", "-1", "0.5", "1.25", "-2.75", "1e3", "100.125"),
             ("integer", _) => Pick(Integers),
             ("double", _) => Pick(Fractions),
             _ => Pick(Texts),

@@ -18,8 +18,15 @@ internal sealed class ServerComparison : IDisposable
         "string.rep", "table.insert", "string.dump",
         "struct.size", "tostring", "next", "pcall", "xpcall", "error", "getmetatable", "select", "load", "loadstring",
         "math.random", "math.randomseed", "math.frexp", "os.clock", "collectgarbage", "gcinfo",
-        "cjson.new", "cjson.encode_keep_buffer", "cjson.encode_invalid_numbers", "cjson.encode_max_depth", "cjson.encode_number_precision",
-        "cjson.encode_sparse_array", "cjson.decode_max_depth", "cjson.decode_invalid_numbers", "cjson.decode_array_with_array_mt",
+        "cjson.new",
+        "cjson.encode_keep_buffer",
+        "cjson.encode_invalid_numbers",
+        "cjson.encode_max_depth",
+        "cjson.encode_number_precision",
+        "cjson.encode_sparse_array",
+        "cjson.decode_max_depth",
+        "cjson.decode_invalid_numbers",
+        "cjson.decode_array_with_array_mt",
     ];
 
     // All that there is at the end.
@@ -27,8 +34,10 @@ internal sealed class ServerComparison : IDisposable
     [
         .. new[] { "a", "b", "c", "d" }.SelectMany(key => new[]
         {
-            "TYPE {0}", "TTL {0}", "GET {0}", "HGETALL {0}", "LRANGE {0} 0 -1", "SMEMBERS {0}", "ZRANGE {0} 0 -1 WITHSCORES",
-            "XRANGE {0} - +", "XINFO GROUPS {0}", "XPENDING {0} g - + 100", "XPENDING {0} h - + 100", "XINFO CONSUMERS {0} g",
+            "TYPE {0}", "TTL {0}", "GET {0}", "HGETALL {0}", "LRANGE {0} 0 -1", "SMEMBERS {0}",
+            "ZRANGE {0} 0 -1 WITHSCORES",
+            "XRANGE {0} - +", "XINFO GROUPS {0}", "XPENDING {0} g - + 100", "XPENDING {0} h - + 100",
+            "XINFO CONSUMERS {0} g",
         }.Select(read => read.Replace("{0}", key, StringComparison.Ordinal).Split(' '))),
     ];
 
@@ -40,16 +49,21 @@ internal sealed class ServerComparison : IDisposable
     {
         _client = new TcpClient("127.0.0.1", port);
         _stream = new BufferedStream(_client.GetStream());
-        var (docs, functions) = (Ask("COMMAND", "DOCS"), Ask("EVAL", RandomScripts.ListFunctions, "0"));
+        var docs = Ask("COMMAND", "DOCS");
+        var functions = Ask("EVAL", RandomScripts.ListFunctions, "0");
         _random = new RandomRequests(docs, [.. functions.Items.Select(name => name.Text!)
-            .Where(name => !LeftOut.Contains(name) && name.Split('.')[0] is not ("redis" or "coroutine" or "__redis__err__handler"))]);
+            .Where(name =>
+                !LeftOut.Contains(name)
+                && name.Split('.')[0] is not ("redis" or "coroutine" or "__redis__err__handler"))]);
     }
 
     /// <summary>How many requests were compared.</summary>
     public long Compared { get; private set; }
 
     /// <summary>Compares the replies of one seed.</summary>
-    /// <returns>A few requests that show a difference, with both replies to the last one; null when there is none.</returns>
+    /// <returns>
+    /// A few requests that show a difference, with both replies to the last one; null when there is none.
+    /// </returns>
     public string? Compare(int seed)
     {
         var requests = _random.Make(seed, Requests).Concat(State.Select(read => new[] { read })).ToList();
@@ -88,15 +102,18 @@ internal sealed class ServerComparison : IDisposable
             }
 
             var ours = AskStore(steps, isResp3);
-            var at = Enumerable.Range(0, steps.Count).FirstOrDefault(i => Common(steps[i], theirs[i]) != Common(steps[i], ours[i]), -1);
+            var at = Enumerable.Range(0, steps.Count)
+                .FirstOrDefault(i => Common(steps[i], theirs[i]) != Common(steps[i], ours[i]), -1);
             return at < 0 || steps.Take(at + 1).Zip(ours, KnownDifferences.IsLimit).Any(isLimit => isLimit)
                 || steps.Take(at + 1).Zip(theirs, KnownDifferences.HasAllDigits).Any(hasAll => hasAll) ? null : at;
         }
 
         string Tell()
         {
-            var (theirs, ours) = (AskServer(requests, isResp3)![^1], AskStore(requests, isResp3)[^1]);
-            var lines = requests.Select(step => string.Join(" ; ", step.Select(request => string.Join(' ', request.Select(Quote)))));
+            var theirs = AskServer(requests, isResp3)![^1];
+            var ours = AskStore(requests, isResp3)[^1];
+            var lines = requests.Select(step =>
+                string.Join(" ; ", step.Select(request => string.Join(' ', request.Select(Quote)))));
             return $"seed {seed}{(isResp3 ? ", RESP3" : "")}:\n  {string.Join("\n  ", lines)}\n    Redis: {theirs}\n    here:  {ours}";
         }
     }

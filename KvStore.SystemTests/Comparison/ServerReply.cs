@@ -10,7 +10,8 @@ internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<Server
     /// <exception cref="EndOfStreamException">The server has ended the connection.</exception>
     public static ServerReply Read(Stream input)
     {
-        var (kind, head) = ((char)ReadByte(input), ReadLine(input));
+        var kind = (char)ReadByte(input);
+        var head = ReadLine(input);
         if (kind is not ('$' or '=' or '*' or '~' or '%' or '>'))
         {
             return new(kind, head, []);
@@ -56,5 +57,6 @@ internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<Server
         return line.ToString().TrimEnd('\r');
     }
 
-    private static int ReadByte(Stream input) => input.ReadByte() is >= 0 and var next ? next : throw new EndOfStreamException();
+    private static int ReadByte(Stream input) =>
+        input.ReadByte() is >= 0 and var next ? next : throw new EndOfStreamException();
 }

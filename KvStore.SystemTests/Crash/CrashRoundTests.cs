@@ -4,9 +4,10 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
-/// Six processes under load; <c>kill -9</c>, pauses, cut networks, clocks that jump, slow, full, old and lost disks as a seed draws them; then
-/// every answer is held against what the nodes have. A seed repeats the faults and not the timing. The cluster is their own, since its
-/// clocks slow it down, and its leader has died so often that it waits long to lead again.
+/// Six processes under load; <c>kill -9</c>, pauses, cut networks, clocks that jump, slow, full, old and lost disks as
+/// a seed draws them; then every answer is held against what the nodes have. A seed repeats the faults and not the
+/// timing. The cluster is their own, since its clocks slow it down, and its leader has died so often that it waits long
+/// to lead again.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper output)
@@ -17,11 +18,16 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
     private const int FaultsPerRound = 3;
 
     private static readonly string[] Kinds =
-        ["kill", "pause", "cut off", "cut some links", "jump in time", "slow the disk", "fill the disk", "put an old copy back", "wipe"];
+        [
+            "kill", "pause", "cut off", "cut some links", "jump in time", "slow the disk", "fill the disk",
+            "put an old copy back", "wipe"
+        ];
 
     private static readonly int FirstSeed = Read(SeedVariable) ?? Random.Shared.Next(1_000_000);
 
-    /// <summary>The numbers of the rounds. They are the same wherever the tests are listed; the seeds are not.</summary>
+    /// <summary>
+    /// The numbers of the rounds. They are the same wherever the tests are listed; the seeds are not.
+    /// </summary>
     public static TheoryData<int> Rounds => [.. Enumerable.Range(0, Read(RoundsVariable) ?? 3)];
 
     [Theory]
@@ -34,14 +40,17 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
         }
 
         var seed = FirstSeed + round;
-        Output.WriteLine($"Again: KVSTORE_LONG_TESTS=1 {SeedVariable}={seed} {RoundsVariable}=1 dotnet test --filter CrashRoundTests");
-        var (random, name) = (new Random(seed), $"round-{seed}-");
+        Output.WriteLine(
+            $"Again: KVSTORE_LONG_TESTS=1 {SeedVariable}={seed} {RoundsVariable}=1 dotnet test --filter CrashRoundTests");
+        var random = new Random(seed);
+        var name = $"round-{seed}-";
         Cluster.NeedsReplacement = true;
         await Cluster.EnableFakeClocksAsync();
         await Cluster.SetQuorumAsync(random.Next(1, 6));
         await Cluster.SetLagAsync(0, random.Next(3) * 100);
 
-        var (load, history) = (WriteWorkload.Start(Cluster, name, seed), new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed));
+        var load = WriteWorkload.Start(Cluster, name, seed);
+        var history = new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed);
         await using (load)
         await using (history)
         {
@@ -51,8 +60,10 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
             for (var i = 0; i < FaultsPerRound; i++)
             {
                 await MakeFaultAsync(random, load);
-                await Task.Delay(random.Next(6_000)); // How long it lasts, at random: sometimes long enough for another node to lead.
-                await (random.Next(2) == 0 ? Cluster.HealAsync() : Task.CompletedTask); // Else the next one comes on top.
+                // How long it lasts, at random: sometimes long enough for another node to lead.
+                await Task.Delay(random.Next(6_000));
+                // Else the next one comes on top.
+                await (random.Next(2) == 0 ? Cluster.HealAsync() : Task.CompletedTask);
             }
 
             await Cluster.HealAsync();
@@ -60,7 +71,8 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
         }
 
         await Cluster.WaitForStableLeaderAsync();
-        Output.WriteLine(string.Join(", ", load.Writes.CountBy(write => write.Outcome).Select(count => $"{count.Value} {count.Key}")));
+        Output.WriteLine(string.Join(
+            ", ", load.Writes.CountBy(write => write.Outcome).Select(count => $"{count.Value} {count.Key}")));
         Output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
         await Eventually.WaitForAsync(
@@ -74,7 +86,8 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
         Cluster.NeedsReplacement = false;
 
         async Task<IEnumerable<string>> FaultsOnAsync(string node) =>
-            DurabilityChecker.FindViolations(load.Writes, name, await Cluster.GetStateAsync(node)).Select(fault => $"{node}: {fault}");
+            DurabilityChecker.FindViolations(load.Writes, name, await Cluster.GetStateAsync(node))
+                .Select(fault => $"{node}: {fault}");
     }
 
     private async Task MakeFaultAsync(Random random, WriteWorkload load)
@@ -103,7 +116,8 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
                 Cluster.JumpClocks(targets, random);
                 break;
             case 5:
-                await Task.WhenAll(targets.Select(node => Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
+                await Task.WhenAll(targets.Select(node =>
+                    Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
                 break;
             case 6:
                 await Cluster.HealAsync(); // Who is paused does not notice.
@@ -113,13 +127,18 @@ public sealed class CrashRoundTests(ClusterFixture fixture, ITestOutputHelper ou
                 // One disk at a time may be lost, and the next when the cluster has a copy on it again.
                 await Cluster.HealAsync();
                 await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
-                var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)]; // None ran before.
-                await (kind == 7 ? Cluster.RestoreStaleCopyAsync(target, () => load.WaitForCommittedAsync(20)) : Cluster.WipeAsync(target));
+                // None ran before.
+                var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
+                await (kind == 7
+                    ? Cluster.RestoreStaleCopyAsync(target, () => load.WaitForCommittedAsync(20))
+                    : Cluster.WipeAsync(target));
                 await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
                 break;
         }
     }
 
     private static int? Read(string variable) =>
-        Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text ? int.Parse(text, CultureInfo.InvariantCulture) : null;
+        Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text
+            ? int.Parse(text, CultureInfo.InvariantCulture)
+            : null;
 }

@@ -9,7 +9,8 @@ internal static class DurabilityChecker
     /// <param name="writes">All writes of the keys that begin with <paramref name="name"/>.</param>
     /// <param name="name">Begins the keys.</param>
     /// <param name="state">What all nodes have.</param>
-    public static IEnumerable<string> FindViolations(IReadOnlyCollection<RecordedWrite> writes, string name, StateResponse state)
+    public static IEnumerable<string> FindViolations(
+        IReadOnlyCollection<RecordedWrite> writes, string name, StateResponse state)
     {
         foreach (var key in writes.GroupBy(write => write.Key))
         {
@@ -44,9 +45,12 @@ internal static class DurabilityChecker
 
         // One log: a committed write that began after another had ended comes after it, in a term that is not older.
         RecordedWrite? before = null, begunLast = null;
-        foreach (var write in writes.Where(write => write.Outcome == ObservedOutcome.Committed).OrderBy(write => write.Version))
+        foreach (var write in writes.Where(write => write.Outcome == ObservedOutcome.Committed)
+            .OrderBy(write => write.Version))
         {
-            if (write.Version == before?.Version || write.Term < before?.Term || write.CompletedAt < begunLast?.InvokedAt)
+            if (write.Version == before?.Version
+                || write.Term < before?.Term
+                || write.CompletedAt < begunLast?.InvokedAt)
             {
                 yield return $"SAME LOG: {write} cannot follow {before} and {begunLast}.";
             }

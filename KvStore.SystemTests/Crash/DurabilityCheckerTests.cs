@@ -18,7 +18,9 @@ public sealed class DurabilityCheckerTests
     [InlineData(null, 0, false)]
     public void What_is_there_in_the_end_must_follow_from_the_answers(string? value, long version, bool isRight)
     {
-        var state = value is null ? new StateResponse([], []) : new StateResponse(new() { ["k"] = value }, new() { ["k"] = version });
+        var state = value is null
+            ? new StateResponse([], [])
+            : new StateResponse(new() { ["k"] = value }, new() { ["k"] = version });
 
         Assert.Equal(isRight, !DurabilityChecker.FindViolations([Committed, Open, Nowhere], "", state).Any());
     }
@@ -27,13 +29,17 @@ public sealed class DurabilityCheckerTests
     [InlineData(true)]
     [InlineData(false)]
     public void Only_a_short_value_may_be_missing(bool isShort) =>
-        Assert.Equal(isShort, !DurabilityChecker.FindViolations([Committed with { ExpiresSoon = isShort }], "", new StateResponse([], [])).Any());
+        Assert.Equal(
+            isShort,
+            !DurabilityChecker.FindViolations([Committed with { ExpiresSoon = isShort }], "", new StateResponse([], []))
+                .Any());
 
     [Fact]
     public void A_later_write_with_an_earlier_version_is_found()
     {
         var later = new RecordedWrite("other", "later", ObservedOutcome.Committed, 4, 1, 3, 4);
-        var state = new StateResponse(new() { ["k"] = "committed", ["other"] = "later" }, new() { ["k"] = 5, ["other"] = 4 });
+        var state =
+            new StateResponse(new() { ["k"] = "committed", ["other"] = "later" }, new() { ["k"] = 5, ["other"] = 4 });
 
         Assert.Single(DurabilityChecker.FindViolations([Committed, later], "", state));
     }

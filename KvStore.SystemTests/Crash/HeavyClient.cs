@@ -14,7 +14,11 @@ internal sealed class HeavyClient : IAsyncDisposable
     private readonly CancellationTokenSource _end = new();
     private readonly Task _work;
 
-    private HeavyClient(Cluster cluster) => (_cluster, _work) = (cluster, Task.Run(RunAsync));
+    private HeavyClient(Cluster cluster)
+    {
+        _cluster = cluster;
+        _work = Task.Run(RunAsync);
+    }
 
     public static HeavyClient Start(Cluster cluster) => new(cluster);
 
@@ -30,8 +34,13 @@ internal sealed class HeavyClient : IAsyncDisposable
         var all = string.Join(' ', Names);
         string[] commands =
         [
-            $"MSET {string.Join(' ', Names.Select(name => $"{name} {new string('v', 50)}"))}", $"MGET {all}", $"EXISTS {all}", "MULTI",
-            .. Names.Take(9_000).Select(name => $"INCR {name}n"), "EXEC", $"DEL {all} {string.Join(' ', Names.Select(name => $"{name}n"))}",
+            $"MSET {string.Join(' ', Names.Select(name => $"{name} {new string('v', 50)}"))}",
+            $"MGET {all}",
+            $"EXISTS {all}",
+            "MULTI",
+            .. Names.Take(9_000).Select(name => $"INCR {name}n"),
+            "EXEC",
+            $"DEL {all} {string.Join(' ', Names.Select(name => $"{name}n"))}",
         ];
         for (var i = 0; !_end.IsCancellationRequested; i++)
         {

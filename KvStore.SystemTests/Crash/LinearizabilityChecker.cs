@@ -22,7 +22,13 @@ internal enum OperationKind
 /// <param name="CompletedAt">The place of its end; null when nobody knows whether it was done.</param>
 /// <param name="ConditionFailed">The condition did not hold.</param>
 internal sealed record Operation(
-    string Key, OperationKind Kind, string? Value, string? Expected, long InvokedAt, long? CompletedAt, bool ConditionFailed = false)
+    string Key,
+    OperationKind Kind,
+    string? Value,
+    string? Expected,
+    long InvokedAt,
+    long? CompletedAt,
+    bool ConditionFailed = false)
 {
     /// <summary>Whether this can have happened when the key had a value.</summary>
     /// <param name="after">What the key has then.</param>
@@ -41,9 +47,9 @@ internal sealed record Operation(
 }
 
 /// <summary>
-/// Whether there is one order of all operations on a key that explains every answer, in which each happens between its beginning and its
-/// end (M. Herlihy, J. Wing, 1990). The search is that of J. Wing and C. Gong (1993), which forgets nothing that it has tried, as G. Lowe's
-/// (2017) and Porcupine.
+/// Whether there is one order of all operations on a key that explains every answer, in which each happens between its
+/// beginning and its end (M. Herlihy, J. Wing, 1990). The search is that of J. Wing and C. Gong (1993), which forgets
+/// nothing that it has tried, as G. Lowe's (2017) and Porcupine.
 /// </summary>
 internal static class LinearizabilityChecker
 {
@@ -52,7 +58,8 @@ internal static class LinearizabilityChecker
     public static string? FindViolation(IEnumerable<Operation> history)
     {
         var all = history.OrderBy(operation => operation.InvokedAt).ToList();
-        var (known, open) = (all.FindAll(operation => operation.CompletedAt is not null), all.FindAll(operation => operation.CompletedAt is null));
+        var known = all.FindAll(operation => operation.CompletedAt is not null);
+        var open = all.FindAll(operation => operation.CompletedAt is null);
         var tried = new Dictionary<(int, string, string?), List<ImmutableHashSet<int>>>();
         var left = new PriorityQueue<Point, (int, int)>([(new Point(0, [], [], null), default)]);
         var farthest = 0;
@@ -90,7 +97,8 @@ internal static class LinearizabilityChecker
             var hasCounted = false;
             for (var i = 0; i < open.Count && open[i].InvokedAt < firstEnd; i++)
             {
-                // One that replaces another open one explains nothing that it does not explain alone, and one increment is like another.
+                // One that replaces another open one explains nothing that it does not explain alone, and one increment
+                // is like another.
                 var isOfUse = !point.Open.Contains(i) && !(point.IsOpenNow && open[i].Kind == OperationKind.Write)
                     && !(hasCounted && open[i].Kind == OperationKind.Increment);
                 hasCounted |= isOfUse && open[i].Kind == OperationKind.Increment;
@@ -104,7 +112,8 @@ internal static class LinearizabilityChecker
             {
                 if (!point.Ahead.Contains(i) && known[i].TryApply(point.Value, out var value))
                 {
-                    var (next, ahead) = (point.Next, point.Ahead.Add(i));
+                    var next = point.Next;
+                    var ahead = point.Ahead.Add(i);
                     for (; ahead.Contains(next); next++)
                     {
                         ahead = ahead.Remove(next);

@@ -8,8 +8,8 @@ using KvStore.Tests.Integration;
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
-/// Clients that read the latest value, write, replace what they have read, and count, all on a few keys and through every fault; and
-/// readers with a session at any node. They remember what they asked and heard, and when.
+/// Clients that read the latest value, write, replace what they have read, and count, all on a few keys and through
+/// every fault; and readers with a session at any node. They remember what they asked and heard, and when.
 /// </summary>
 internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string name, int seed) : IAsyncDisposable
 {
@@ -27,15 +27,20 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
     private volatile bool _isEnded;
 
     /// <summary>How many operations have an answer, and how many are open.</summary>
-    public string Summary => $"{_operations.Count(operation => operation.CompletedAt is not null)} operations with an answer, "
-        + $"{_operations.Count(operation => operation.CompletedAt is null)} without";
+    public string Summary =>
+        $"{_operations.Count(operation => operation.CompletedAt is not null)} operations with an answer, "
+            + $"{_operations.Count(operation => operation.CompletedAt is null)} without";
 
     public void Start() =>
-        _clients = Task.WhenAll(Enumerable.Range(0, Clients).Select(client => RunAsync(client, new Random((seed * Clients) + client))));
+        _clients = Task.WhenAll(
+            Enumerable.Range(0, Clients).Select(client => RunAsync(client, new Random((seed * Clients) + client))));
 
     /// <summary>What no order of the operations explains, and what a session was shown that it must not see.</summary>
     public IEnumerable<string> FindViolations() =>
-        _faults.Concat(_operations.GroupBy(operation => operation.Key).Select(LinearizabilityChecker.FindViolation).OfType<string>());
+        _faults.Concat(_operations
+            .GroupBy(operation => operation.Key)
+            .Select(LinearizabilityChecker.FindViolation)
+            .OfType<string>());
 
     public async ValueTask DisposeAsync()
     {
@@ -46,14 +51,20 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
 
     private async Task RunAsync(int client, Random random)
     {
-        var (node, known) = (Cluster.Nodes[0], new Dictionary<string, (string Tag, string Value)>());
-        var (seen, token) = (0L, (string?)null);
+        var node = Cluster.Nodes[0];
+        var known = new Dictionary<string, (string Tag, string Value)>();
+        var seen = 0L;
+        var token = (string?)null;
         for (var number = 0; !_isEnded; number++)
         {
             var key = $"{name}{random.Next(Keys)}";
             var isCounter = key == $"{name}0";
-            var (value, begunAt) = ($"{client} {number}", Interlocked.Increment(ref _clock));
-            var act = random.Next(3) == 0 ? OperationKind.Read : isCounter ? OperationKind.Increment : known.ContainsKey(key) ? OperationKind.CompareAndSet : OperationKind.Write;
+            var value = $"{client} {number}";
+            var begunAt = Interlocked.Increment(ref _clock);
+            var act = random.Next(3) == 0 ? OperationKind.Read
+                : isCounter ? OperationKind.Increment
+                : known.ContainsKey(key) ? OperationKind.CompareAndSet
+                : OperationKind.Write;
             var expected = act == OperationKind.CompareAndSet ? known[key] : default;
             var answer = act switch
             {
@@ -61,7 +72,8 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
                 OperationKind.Increment => await CountAsync(node, key),
                 _ => await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.Tag),
             };
-            var operation = new Operation(key, act, act == OperationKind.Read ? null : value, expected.Value, begunAt, null);
+            var operation =
+                new Operation(key, act, act == OperationKind.Read ? null : value, expected.Value, begunAt, null);
             switch (answer)
             {
                 case { IsNowhere: true }:
@@ -96,7 +108,8 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
     // SESSION: a counter never goes back for who has seen it.
     private async Task<(long Seen, string? Token)> ReadInSessionAsync(string node, long seen, string? token)
     {
-        var answer = await SendAsync(node, HttpMethod.Get, $"/keys/{name}0{(token is null ? "" : $"?after={token}")}", null, null);
+        var answer = await SendAsync(
+            node, HttpMethod.Get, $"/keys/{name}0{(token is null ? "" : $"?after={token}")}", null, null);
         if (answer is not { Value: { } text, Token: { } newest })
         {
             return answer.IsSessionLost ? default : (seen, token);
@@ -124,7 +137,8 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
             return response.StatusCode switch
             {
                 HttpStatusCode.OK when method == HttpMethod.Get => new(Text("value"), newest, Text("token")),
-                HttpStatusCode.OK => new(null, newest, Text("token"), IsOpen: !json.GetProperty("committed").GetBoolean()),
+                HttpStatusCode.OK =>
+                    new(null, newest, Text("token"), IsOpen: !json.GetProperty("committed").GetBoolean()),
                 HttpStatusCode.NotFound => new(null, null, null),
                 HttpStatusCode.PreconditionFailed => new(null, null, null, IsRefused: true),
                 HttpStatusCode.Gone => new(null, null, null, IsNowhere: true, IsSessionLost: true),
@@ -133,7 +147,8 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
 
             string? Text(string member) => json.TryGetProperty(member, out var found) ? found.GetString() : null;
         }
-        catch (HttpRequestException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+        catch (HttpRequestException e)
+            when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
         {
             return new(null, null, null, IsNowhere: true);
         }
@@ -150,7 +165,12 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
             using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(AnswerLimit);
             var reply = await redis.ExecuteAsync($"INCR {key}").WaitAsync(AnswerLimit);
             return reply[0] == ':' ? new(reply[1..], null, null)
-                : new(null, null, null, IsNowhere: reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal), IsOpen: true);
+                : new(
+                    null,
+                    null,
+                    null,
+                    IsNowhere: reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal),
+                    IsOpen: true);
         }
         catch (SocketException)
         {

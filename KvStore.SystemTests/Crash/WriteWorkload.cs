@@ -5,7 +5,9 @@ using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
 
-/// <summary>Clients that write through every fault, each to whichever node leads as far as it knows, and remember the answers.</summary>
+/// <summary>
+/// Clients that write through every fault, each to whichever node leads as far as it knows, and remember the answers.
+/// </summary>
 internal sealed class WriteWorkload : IAsyncDisposable
 {
     private const int Writers = 16;
@@ -27,8 +29,10 @@ internal sealed class WriteWorkload : IAsyncDisposable
 
     private WriteWorkload(Cluster cluster, string name, int seed)
     {
-        (_cluster, _name) = (cluster, name);
-        _writers = Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => RunAsync(writer, new Random((seed * Writers) + writer))));
+        _cluster = cluster;
+        _name = name;
+        _writers = Task.WhenAll(
+            Enumerable.Range(0, Writers).Select(writer => RunAsync(writer, new Random((seed * Writers) + writer))));
     }
 
     /// <summary>Every write that has ended, one way or the other.</summary>
@@ -45,7 +49,10 @@ internal sealed class WriteWorkload : IAsyncDisposable
     {
         var target = _committed + count;
         return Eventually.WaitForAsync(
-            () => Task.FromResult(_committed), now => now >= target || _writers.IsFaulted, now => $"{now}", $"{target} committed writes");
+            () => Task.FromResult(_committed),
+            now => now >= target || _writers.IsFaulted,
+            now => $"{now}",
+            $"{target} committed writes");
     }
 
     /// <summary>Ends the clients; each has its last answer then.</summary>
@@ -60,22 +67,26 @@ internal sealed class WriteWorkload : IAsyncDisposable
         var node = _cluster.Leader;
         for (var number = 0; !_isEnded; number++)
         {
-            // Those that no other write replaces have an end: for some it comes soon, for the others not before the round is over.
+            // Those that no other write replaces have an end: for some it comes soon, for the others not before the
+            // round is over.
             var isShared = random.Next(4) == 0;
-            var (key, value) = (isShared ? $"{_name}shared-{random.Next(SharedKeys)}" : $"{_name}{writer}-{number}", $"{writer} {number}");
+            var key = isShared ? $"{_name}shared-{random.Next(SharedKeys)}" : $"{_name}{writer}-{number}";
+            var value = $"{writer} {number}";
             var isShort = !isShared && random.Next(4) == 0;
             double? lifeSeconds = isShared ? null : isShort ? ShortSeconds : LongSeconds;
             var begunAt = Interlocked.Increment(ref _clock);
             var (fate, answer) = await SendAsync(node, key, value, lifeSeconds);
             var endedAt = Interlocked.Increment(ref _clock);
-            _writes.Enqueue(new RecordedWrite(key, value, fate, answer?.Version, answer?.Term, begunAt, endedAt, isShort));
+            _writes.Enqueue(
+                new RecordedWrite(key, value, fate, answer?.Version, answer?.Term, begunAt, endedAt, isShort));
             _committed += fate == ObservedOutcome.Committed ? 1 : 0;
             node = fate == ObservedOutcome.Committed ? node : Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
             await Task.Delay(random.Next(PauseMaxMs));
         }
     }
 
-    private async Task<(ObservedOutcome Fate, WriteResponse? Answer)> SendAsync(string node, string key, string value, double? lifeSeconds)
+    private async Task<(ObservedOutcome Fate, WriteResponse? Answer)> SendAsync(
+        string node, string key, string value, double? lifeSeconds)
     {
         using var limit = new CancellationTokenSource(AnswerLimit);
         try
@@ -91,7 +102,8 @@ internal sealed class WriteWorkload : IAsyncDisposable
                 _ => throw new InvalidOperationException($"No answer to expect: {answer}."),
             }, answer);
         }
-        catch (HttpRequestException e) when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
+        catch (HttpRequestException e)
+            when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
         {
             return (ObservedOutcome.Rejected, null);
         }

@@ -7,12 +7,14 @@ namespace KvStore.SystemTests.Docs;
 
 /// <summary>Runs the pages with commands as their reader does.</summary>
 [Collection(IntegrationTests.Name)]
-public sealed partial class DocumentationExampleTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+public sealed partial class DocumentationExampleTests(ClusterFixture fixture, ITestOutputHelper output)
+    : ClusterTest(fixture, output)
 {
     // Every line runs in a shell of its own, which begins where the one before it ended.
     private const string Line = ". ./shell 2>/dev/null\neval \"$1\"\n{ declare -p; declare -f; } >shell";
 
-    // The secret is not in this folder's settings, redis-cli prints as in a terminal, and what goes on for ever is ended.
+    // The secret is not in this folder's settings, redis-cli prints as in a terminal, and what goes on for ever is
+    // ended.
     private const string Shell = $$"""
         dotnet() { echo 'Parameters:cluster-secret = {{Cluster.Secret}}'; }
         redis-cli() { command redis-cli --no-raw "$@"; }
@@ -29,7 +31,8 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
         await Cluster.SetLagAsync(0, maxDelayMs);
         using var folder = new TemporaryFolder();
         Directory.CreateDirectory(Path.Combine(folder.Path, "KvStore.AppHost"));
-        Directory.CreateSymbolicLink(Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.GetDataDirectory(""));
+        Directory.CreateSymbolicLink(
+            Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.GetDataDirectory(""));
         await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), Shell);
 
         var page = Port().Replace(await File.ReadAllTextAsync(Repository.GetPath("docs", name)), PortInTest);
@@ -43,10 +46,13 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
                 continue;
             }
 
-            var (command, shown) = (step.Groups["command"].Value, step.Groups["shown"].Value.Trim());
-            var printed = await ChildProcess.RunAsync("bash", ["-c", Line, "bash", command], Cluster.Deadline, folder: folder.Path);
+            var command = step.Groups["command"].Value;
+            var shown = step.Groups["shown"].Value.Trim();
+            var printed = await ChildProcess.RunAsync(
+                "bash", ["-c", Line, "bash", command], Cluster.Deadline, folder: folder.Path);
             Output.WriteLine($"$ {command}\n{printed.Output}{printed.Error}");
-            Assert.Matches($"(?s)^{Regex.Escape(shown).Replace("…", ".*", StringComparison.Ordinal)}$", printed.Output.Trim());
+            Assert.Matches(
+                $"(?s)^{Regex.Escape(shown).Replace("…", ".*", StringComparison.Ordinal)}$", printed.Output.Trim());
         }
 
         Cluster.NeedsReplacement = false;
@@ -62,6 +68,7 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
     private static partial Regex Port();
 
     // A command with what it prints, or a button that the reader presses.
-    [GeneratedRegex(@"^\$ (?<command>.+)\n(?<shown>((?!\$ |```).*\n)*)|\*\*Start\*\* on `(?<start>\w+)`", RegexOptions.Multiline)]
+    [GeneratedRegex(
+        @"^\$ (?<command>.+)\n(?<shown>((?!\$ |```).*\n)*)|\*\*Start\*\* on `(?<start>\w+)`", RegexOptions.Multiline)]
     private static partial Regex Step();
 }

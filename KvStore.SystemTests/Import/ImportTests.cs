@@ -24,7 +24,10 @@ public sealed class ImportTests(FlushableCluster cluster)
     private Uri Target => new($"redis://127.0.0.1:{cluster.GetRedisPort("follower2")}"); // Which knows who leads.
 
     public static TheoryData<string> Servers =>
-        [.. new[] { RedisServer.Newest ?? RedisServer.Installed, RedisServer.Valkey }.OfType<string>().DefaultIfEmpty("")];
+        [
+            .. new[] { RedisServer.Newest ?? RedisServer.Installed, RedisServer.Valkey }.OfType<string>()
+                .DefaultIfEmpty("")
+        ];
 
     [Theory]
     [MemberData(nameof(Servers))]
@@ -47,7 +50,13 @@ public sealed class ImportTests(FlushableCluster cluster)
         Assert.True(await move);
 
         using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        foreach (var read in (string[])["DBSIZE", "GET counter:3", "LRANGE list:7 0 -1", "PEXPIRETIME text:2000", "ZRANGE scores:9 0 -1"])
+        foreach (var read in (string[])[
+            "DBSIZE",
+            "GET counter:3",
+            "LRANGE list:7 0 -1",
+            "PEXPIRETIME text:2000",
+            "ZRANGE scores:9 0 -1"
+        ])
         {
             Assert.Equal(await source.ExecuteAsync(read), await target.ExecuteAsync(read));
         }
@@ -81,14 +90,18 @@ public sealed class ImportTests(FlushableCluster cluster)
     [Fact]
     public async Task A_move_goes_on_when_the_leader_that_it_was_told_of_is_gone()
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Installed!, "--repl-diskless-sync-delay", "0");
+        await using var server =
+            await RedisServer.StartAsync(RedisServer.Installed!, "--repl-diskless-sync-delay", "0");
         using var source = await FlushAsync(server);
         await source.ExecuteAsync($"EVAL \"{Fill}\" 2 1 500");
         using var stop = new CancellationTokenSource();
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower2"));
 
-        var move = Task.Run(() => new Importer(new Uri($"redis://127.0.0.1:{cluster.GetRedisPort("leader")}"), stop.Token).Run(AddressOf(server)));
-        await Eventually.IsTrueAsync("some keys to have come", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
+        var move = Task.Run(() =>
+            new Importer(new Uri($"redis://127.0.0.1:{cluster.GetRedisPort("leader")}"), stop.Token)
+                .Run(AddressOf(server)));
+        await Eventually.IsTrueAsync(
+            "some keys to have come", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
         try
         {
             await cluster.Nodes.StopNodeAsync("leader");
@@ -108,7 +121,8 @@ public sealed class ImportTests(FlushableCluster cluster)
         await using var server = await RedisServer.StartAsync(RedisServer.Installed!);
         using var source = await FlushAsync(server);
         await source.ExecuteAsync("SET a 1");
-        await source.ExecuteAsync("FUNCTION LOAD \"#!lua name=moved\nredis.register_function('one', function() return 1 end)\"");
+        await source.ExecuteAsync(
+            "FUNCTION LOAD \"#!lua name=moved\nredis.register_function('one', function() return 1 end)\"");
         await source.ExecuteAsync("ACL SETUSER reader on >secret ~* +@all -psync");
         await source.ExecuteAsync("ACL SETUSER poor on >secret ~* +@read +ping");
 
@@ -119,7 +133,9 @@ public sealed class ImportTests(FlushableCluster cluster)
         Assert.Equal(":1", await target.ExecuteAsync("FCALL one 0"));
         Assert.Throws<IOException>(() => MoveAs("poor"));
 
-        bool MoveAs(string user) => new Importer(Target, new CancellationToken(true)).Run(new Uri($"redis://{user}:secret@127.0.0.1:{server.Port}"));
+        bool MoveAs(string user) =>
+            new Importer(Target, new CancellationToken(true))
+                .Run(new Uri($"redis://{user}:secret@127.0.0.1:{server.Port}"));
     }
 
     private static Uri AddressOf(RedisServer server) => new($"redis://127.0.0.1:{server.Port}");

@@ -19,10 +19,14 @@ internal static class Caches
             .AddStackExchangeRedisCache(options => options.Configuration = connection)
             .BuildServiceProvider();
         var cache = server.GetRequiredService<IDistributedCache>();
-        await cache.SetStringAsync("cached city", "Orhei", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) });
         await cache.SetStringAsync(
-            "cached briefly", "!", new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMilliseconds(100) });
-        await Eventually.IsTrueAsync("the brief value to end", async () => await cache.GetStringAsync("cached briefly") is null);
+            "cached city", "Orhei", new DistributedCacheEntryOptions { SlidingExpiration = TimeSpan.FromMinutes(20) });
+        await cache.SetStringAsync(
+            "cached briefly",
+            "!",
+            new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMilliseconds(100) });
+        await Eventually.IsTrueAsync(
+            "the brief value to end", async () => await cache.GetStringAsync("cached briefly") is null);
 
         return async () =>
         {
@@ -52,23 +56,28 @@ internal static class Caches
                 // When it cannot read it makes the value anew, without an error.
                 await Eventually.SucceedsAsync(() => shared.RemoveAsync("another"));
                 Assert.Equal("first", await GetAsync("third"));
-                await Eventually.SucceedsAsync(() => observer.GetRequiredService<HybridCache>().RemoveAsync("made by").AsTask());
+                await Eventually.SucceedsAsync(() =>
+                    observer.GetRequiredService<HybridCache>().RemoveAsync("made by").AsTask());
                 Assert.Equal("fourth", await GetAsync("fourth"));
             }
         };
 
-        // Each time on another server, which has nothing in memory. It writes the value a moment after it has returned it.
+        // Each time on another server, which has nothing in memory. It writes the value a moment after it has returned
+        // it.
         async Task<string> GetAsync(string name)
         {
             await using var server = Start();
-            var value = await server.GetRequiredService<HybridCache>().GetOrCreateAsync("made by", _ => ValueTask.FromResult(name));
-            await Eventually.IsTrueAsync("the value to be shared", async () => await shared.GetAsync("made by") is not null);
+            var value = await server.GetRequiredService<HybridCache>()
+                .GetOrCreateAsync("made by", _ => ValueTask.FromResult(name));
+            await Eventually.IsTrueAsync(
+                "the value to be shared", async () => await shared.GetAsync("made by") is not null);
             return value;
         }
 
         ServiceProvider Start()
         {
-            var services = new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = connection);
+            var services =
+                new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = connection);
             services.AddHybridCache();
             return services.BuildServiceProvider();
         }
@@ -77,8 +86,10 @@ internal static class Caches
     public static async Task<Func<Task>> FusionAsync(Cluster cluster)
     {
         var connection = await cluster.GetRedisConnectionStringAsync();
-        var (one, other) = (Start(), Start());
-        var (writer, reader) = (one.GetRequiredService<IFusionCache>(), other.GetRequiredService<IFusionCache>());
+        var one = Start();
+        var other = Start();
+        var writer = one.GetRequiredService<IFusionCache>();
+        var reader = other.GetRequiredService<IFusionCache>();
         await ChangeAsync("Orhei");
         await ChangeAsync("Soroca");
 
@@ -92,7 +103,8 @@ internal static class Caches
             }
         };
 
-        // What the other server has in memory is old by then, and the backplane tells it. In a failover that may be lost, without an error.
+        // What the other server has in memory is old by then, and the backplane tells it. In a failover that may be
+        // lost, without an error.
         Task ChangeAsync(string city) => Eventually.WaitForAsync(
             async () =>
             {

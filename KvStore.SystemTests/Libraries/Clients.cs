@@ -8,7 +8,8 @@ internal static class Clients
 {
     public static async Task<Func<Task>> CsRedisAsync(Cluster cluster)
     {
-        var client = new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)]);
+        var client =
+            new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)]);
         Assert.True(await client.SetAsync("by CSRedis", "Orhei"));
 
         return async () =>

@@ -4,7 +4,9 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>What applications in Python, PHP, Ruby and Node.js have a Redis for, by the libraries that they do it with.</summary>
+/// <summary>
+/// What applications in Python, PHP, Ruby and Node.js have a Redis for, by the libraries that they do it with.
+/// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class ForeignLibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
@@ -23,5 +25,6 @@ public sealed class ForeignLibraryTests(ClusterFixture fixture, SharedFailover f
     [Program("socket_io.js", "@socket.io/redis-adapter")]
     public Task A_program_does_its_work_and_goes_on_when_the_leader_is_killed(string program) => failover.VerifyAsync(
         program, Cluster, MethodBase.GetCurrentMethod()!.GetCustomAttributes<ProgramAttribute>()
-            .Where(other => other.Skip is null).ToDictionary(other => other.File, other => (LibraryScenario)other.BeginAsync));
+            .Where(other => other.Skip is null)
+            .ToDictionary(other => other.File, other => (LibraryScenario)other.BeginAsync));
 }

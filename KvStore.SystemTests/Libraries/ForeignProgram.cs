@@ -20,7 +20,8 @@ internal sealed class ProgramAttribute(string file, string library) : DataAttrib
 
     public string File => file;
 
-    private string LibraryPath => file.EndsWith(".js", StringComparison.Ordinal) ? Path.Combine(NodeModules, library) : library;
+    private string LibraryPath =>
+        file.EndsWith(".js", StringComparison.Ordinal) ? Path.Combine(NodeModules, library) : library;
 
     public override string? Skip
     {
@@ -41,7 +42,8 @@ internal sealed class ProgramAttribute(string file, string library) : DataAttrib
             RedirectStandardOutput = true,
             Environment =
             {
-                ["KVSTORE_NODES"] = string.Join(',', Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)),
+                ["KVSTORE_NODES"] =
+                    string.Join(',', Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)),
                 ["NODE_PATH"] = NodeModules,
                 ["PYTHONDONTWRITEBYTECODE"] = "1",
             },

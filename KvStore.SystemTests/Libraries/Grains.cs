@@ -50,7 +50,8 @@ public sealed class City([PersistentState("city")] IPersistentState<CityState> k
     }
 
     /// <inheritdoc />
-    public Task RemindAsync(string of) => this.RegisterOrUpdateReminder(of, TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(1));
+    public Task RemindAsync(string of) =>
+        this.RegisterOrUpdateReminder(of, TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(1));
 
     /// <inheritdoc />
     public Task ReceiveReminder(string reminderName, TickStatus status)
@@ -114,7 +115,8 @@ internal static class Grains
         }
     }
 
-    private static ICity CityOn(IHost silo) => silo.Services.GetRequiredService<IGrainFactory>().GetGrain<ICity>("city");
+    private static ICity CityOn(IHost silo) =>
+        silo.Services.GetRequiredService<IGrainFactory>().GetGrain<ICity>("city");
 
     private static async Task RenameAsync(IHost silo, string name)
     {

@@ -18,11 +18,13 @@ public static class Jobs
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
 
-        // Workers are woken by a message, which may be lost in a failover. Then they look again after 3 minutes, unless told otherwise.
+        // Workers are woken by a message, which may be lost in a failover. Then they look again after 3 minutes, unless
+        // told otherwise.
         var storage = new RedisStorage(redis, new RedisStorageOptions { FetchTimeout = TimeSpan.FromSeconds(1) });
         var client = new BackgroundJobClient(storage);
         var server = new BackgroundJobServer(
-            new BackgroundJobServerOptions { WorkerCount = 2, SchedulePollingInterval = TimeSpan.FromSeconds(1) }, storage);
+            new BackgroundJobServerOptions { WorkerCount = 2, SchedulePollingInterval = TimeSpan.FromSeconds(1) },
+            storage);
         await FinishesAsync(id => client.Enqueue(() => Finish(id)));
         await FinishesAsync(id => client.Schedule(() => Finish(id), TimeSpan.FromMilliseconds(100)));
 
@@ -36,7 +38,8 @@ public static class Jobs
             {
                 await FinishesAsync(id => client.Enqueue(() => Finish(id)));
                 Assert.True(client.Requeue(early));
-                await Eventually.IsTrueAsync("a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
+                await Eventually.IsTrueAsync(
+                    "a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
                 await Eventually.WaitForAsync(
                     () => Task.FromResult(storage.GetMonitoringApi().JobDetails(early).History[0].StateName),
                     state => state == "Succeeded", state => state, "the job to have succeeded");

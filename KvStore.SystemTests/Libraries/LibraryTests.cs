@@ -4,7 +4,8 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
-/// What .NET applications have a Redis for, by the libraries that they do it with, used as the first page of each shows.
+/// What .NET applications have a Redis for, by the libraries that they do it with, used as the first page of each
+/// shows.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)

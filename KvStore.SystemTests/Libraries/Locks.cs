@@ -26,7 +26,8 @@ internal static class Locks
                 await WaitForLeaderAsync(redis);
                 Assert.False((await factory.CreateLockAsync("door", Life)).IsAcquired);
                 await first.DisposeAsync();
-                await using var next = await factory.CreateLockAsync("door", Life, Life, retryTime: TimeSpan.FromMilliseconds(100));
+                await using var next =
+                    await factory.CreateLockAsync("door", Life, Life, retryTime: TimeSpan.FromMilliseconds(100));
                 Assert.True(next.IsAcquired, $"{next.Status} {next.InstanceSummary}");
             }
         };
@@ -38,7 +39,8 @@ internal static class Locks
         var gate = new RedisDistributedLock("gate", redis.GetDatabase());
         var seats = new RedisDistributedSemaphore("seats", maxCount: 2, redis.GetDatabase());
         var first = await gate.AcquireAsync();
-        var (one, two) = (await seats.AcquireAsync(), await seats.AcquireAsync());
+        var one = await seats.AcquireAsync();
+        var two = await seats.AcquireAsync();
         await AreTakenAsync();
 
         return async () =>
@@ -47,7 +49,8 @@ internal static class Locks
             {
                 await WaitForLeaderAsync(redis);
                 await AreTakenAsync();
-                Assert.False(first.HandleLostToken.IsCancellationRequested || one.HandleLostToken.IsCancellationRequested);
+                Assert.False(
+                    first.HandleLostToken.IsCancellationRequested || one.HandleLostToken.IsCancellationRequested);
                 await first.DisposeAsync();
                 await one.DisposeAsync();
                 await using (await gate.AcquireAsync(Life))

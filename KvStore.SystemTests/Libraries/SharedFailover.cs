@@ -11,15 +11,18 @@ public sealed class SharedFailover
     private Task<Dictionary<string, Task>>? _outcomes;
 
     /// <summary>Lets all begin and go on, if that is yet to be done, and fails when one of them did.</summary>
-    internal async Task VerifyAsync(string name, Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries) =>
+    internal async Task VerifyAsync(
+        string name, Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries) =>
         await (await (_outcomes ??= RunAsync(cluster, libraries)))[name];
 
-    private static async Task<Dictionary<string, Task>> RunAsync(Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries)
+    private static async Task<Dictionary<string, Task>> RunAsync(
+        Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries)
     {
         var begun = libraries.ToDictionary(library => library.Key, library => Task.Run(() => library.Value(cluster)));
         await ((Task)Task.WhenAll(begun.Values)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await cluster.KillAsync(cluster.Leader);
-        var ended = begun.ToDictionary(library => library.Key, library => Task.Run(async () => await (await library.Value)()));
+        var ended =
+            begun.ToDictionary(library => library.Key, library => Task.Run(async () => await (await library.Value)()));
         await Task.WhenAll(ended.Values).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return ended;
     }

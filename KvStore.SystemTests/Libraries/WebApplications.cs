@@ -20,7 +20,8 @@ internal static class WebApplications
     {
         var connection = await cluster.GetRedisConnectionStringAsync();
         var redis = await ConnectionMultiplexer.ConnectAsync(connection);
-        var (one, other) = (await StartAsync(), await StartAsync());
+        var one = await StartAsync();
+        var other = await StartAsync();
         var browser = new HttpClient();
         Assert.Equal((1, 2, 3), (await VisitAsync(one), await VisitAsync(other), await VisitAsync(one)));
 
@@ -36,7 +37,8 @@ internal static class WebApplications
             }
         };
 
-        Task<int> VisitAsync(TestService server) => Eventually.SucceedsAsync(() => browser.GetFromJsonAsync<int>(server.Address));
+        Task<int> VisitAsync(TestService server) =>
+            Eventually.SucceedsAsync(() => browser.GetFromJsonAsync<int>(server.Address));
 
         Task<TestService> StartAsync() => TestService.StartAsync(
             configure: builder =>
@@ -59,13 +61,17 @@ internal static class WebApplications
             });
     }
 
-    /// <summary>A page that one has made comes from the cache on the other, until somebody says that it is old.</summary>
+    /// <summary>
+    /// A page that one has made comes from the cache on the other, until somebody says that it is old.
+    /// </summary>
     public static async Task<Func<Task>> CacheOutputAsync(Cluster cluster)
     {
         var connection = await cluster.GetRedisConnectionStringAsync();
         var made = 0;
-        var (one, other) = (await StartAsync(), await StartAsync());
-        var browser = new HttpClient { DefaultRequestHeaders = { Host = "shop" } }; // Pages of two addresses are two pages.
+        var one = await StartAsync();
+        var other = await StartAsync();
+        // Pages of two addresses are two pages.
+        var browser = new HttpClient { DefaultRequestHeaders = { Host = "shop" } };
         await ChangesAsync();
 
         return async () =>
@@ -78,8 +84,8 @@ internal static class WebApplications
             }
         };
 
-        // The library does not wait for the replies about tags. In a failover a page may lose its tag, and then stays in the cache until
-        // it ends: so each try has a page of its own.
+        // The library does not wait for the replies about tags. In a failover a page may lose its tag, and then stays
+        // in the cache until it ends: so each try has a page of its own.
         Task ChangesAsync() => Eventually.IsTrueAsync("a page that both servers cache, and then a new one", async () =>
         {
             var page = Guid.NewGuid();
@@ -93,9 +99,12 @@ internal static class WebApplications
         });
 
         async Task<int?> SharedAsync(Guid page) =>
-            await ReadAsync(one, page) is var now && now == await ReadAsync(other, page) && now == await ReadAsync(one, page) ? now : null;
+            await ReadAsync(one, page) is var now
+                && now == await ReadAsync(other, page)
+                && now == await ReadAsync(one, page) ? now : null;
 
-        Task<int> ReadAsync(TestService server, Guid page) => browser.GetFromJsonAsync<int>($"{server.Address}/?page={page}");
+        Task<int> ReadAsync(TestService server, Guid page) =>
+            browser.GetFromJsonAsync<int>($"{server.Address}/?page={page}");
 
         Task<TestService> StartAsync() => TestService.StartAsync(
             configure: builder => builder.Services
@@ -110,7 +119,9 @@ internal static class WebApplications
             });
     }
 
-    /// <summary>Whoever is connected to one hears who is connected to the other. Each server knows another node.</summary>
+    /// <summary>
+    /// Whoever is connected to one hears who is connected to the other. Each server knows another node.
+    /// </summary>
     public static async Task<Func<Task>> SendMessagesAsync(Cluster cluster)
     {
         var servers = await Task.WhenAll(cluster.Followers.Take(2).Select(StartAsync));
@@ -133,7 +144,8 @@ internal static class WebApplications
 
         async Task HearAsync(HubConnection speaker, HubConnection listener)
         {
-            var (text, heard) = ($"{Guid.NewGuid()}", new TaskCompletionSource());
+            var text = $"{Guid.NewGuid()}";
+            var heard = new TaskCompletionSource();
             using var subscription = listener.On<string>("said", said => (said == text ? heard : new()).TrySetResult());
             await Eventually.IsTrueAsync("a message", async () =>
             {
@@ -144,7 +156,8 @@ internal static class WebApplications
         }
 
         Task<TestService> StartAsync(string node) => TestService.StartAsync(
-            configure: builder => builder.Services.AddSignalR().AddStackExchangeRedis(cluster.GetRedisAddress(node).Authority),
+            configure: builder =>
+                builder.Services.AddSignalR().AddStackExchangeRedis(cluster.GetRedisAddress(node).Authority),
             map: app => app.MapHub<Chat>("/chat"));
     }
 

@@ -1,6 +1,9 @@
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>Measures from the console how long writes take when the nodes are far from one another: the table in <c>docs/performance.md</c>.</summary>
+/// <summary>
+/// Measures from the console how long writes take when the nodes are far from one another: the table in
+/// <c>docs/performance.md</c>.
+/// </summary>
 internal static class DistanceCommand
 {
     public const string Arguments = "[WRITES, 100 or more]";
@@ -14,7 +17,9 @@ internal static class DistanceCommand
     public static async Task<int> RunAsync(string[] args)
     {
         var writes = 100;
-        if (args.Length > 1 || (args.Length == 1 && !int.TryParse(args[0], CultureInfo.InvariantCulture, out writes)) || writes < 100)
+        if (args.Length > 1
+            || (args.Length == 1 && !int.TryParse(args[0], CultureInfo.InvariantCulture, out writes))
+            || writes < 100)
         {
             Console.Error.WriteLine($"distances takes: {Arguments}");
             return 1;
@@ -30,7 +35,8 @@ internal static class DistanceCommand
         await MeasureAsync(machines, WarmUp);
         var loss = 0.0;
         await machines.EmulateLinksAsync((from, to) => LinkProperties.Between(Places, from, to) with { Loss = loss });
-        Console.WriteLine("| W | its farthest follower | a write takes | 99 of 100 take at most | 1 % of packets lost: a write | 99 of 100 |");
+        Console.WriteLine(
+            "| W | its farthest follower | a write takes | 99 of 100 take at most | 1 % of packets lost: a write | 99 of 100 |");
         Console.WriteLine("|---|---|---|---|---|---|");
         for (var quorum = 1; quorum < Places.Length; quorum++)
         {

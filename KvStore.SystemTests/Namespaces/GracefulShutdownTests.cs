@@ -41,7 +41,8 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
         TimeSpan[] taken = [toldAt, .. _taken.Where(at => at > toldAt).Order()];
         var (gap, from) = taken.Zip(taken.Skip(1), (one, next) => (Length: next - one, From: one)).Max();
         var begun = (from - toldAt).TotalSeconds;
-        machines.Log($"No write was taken for {gap.TotalSeconds:0.00} s at the longest, from {begun:0.00} s after SIGTERM on.");
+        machines.Log(
+            $"No write was taken for {gap.TotalSeconds:0.00} s at the longest, from {begun:0.00} s after SIGTERM on.");
         var errors = string.Join('\n', _errors.Take(20));
         Assert.True(_errors.IsEmpty, $"{_errors.Count} writes ended in an error, {_taken.Count} did not.\n{errors}");
     }
@@ -66,11 +67,14 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
                     _errors.Enqueue($"{node}: {answer}");
                 }
 
-                node = answer.Leader is null ? next : Nodes.Single(other => machines[other].Url == new Uri(answer.Leader));
+                node = answer.Leader is null
+                    ? next
+                    : Nodes.Single(other => machines[other].Url == new Uri(answer.Leader));
             }
             catch (Exception e) when (e is HttpRequestException or SocketException)
             {
-                if (e is HttpRequestException { HttpRequestError: not HttpRequestError.ConnectionError }) // Else nothing was sent.
+                // Else nothing was sent.
+                if (e is HttpRequestException { HttpRequestError: not HttpRequestError.ConnectionError })
                 {
                     _errors.Enqueue($"{node}: {e.Message} {e.InnerException?.Message}");
                 }
@@ -83,5 +87,6 @@ public sealed class GracefulShutdownTests(ITestOutputHelper output)
     }
 
     private async Task WaitForAsync(int count) =>
-        await Eventually.WaitForAsync(() => Task.FromResult(_taken.Count), now => now >= count, now => $"{now}", $"{count} writes");
+        await Eventually.WaitForAsync(
+            () => Task.FromResult(_taken.Count), now => now >= count, now => $"{now}", $"{count} writes");
 }

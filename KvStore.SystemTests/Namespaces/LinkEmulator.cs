@@ -11,12 +11,13 @@ internal readonly record struct LinkProperties(double RoundTripMs, double Loss =
 {
     /// <summary>Between two machines on one road. Two at one place are a millisecond apart.</summary>
     /// <param name="places">So many milliseconds there and back each is from the beginning of the road.</param>
-    public static LinkProperties Between(int[] places, int from, int to) => new(Math.Max(1, Math.Abs(places[from] - places[to])));
+    public static LinkProperties Between(int[] places, int from, int to) =>
+        new(Math.Max(1, Math.Abs(places[from] - places[to])));
 }
 
 /// <summary>
-/// Carries the packets between the machines of a <see cref="PrivateNetwork"/> as far as they are from one another. The kernel's
-/// <c>netem</c> would do the same, but many do not have it. Each machine has a device whose other end is here.
+/// Carries the packets between the machines of a <see cref="PrivateNetwork"/> as far as they are from one another. The
+/// kernel's <c>netem</c> would do the same, but many do not have it. Each machine has a device whose other end is here.
 /// </summary>
 internal sealed partial class LinkEmulator : IDisposable
 {
@@ -41,21 +42,26 @@ internal sealed partial class LinkEmulator : IDisposable
 
     private LinkEmulator(SafeFileHandle[] machines, Func<int, int, LinkProperties> distance)
     {
-        (_machines, _distance) = (machines, distance);
+        _machines = machines;
+        _distance = distance;
         _thread = new Thread(Carry) { IsBackground = true, Name = "distant links" };
         _thread.Start();
     }
 
     /// <summary>Why this machine cannot have them; null when it can.</summary>
-    public static string? MissingPrerequisite { get; } = PrivateNetwork.MissingPrerequisite ?? (File.Exists(Device) ? null : $"It needs {Device}.");
+    public static string? MissingPrerequisite { get; } =
+        PrivateNetwork.MissingPrerequisite ?? (File.Exists(Device) ? null : $"It needs {Device}.");
 
     private static string Device => "/dev/net/tun";
 
     /// <summary>Puts the machines of a network so far from one another.</summary>
-    /// <param name="distance">Between two of them, which are counted from 0. Asked for each packet, so it may change.</param>
+    /// <param name="distance">
+    /// Between two of them, which are counted from 0. Asked for each packet, so it may change.
+    /// </param>
     public static async Task<LinkEmulator> StartAsync(PrivateNetwork network, Func<int, int, LinkProperties> distance)
     {
-        var devices = Enumerable.Range(0, network.Count).Select(i => $"far{Environment.ProcessId % 100_000}.{i}").ToList();
+        var devices =
+            Enumerable.Range(0, network.Count).Select(i => $"far{Environment.ProcessId % 100_000}.{i}").ToList();
         SafeFileHandle[] machines = [.. devices.Select(Create)];
 
         // Packets are carried before the first takes this way, so nobody is cut off meanwhile.
@@ -84,7 +90,8 @@ internal sealed partial class LinkEmulator : IDisposable
 
     private void Carry()
     {
-        var (buffer, files) = (new byte[PacketBytesMax], new PollFile[_machines.Length]);
+        var buffer = new byte[PacketBytesMax];
+        var files = new PollFile[_machines.Length];
         while (!_hasEnded)
         {
             for (var i = 0; i < files.Length; i++)
@@ -122,7 +129,8 @@ internal sealed partial class LinkEmulator : IDisposable
             return;
         }
 
-        var (distance, now) = (_distance(from, to), _time.Elapsed);
+        var distance = _distance(from, to);
+        var now = _time.Elapsed;
         var begin = _busyUntil.GetValueOrDefault((from, to)) is var busy && busy > now ? busy : now;
         if (begin - now < QueueMax && _random.NextDouble() >= distance.Loss)
         {

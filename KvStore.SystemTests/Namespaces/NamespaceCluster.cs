@@ -9,10 +9,14 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>The six nodes as on six machines, each with a clock that can jump, and real packets between them that can be stopped.</summary>
+/// <summary>
+/// The six nodes as on six machines, each with a clock that can jump, and real packets between them that can be
+/// stopped.
+/// </summary>
 internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
 {
-    private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ReplyLimit = TimeSpan.FromSeconds(5);
 
     private readonly PrivateNetwork _network = new(Cluster.Nodes.Count);
@@ -29,7 +33,12 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     {
         _output = output;
         _machines = [.. Cluster.Nodes.Select((name, i) =>
-            new NamespaceNode(name, _network.GetAddress(i), _network.GetCommandPrefix(i), Path.Combine(_folder.FullName, name), Log))];
+            new NamespaceNode(
+                name,
+                _network.GetAddress(i),
+                _network.GetCommandPrefix(i),
+                Path.Combine(_folder.FullName, name),
+                Log))];
         _settings = new()
         {
             ["NODES"] = string.Join(',', _machines.Select(machine => $"{machine.Name}={machine.Url}")),
@@ -42,7 +51,8 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
 
     /// <summary>Why this machine cannot run them; null when it can.</summary>
     public static string? MissingPrerequisite { get; } =
-        PrivateNetwork.MissingPrerequisite ?? (FakeWallClock.LibraryPath is null ? "It needs Debian's package faketime." : null);
+        PrivateNetwork.MissingPrerequisite
+        ?? (FakeWallClock.LibraryPath is null ? "It needs Debian's package faketime." : null);
 
     /// <summary>A node by its name.</summary>
     public NamespaceNode this[string node] => _machines.Single(machine => machine.Name == node);
@@ -51,7 +61,8 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     /// <param name="output">Gets what the nodes print, at the end; null for nobody.</param>
     /// <param name="quorum">How many followers must confirm a write.</param>
     /// <param name="clocks">Which clocks the test sets, and how far they are ahead.</param>
-    public static Task<NamespaceCluster> StartAsync(ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Ahead)[] clocks) =>
+    public static Task<NamespaceCluster> StartAsync(
+        ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Ahead)[] clocks) =>
         StartAsync(output, quorum, NamespaceNode.ThisBuild, clocks);
 
     /// <summary>The same with the program in a folder.</summary>
@@ -66,7 +77,8 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
             await machines._network.StartAsync();
             await machines.StartAsync([.. Cluster.Nodes]);
             await Eventually.IsTrueAsync(
-                "the preferred leader to lead", async () => await machines.WaitForStableLeaderAsync() == Cluster.Nodes[0]);
+                "the preferred leader to lead",
+                async () => await machines.WaitForStableLeaderAsync() == Cluster.Nodes[0]);
             return machines;
         }
         catch
@@ -76,7 +88,9 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         }
     }
 
-    /// <summary>Adds a line to what the test prints, with the seconds since its beginning. The same again is left out.</summary>
+    /// <summary>
+    /// Adds a line to what the test prints, with the seconds since its beginning. The same again is left out.
+    /// </summary>
     public void Log(string line)
     {
         lock (_story)
@@ -96,7 +110,9 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         return await WaitForStableLeaderAsync();
     }
 
-    /// <summary>Stops nodes in good order, and starts them with the program in a folder, while the others go on.</summary>
+    /// <summary>
+    /// Stops nodes in good order, and starts them with the program in a folder, while the others go on.
+    /// </summary>
     public async Task ReplaceAsync(string program, params string[] nodes)
     {
         Log($"{string.Join(' ', nodes)} go on with {program}");
@@ -118,14 +134,18 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         var running = _machines.Where(machine => machine.IsRunning).Select(machine => machine.Name).ToList();
         var seen = await Eventually.WaitForAsync(
             () => Task.WhenAll(running.Select(GetReplicationAsync)),
-            now => now.All(node => node?.Leader is not null && node.Leader == now[0]?.Leader) && now.Count(IsFollowed) == 1,
-            now => string.Join("; ", now.Select(node => $"{node?.Role} of {node?.Leader} in term {node?.Term}: {node?.Problem}")),
+            now =>
+                now.All(node => node?.Leader is not null && node.Leader == now[0]?.Leader)
+                && now.Count(IsFollowed) == 1,
+            now => string.Join(
+                "; ", now.Select(node => $"{node?.Role} of {node?.Leader} in term {node?.Term}: {node?.Problem}")),
             $"one of {string.Join(' ', running)} to lead the others");
         Log($"{seen[0]!.Leader} leads.");
         return seen[0]!.Leader!;
 
         bool IsFollowed(ReplicationResponse? node) =>
-            node?.Followers?.Count(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == running.Count - 1;
+            node?.Followers?.Count(follower =>
+                follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == running.Count - 1;
     }
 
     /// <summary>Kills nodes, as nearly at once as can be.</summary>
@@ -144,7 +164,9 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     }
 
     /// <summary>Puts the nodes far from one another. Whoever asks them here is near to all.</summary>
-    /// <param name="distance">Between two of them, which are counted from 0. Asked for each packet, so it may change.</param>
+    /// <param name="distance">
+    /// Between two of them, which are counted from 0. Asked for each packet, so it may change.
+    /// </param>
     public async Task EmulateLinksAsync(Func<int, int, LinkProperties> distance) =>
         _links = await LinkEmulator.StartAsync(_network, distance);
 
@@ -161,7 +183,8 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     public Uri GetHttpAddress(string node) => this[node].Url;
 
     /// <inheritdoc />
-    public HttpClient CreateClient(TimeSpan limit) => new(new SocketsHttpHandler { UseProxy = false }) { Timeout = limit };
+    public HttpClient CreateClient(TimeSpan limit) =>
+        new(new SocketsHttpHandler { UseProxy = false }) { Timeout = limit };
 
     /// <inheritdoc />
     public Task<RedisClient> ConnectRedisAsync(string node) =>
@@ -169,15 +192,21 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
 
     /// <summary>Writes over HTTP.</summary>
     /// <exception cref="HttpRequestException">There was no answer.</exception>
-    public async Task<WriteResponse> WriteAsync(string node, string key, string value, CancellationToken cancellationToken = default)
+    public async Task<WriteResponse> WriteAsync(
+        string node, string key, string value, CancellationToken cancellationToken = default)
     {
-        using var response = await _client.PostAsJsonAsync(new Uri(this[node].Url, "/keys"), new { key, value }, cancellationToken);
-        return (await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken))! with { Code = response.StatusCode };
+        using var response =
+            await _client.PostAsJsonAsync(new Uri(this[node].Url, "/keys"), new { key, value }, cancellationToken);
+        return (await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken))! with
+        {
+            Code = response.StatusCode
+        };
     }
 
     /// <summary>Sets W, on the leader.</summary>
     public async Task SetQuorumAsync(string leader, int quorum) =>
-        (await _client.PostAsJsonAsync(new Uri(this[leader].Url, "/config/quorum"), new { quorum })).EnsureSuccessStatusCode();
+        (await _client.PostAsJsonAsync(new Uri(this[leader].Url, "/config/quorum"), new { quorum }))
+            .EnsureSuccessStatusCode();
 
     /// <summary>Has another node lead, as a person would, and waits until it does.</summary>
     public async Task TransferLeadershipAsync(string leader, string to)
@@ -191,18 +220,25 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
 
     /// <summary>All that a node shows.</summary>
     public async Task<StateResponse> GetStateAsync(string node) => (await Eventually.WaitForAsync(
-        () => GetAsync<StateResponse>(node, "/state"), state => state is not null, _ => "no answer", $"the state of {node}"))!;
+        () => GetAsync<StateResponse>(node, "/state"),
+        state => state is not null,
+        _ => "no answer",
+        $"the state of {node}"))!;
 
     /// <summary>Waits until all six hold the same, with the elements of collections.</summary>
     public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
-        () => Task.WhenAll(_machines.Select(machine => _client.GetStringAsync(new Uri(machine.Url, "/replication/digest")))),
+        () => Task.WhenAll(
+            _machines.Select(machine => _client.GetStringAsync(new Uri(machine.Url, "/replication/digest")))),
         digests => digests.Distinct().Count() == 1, digests => string.Join(", ", digests), "equal digests");
 
     /// <summary>Who a node says that it is; null when it does not answer.</summary>
-    public Task<ReplicationResponse?> GetReplicationAsync(string node) => GetAsync<ReplicationResponse>(node, "/replication");
+    public Task<ReplicationResponse?> GetReplicationAsync(string node) =>
+        GetAsync<ReplicationResponse>(node, "/replication");
 
     /// <summary>Sends a Redis command on a connection of its own.</summary>
-    /// <returns>The reply as it comes: <c>+OK</c>, <c>:60</c>, <c>$-1</c> for nothing; a value's text; the first part of a list.</returns>
+    /// <returns>
+    /// The reply as it comes: <c>+OK</c>, <c>:60</c>, <c>$-1</c> for nothing; a value's text; the first part of a list.
+    /// </returns>
     public async Task<string> SendAsync(string node, string command)
     {
         using var limit = new CancellationTokenSource(ReplyLimit);

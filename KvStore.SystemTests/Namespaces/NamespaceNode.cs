@@ -9,16 +9,20 @@ namespace KvStore.SystemTests.Namespaces;
 /// <param name="enter">What comes before a command that runs there.</param>
 /// <param name="folder">Its disk.</param>
 /// <param name="say">Takes each line that it prints.</param>
-internal sealed class NamespaceNode(string name, string address, IEnumerable<string> enter, string folder, Action<string> say)
+internal sealed class NamespaceNode(
+    string name, string address, IEnumerable<string> enter, string folder, Action<string> say)
 {
     public const int HttpPort = 8000;
     public const int RedisPort = 6379;
 
     private Process? _process;
 
-    /// <summary>The folder of this build's node, compiled as the AppHost has it: it starts with a part of the work.</summary>
-    public static string ThisBuild { get; } = typeof(Projects.KvStore_AppHost).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-        .Single(metadata => metadata.Key == "KvStorePrograms").Value!;
+    /// <summary>
+    /// The folder of this build's node, compiled as the AppHost has it: it starts with a part of the work.
+    /// </summary>
+    public static string ThisBuild { get; } =
+        typeof(Projects.KvStore_AppHost).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(metadata => metadata.Key == "KvStorePrograms").Value!;
 
     public string Name => name;
 
@@ -36,7 +40,8 @@ internal sealed class NamespaceNode(string name, string address, IEnumerable<str
     /// <param name="settings">The variables that all nodes have.</param>
     public void Start(IReadOnlyDictionary<string, string> settings)
     {
-        var start = new ProcessStartInfo(enter.First(), [.. enter.Skip(1), "dotnet", Path.Combine(ProgramDirectory, "KvStore.Node.dll")])
+        var start = new ProcessStartInfo(
+            enter.First(), [.. enter.Skip(1), "dotnet", Path.Combine(ProgramDirectory, "KvStore.Node.dll")])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
@@ -69,7 +74,8 @@ internal sealed class NamespaceNode(string name, string address, IEnumerable<str
     }
 
     /// <summary>Asks the node to end (SIGTERM).</summary>
-    public async Task TerminateAsync() => (await ChildProcess.RunAsync("kill", ["-TERM", $"{_process!.Id}"], Cluster.Deadline)).EnsureSuccess();
+    public async Task TerminateAsync() =>
+        (await ChildProcess.RunAsync("kill", ["-TERM", $"{_process!.Id}"], Cluster.Deadline)).EnsureSuccess();
 
     /// <summary>Kills the node if it runs (SIGKILL).</summary>
     public void Kill() => _process?.Kill();

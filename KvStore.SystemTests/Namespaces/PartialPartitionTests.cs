@@ -4,8 +4,8 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
-/// The leader cannot reach some of the others, and clients still reach all. These tests mostly wait: so packets are dropped in one
-/// cluster while they are refused in another.
+/// The leader cannot reach some of the others, and clients still reach all. These tests mostly wait: so packets are
+/// dropped in one cluster while they are refused in another.
 /// </summary>
 [Collection(NamespaceTests.Name)]
 public sealed class PartialPartitionTests(ITestOutputHelper output)
@@ -34,7 +34,8 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         await machines.PartitionAsync(how, ["leader"], ["follower1", "follower2", "follower3"]);
 
         // A client that stays where its write is taken, and otherwise tries the next node.
-        var (time, taken) = (Stopwatch.StartNew(), new List<(TimeSpan At, string By)>());
+        var time = Stopwatch.StartNew();
+        var taken = new List<(TimeSpan At, string By)>();
         for (var node = 0; time.Elapsed < WithoutLeaderMax + TimeSpan.FromSeconds(10); await Task.Delay(Pause))
         {
             if (await TryWriteAsync(machines, Nodes[node % Nodes.Length], "k") is { } term)
@@ -51,8 +52,11 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         await machines.SendToEachAsync(Nodes, "ROLE");
         var leaders = taken.Where(write => write.At > WithoutLeaderMax).Select(write => write.By).Distinct();
         Assert.Multiple(
-            () => Assert.True(taken.Count > 0 && taken[0].At < WithoutLeaderMax, $"Nobody took a write for {WithoutLeaderMax}."),
-            () => Assert.True(leaders.Count() == 1, $"Writes were taken after {WithoutLeaderMax} by: {string.Join(", then ", leaders)}."));
+            () => Assert.True(
+                taken.Count > 0 && taken[0].At < WithoutLeaderMax, $"Nobody took a write for {WithoutLeaderMax}."),
+            () => Assert.True(
+                leaders.Count() == 1,
+                $"Writes were taken after {WithoutLeaderMax} by: {string.Join(", then ", leaders)}."));
     }
 
     private async Task LeaderIsFoundAsync(PartitionMode how)
@@ -61,7 +65,8 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         await machines.PartitionAsync(how, ["leader"], Nodes[1..]);
 
         // As docs/commands.md has it: the first node that says that it is the master.
-        var (time, reply) = (Stopwatch.StartNew(), "");
+        var time = Stopwatch.StartNew();
+        var reply = "";
         for (; reply != "+OK" && time.Elapsed < WithoutLeaderMax; await Task.Delay(Pause))
         {
             var roles = await machines.SendToEachAsync(Nodes, "ROLE");
@@ -74,7 +79,8 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
 
         var oldRole = await machines.SendAsync("leader", "ROLE");
         Assert.Multiple(
-            () => Assert.True(reply == "+OK", $"The master took no write for {WithoutLeaderMax}. The last reply: {reply}"),
+            () => Assert.True(
+                reply == "+OK", $"The master took no write for {WithoutLeaderMax}. The last reply: {reply}"),
             () => Assert.NotEqual("master", oldRole));
     }
 
@@ -85,7 +91,8 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         await machines.PartitionAsync(how, ["leader", "follower1"], Nodes[2..]);
 
         // Until some time after the other four have a leader of their own.
-        var (written, left) = (new List<string>(), AfterFailover);
+        var written = new List<string>();
+        var left = AfterFailover;
         for (var (i, time) = (0, Stopwatch.StartNew()); left > 0 && time.Elapsed < 3 * WithoutLeaderMax; i++)
         {
             if (await machines.SendAsync("leader", $"SET {i} v") == "+OK")
@@ -110,7 +117,9 @@ public sealed class PartialPartitionTests(ITestOutputHelper output)
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(2));
         try
         {
-            return await machines.WriteAsync(node, key, "v", limit.Token) is { IsAcknowledged: true } answer ? answer.Term : null;
+            return await machines.WriteAsync(node, key, "v", limit.Token) is { IsAcknowledged: true } answer
+                ? answer.Term
+                : null;
         }
         catch (Exception e) when (NetworkFailure.Matches(e))
         {

@@ -1,6 +1,8 @@
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>What becomes of packets between two nodes that a <see cref="PrivateNetwork"/> has cut off from each other.</summary>
+/// <summary>
+/// What becomes of packets between two nodes that a <see cref="PrivateNetwork"/> has cut off from each other.
+/// </summary>
 public enum PartitionMode
 {
     /// <summary>They vanish, and nobody says so.</summary>

@@ -1,8 +1,8 @@
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
-/// A network of several machines inside this one. Each has a namespace with an address of its own, and a firewall that can stop
-/// what it sends to any other. The tests reach all of them, whatever is cut.
+/// A network of several machines inside this one. Each has a namespace with an address of its own, and a firewall that
+/// can stop what it sends to any other. The tests reach all of them, whatever is cut.
 /// </summary>
 internal sealed class PrivateNetwork : IAsyncDisposable
 {
@@ -19,13 +19,16 @@ internal sealed class PrivateNetwork : IAsyncDisposable
     public PrivateNetwork(int count)
     {
         var number = Interlocked.Increment(ref _last); // A test may have several at once.
-        (Count, _name, _link) = (count, $"{Prefix}{Environment.ProcessId}-{number}x", $"kvt{Environment.ProcessId}.{number}");
+        Count = count;
+        _name = $"{Prefix}{Environment.ProcessId}-{number}x";
+        _link = $"kvt{Environment.ProcessId}.{number}";
         _net = $"198.18.{(Environment.ProcessId + number) % 256}"; // From the range that is kept for tests of networks.
     }
 
     /// <summary>Why this machine cannot have one; null when it can.</summary>
     public static string? MissingPrerequisite { get; } =
-        !OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess ? "It needs Linux and root, for a network of its own."
+        !OperatingSystem.IsLinux() || !Environment.IsPrivilegedProcess
+            ? "It needs Linux and root, for a network of its own."
         : !File.Exists("/usr/sbin/iptables") ? "It needs Debian's package iptables."
         : null;
 
@@ -77,17 +80,22 @@ internal sealed class PrivateNetwork : IAsyncDisposable
     public Task PartitionAsync(PartitionMode how, IReadOnlyCollection<int> some, IReadOnlyCollection<int> others)
     {
         var fate = how == PartitionMode.Dropped ? "-j DROP" : "-p tcp -j REJECT --reject-with tcp-reset";
-        var ways = some.SelectMany(one => others.SelectMany(other => new[] { (From: one, To: other), (From: other, To: one) }));
-        var rules = ways.Select(way => $"{string.Join(' ', GetCommandPrefix(way.From))} iptables -A OUTPUT -d {GetAddress(way.To)} {fate}");
+        var ways = some.SelectMany(one =>
+            others.SelectMany(other => new[] { (From: one, To: other), (From: other, To: one) }));
+        var rules = ways.Select(way =>
+            $"{string.Join(' ', GetCommandPrefix(way.From))} iptables -A OUTPUT -d {GetAddress(way.To)} {fate}");
         return RunAsync(string.Join('\n', rules.Prepend("set -e")));
     }
 
     /// <summary>Lets every packet pass.</summary>
-    public Task HealAsync() => RunAsync($"for i in $(seq 0 {Count - 1}); do ip netns exec {_name}$i iptables -F OUTPUT; done");
+    public Task HealAsync() =>
+        RunAsync($"for i in $(seq 0 {Count - 1}); do ip netns exec {_name}$i iptables -F OUTPUT; done");
 
     /// <summary>Removes it with its firewalls. No process may be left on it.</summary>
     public async ValueTask DisposeAsync() =>
-        await RunAsync($"ip link del {_link}; for left in $(ip netns list | grep -o '^{_name}[a-z0-9]*'); do ip netns del $left; done");
+        await RunAsync(
+            $"ip link del {_link}; for left in $(ip netns list | grep -o '^{_name}[a-z0-9]*'); do ip netns del $left; done");
 
-    private static async Task RunAsync(string script) => (await ChildProcess.RunAsync("sh", ["-c", script], Limit)).EnsureSuccess();
+    private static async Task RunAsync(string script) =>
+        (await ChildProcess.RunAsync("sh", ["-c", script], Limit)).EnsureSuccess();
 }

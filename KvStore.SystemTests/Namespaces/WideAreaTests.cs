@@ -2,7 +2,9 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>Nodes in several cities, whose links lose packets. Distances are so long that no busy machine is mistaken for one.</summary>
+/// <summary>
+/// Nodes in several cities, whose links lose packets. Distances are so long that no busy machine is mistaken for one.
+/// </summary>
 [Collection(NamespaceTests.Name)]
 public sealed class WideAreaTests(ITestOutputHelper output)
 {

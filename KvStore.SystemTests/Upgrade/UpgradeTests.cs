@@ -39,11 +39,16 @@ public sealed class UpgradeTests(ITestOutputHelper output)
             }
 
             await Eventually.IsTrueAsync( // It may have handed over to the one that is still old.
-                "the first node to lead again", async () => await machines.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
+                "the first node to lead again",
+                async () => await machines.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
             await WriteKindsAsync(machines, "mixed-");
-            foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"]) // Older nodes let everybody in.
+            // Older nodes let everybody in.
+            foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"])
             {
-                Assert.StartsWith("-ERR Some nodes run an older version", await AskAsync(machines, command), StringComparison.Ordinal);
+                Assert.StartsWith(
+                    "-ERR Some nodes run an older version",
+                    await AskAsync(machines, command),
+                    StringComparison.Ordinal);
             }
 
             foreach (var nodes in Cluster.Nodes.SkipLast(1).Chunk(AwayMax))
@@ -72,7 +77,9 @@ public sealed class UpgradeTests(ITestOutputHelper output)
     {
         foreach (var (write, _, _) in Kinds)
         {
-            Assert.False((await AskAsync(machines, string.Format(CultureInfo.InvariantCulture, write, name))).StartsWith('-'), write);
+            Assert.False(
+                (await AskAsync(machines, string.Format(CultureInfo.InvariantCulture, write, name))).StartsWith('-'),
+                write);
         }
     }
 
@@ -91,7 +98,8 @@ public sealed class UpgradeTests(ITestOutputHelper output)
     private static Task<string> AskAsync(NamespaceCluster machines, string command) => Eventually.WaitForAsync(
         async () =>
         {
-            using var redis = await machines.ConnectRedisAsync(await machines.WaitForStableLeaderAsync(requireCaughtUp: false));
+            using var redis =
+                await machines.ConnectRedisAsync(await machines.WaitForStableLeaderAsync(requireCaughtUp: false));
             return await redis.ExecuteAsync(command);
         },
         reply => reply != "the end" && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),

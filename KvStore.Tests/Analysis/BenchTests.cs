@@ -19,7 +19,8 @@ public sealed partial class BenchTests : IDisposable
     [InlineData(true)]
     public async Task A_cluster_is_started_and_measured_without_an_error_and_ends_with_identical_nodes(bool reads)
     {
-        var settings = new BenchSettings { Alone = true, Reads = reads, Connections = [2, 20], Seconds = 0.05, Keys = 100 };
+        var settings =
+            new BenchSettings { Alone = true, Reads = reads, Connections = [2, 20], Seconds = 0.05, Keys = 100 };
 
         await RunAsync(settings, rows: reads ? 4 : 6, nodes: 6);
     }
@@ -42,14 +43,16 @@ public sealed partial class BenchTests : IDisposable
         await RunAsync(settings, rows: 6, nodes: 2);
 
         var svg = await File.ReadAllTextAsync(plot);
-        Assert.All(["KvStore, RESP", "KvStore, RESP with WAIT", "KvStore, HTTP"], name => Assert.Contains($"\t{name}\n", svg));
+        Assert.All(
+            ["KvStore, RESP", "KvStore, RESP with WAIT", "KvStore, HTTP"], name => Assert.Contains($"\t{name}\n", svg));
         Assert.Equal(7, svg.Split("stroke-dasharray").Length - 1); // Three lines in each half, and that of the legend.
     }
 
     [Fact]
     public async Task A_follower_that_was_down_gets_all_keys()
     {
-        var text = await RunAsync(new BenchSettings { Alone = true, CatchUp = true, Followers = 2, Keys = 5000 }, rows: 0, nodes: 3);
+        var text = await RunAsync(
+            new BenchSettings { Alone = true, CatchUp = true, Followers = 2, Keys = 5000 }, rows: 0, nodes: 3);
 
         Assert.Matches(@"a follower without them has them \d+\.\d s after its start", text);
     }
@@ -60,11 +63,13 @@ public sealed partial class BenchTests : IDisposable
     [Fact]
     public async Task Its_nodes_end_with_it_also_when_it_is_killed()
     {
-        string[] arguments = [typeof(BenchCommand).Assembly.Location, "bench", "--alone", "--keys", "100", "--seconds", "600"];
+        string[] arguments =
+            [typeof(BenchCommand).Assembly.Location, "bench", "--alone", "--keys", "100", "--seconds", "600"];
         var start = new ProcessStartInfo("dotnet", arguments) { RedirectStandardOutput = true };
         start.Environment["TMPDIR"] = _folder.FullName;
         using var tool = Process.Start(start)!;
-        while (await tool.StandardOutput.ReadLineAsync() is { } line && !line.Contains("writing", StringComparison.Ordinal))
+        while (await tool.StandardOutput.ReadLineAsync() is { } line
+            && !line.Contains("writing", StringComparison.Ordinal))
         {
         }
 
@@ -80,7 +85,11 @@ public sealed partial class BenchTests : IDisposable
         server.Start();
         var load = new LoadGenerator(RedisProtocol.Reads());
         var running = Task.Run(() => load.Run(
-            (IPEndPoint)server.LocalEndpoint, connections: 1, Enumerable.Range(0, 9), TimeSpan.MaxValue, CancellationToken.None));
+            (IPEndPoint)server.LocalEndpoint,
+            connections: 1,
+            Enumerable.Range(0, 9),
+            TimeSpan.MaxValue,
+            CancellationToken.None));
         using var client = await server.AcceptTcpClientAsync();
         using var requests = new StreamReader(client.GetStream());
         var asked = new List<string>();
@@ -89,7 +98,8 @@ public sealed partial class BenchTests : IDisposable
             if (await requests.ReadLineAsync() is { } line && line.StartsWith("key", StringComparison.Ordinal))
             {
                 asked.Add(line);
-                await client.GetStream().WriteAsync(asked.Count % 3 == 0 ? "$-1\r\n"u8.ToArray() : "$1\r\nv\r\n"u8.ToArray());
+                await client.GetStream()
+                    .WriteAsync(asked.Count % 3 == 0 ? "$-1\r\n"u8.ToArray() : "$1\r\nv\r\n"u8.ToArray());
             }
         }
 
@@ -116,7 +126,8 @@ public sealed partial class BenchTests : IDisposable
     {
         using (process)
         {
-            return new FileInfo($"/proc/{process.Id}/cwd").LinkTarget?.StartsWith(_folder.FullName, StringComparison.Ordinal) == true;
+            return new FileInfo($"/proc/{process.Id}/cwd")
+                .LinkTarget?.StartsWith(_folder.FullName, StringComparison.Ordinal) == true;
         }
     });
 

@@ -65,5 +65,6 @@ public class OptionTests
     }
 
     private static Task<AnalysisException> FailAsync(QuorumSettings settings) => Assert.ThrowsAsync<AnalysisException>(
-        () => new QuorumCommand(RecordedConsole.Create().Console).ExecuteAsync(null!, settings, CancellationToken.None));
+        () => new QuorumCommand(RecordedConsole.Create().Console)
+            .ExecuteAsync(null!, settings, CancellationToken.None));
 }

@@ -13,12 +13,14 @@ public class ProtocolTests
     {
         var protocol = HttpProtocol.Writes(100);
         int[] keys = [123456, 7];
-        var bodies = keys.Select(key => Encoding.ASCII.GetString(protocol.Request(key)).Split("\r\n\r\n")).Select(parts =>
-        {
-            Assert.StartsWith("POST /keys HTTP/1.1\r\n", parts[0], StringComparison.Ordinal);
-            Assert.EndsWith($"Content-Length: {parts[1].Length}", parts[0], StringComparison.Ordinal);
-            return JsonSerializer.Deserialize<Dictionary<string, string>>(parts[1])!;
-        }).ToList();
+        var bodies = keys
+            .Select(key => Encoding.ASCII.GetString(protocol.Request(key)).Split("\r\n\r\n"))
+            .Select(parts =>
+            {
+                Assert.StartsWith("POST /keys HTTP/1.1\r\n", parts[0], StringComparison.Ordinal);
+                Assert.EndsWith($"Content-Length: {parts[1].Length}", parts[0], StringComparison.Ordinal);
+                return JsonSerializer.Deserialize<Dictionary<string, string>>(parts[1])!;
+            }).ToList();
 
         Assert.Equal(["key0000123456", "key0000000007"], bodies.Select(body => body["key"]));
         Assert.All(bodies, body => Assert.Equal(100, body["value"].Length));
@@ -47,9 +49,12 @@ public class ProtocolTests
         const string Set = "\\*3\r\n\\$3\r\nSET\r\n\\$13\r\nkey0000000007\r\n\\$100\r\n[+/a-zA-Z0-9]{100}\r\n";
         const string Wait = "\\*3\r\n\\$4\r\nWAIT\r\n\\$1\r\n3\r\n\\$4\r\n5000\r\n";
 
-        Assert.Matches($"^{Set}$", Encoding.ASCII.GetString(RedisProtocol.Writes(replicas: 0, valueBytes: 100).Request(7)));
-        Assert.Matches($"^{Set}{Wait}$", Encoding.ASCII.GetString(RedisProtocol.Writes(replicas: 3, valueBytes: 100).Request(7)));
-        Assert.Equal("*2\r\n$3\r\nGET\r\n$13\r\nkey0000000007\r\n", Encoding.ASCII.GetString(RedisProtocol.Reads().Request(7)));
+        Assert.Matches(
+            $"^{Set}$", Encoding.ASCII.GetString(RedisProtocol.Writes(replicas: 0, valueBytes: 100).Request(7)));
+        Assert.Matches(
+            $"^{Set}{Wait}$", Encoding.ASCII.GetString(RedisProtocol.Writes(replicas: 3, valueBytes: 100).Request(7)));
+        Assert.Equal(
+            "*2\r\n$3\r\nGET\r\n$13\r\nkey0000000007\r\n", Encoding.ASCII.GetString(RedisProtocol.Reads().Request(7)));
     }
 
     [Theory]
@@ -57,7 +62,8 @@ public class ProtocolTests
     [InlineData("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}", false)]
     [InlineData("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\n\r\n", false)]
     [InlineData(Chunked + "b\r\n{\"value\":1}\r\n1\r\n0\r\n0\r\n\r\n", true)]
-    public void An_answer_over_HTTP_is_whole_with_its_last_byte_and_good_with_200_and_what_was_asked_for(string answer, bool isGood) =>
+    public void An_answer_over_HTTP_is_whole_with_its_last_byte_and_good_with_200_and_what_was_asked_for(
+        string answer, bool isGood) =>
         Expect(HttpProtocol.Reads(), answer, isGood);
 
     [Theory]
@@ -68,7 +74,8 @@ public class ProtocolTests
     [InlineData(3, "+OK\r\n-ERR no\r\n", false)]
     [InlineData(0, "+OK\r\n", true)]
     [InlineData(0, "-ERR no\r\n", false)]
-    public void A_write_to_Redis_is_good_when_it_is_OK_and_enough_replicas_have_it(int replicas, string answer, bool isGood) =>
+    public void A_write_to_Redis_is_good_when_it_is_OK_and_enough_replicas_have_it(
+        int replicas, string answer, bool isGood) =>
         Expect(RedisProtocol.Writes(replicas, valueBytes: 100), answer, isGood);
 
     [Theory]

@@ -34,7 +34,8 @@ public sealed class QuorumCommandTests(TestCluster nodes) : IClassFixture<TestCl
     private async Task RunAsync(string? leader)
     {
         var (console, text) = RecordedConsole.Create();
-        var settings = new QuorumSettings { Leader = leader, Writes = Writes, Explain = true, Output = _folder.FullName };
+        var settings =
+            new QuorumSettings { Leader = leader, Writes = Writes, Explain = true, Output = _folder.FullName };
 
         // Its exit code says how fast this machine is as well.
         await new QuorumCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);

@@ -14,7 +14,8 @@ public class QuorumStepTests
     [InlineData(531, 5, false)]
     [InlineData(481, 5, true)]
     [InlineData(479, 5, false)] // Work makes no write faster.
-    public void A_mean_may_be_off_by_four_standard_errors_and_above_by_ten_milliseconds_more(double mean, double error, bool agrees)
+    public void A_mean_may_be_off_by_four_standard_errors_and_above_by_ten_milliseconds_more(
+        double mean, double error, bool agrees)
     {
         // Two values at that distance have that standard error.
         var step = new QuorumStep(3, [Write(mean - error), Write(mean + error)], IdenticalAfterMs: 1);
@@ -41,5 +42,6 @@ public class QuorumStepTests
         Assert.Contains("identical", Assert.Single(step.Faults(Theory)), StringComparison.Ordinal);
     }
 
-    private static MeasuredWrite Write(double latencyMs, string outcome = MeasuredWrite.Success) => new(0, latencyMs, outcome);
+    private static MeasuredWrite Write(double latencyMs, string outcome = MeasuredWrite.Success) =>
+        new(0, latencyMs, outcome);
 }

@@ -9,7 +9,8 @@ public class SampleStatisticsTests
     public void Percentiles_of_one_to_a_hundred_are_the_ranks_themselves()
     {
         var random = new Random(3);
-        var summary = SampleStatistics.Of(Enumerable.Range(1, 100).Select(value => (double)value).OrderBy(_ => random.Next()));
+        var summary =
+            SampleStatistics.Of(Enumerable.Range(1, 100).Select(value => (double)value).OrderBy(_ => random.Next()));
 
         Assert.Equal((100, 50.5, 50, 95), (summary.Count, summary.Mean, summary.Median, summary.P95));
         Assert.Equal((99, 1, 100), (summary.P99, summary.Min, summary.Max));

@@ -32,9 +32,16 @@ public sealed class AclTests : IAsyncLifetime
         foreach (var login in (string?[])[null, "nobody:pw", "ana:no", "ana"])
         {
             foreach (var (method, path) in ((HttpMethod, string)[])
-                [(HttpMethod.Get, "/keys"), (HttpMethod.Get, "/keys/mine:1"), (HttpMethod.Get, "/state"), (HttpMethod.Get, "/watch"),
-                (HttpMethod.Get, "/replication/writes"), (HttpMethod.Get, "/replication/digest"), (HttpMethod.Get, "/writes/2"),
-                (HttpMethod.Delete, "/keys/both")])
+                [
+                    (HttpMethod.Get, "/keys"),
+                    (HttpMethod.Get, "/keys/mine:1"),
+                    (HttpMethod.Get, "/state"),
+                    (HttpMethod.Get, "/watch"),
+                    (HttpMethod.Get, "/replication/writes"),
+                    (HttpMethod.Get, "/replication/digest"),
+                    (HttpMethod.Get, "/writes/2"),
+                    (HttpMethod.Delete, "/keys/both")
+                ])
             {
                 var refused = await CallAsync(login, method, path);
                 refused.AssertProblem(HttpStatusCode.Unauthorized);
@@ -42,17 +49,21 @@ public sealed class AclTests : IAsyncLifetime
             }
         }
 
-        Assert.Equal("""["mine:1","mine:2","mine:3"]""", (await ReadAsync("/keys")).Json.GetProperty("keys").GetRawText());
-        Assert.Equal("""["mine:1","mine:2"]""", (await ReadAsync("/keys?limit=2")).Json.GetProperty("keys").GetRawText());
         Assert.Equal(
-            """{"mine:1":"a","mine:2":"b","mine:3":null}""", (await ReadAsync("/state")).Json.GetProperty("store").GetRawText());
+            """["mine:1","mine:2","mine:3"]""", (await ReadAsync("/keys")).Json.GetProperty("keys").GetRawText());
+        Assert.Equal(
+            """["mine:1","mine:2"]""", (await ReadAsync("/keys?limit=2")).Json.GetProperty("keys").GetRawText());
+        Assert.Equal(
+            """{"mine:1":"a","mine:2":"b","mine:3":null}""",
+            (await ReadAsync("/state")).Json.GetProperty("store").GetRawText());
         (await ReadAsync("/keys/mine:1")).AssertJson(HttpStatusCode.OK);
         (await ReadAsync("/keys/mine:none")).AssertProblem(HttpStatusCode.NotFound);
         (await ReadAsync("/keys/other")).AssertProblem(
             HttpStatusCode.Forbidden,
             "User ana has no permissions to access the 'other' key. ACL SETUSER gives it more, from any Redis client.");
         (await ReadAsync("/keys/both")).AssertProblem(HttpStatusCode.Forbidden);
-        (await ReadAsync("/keys/mine:3")).AssertProblem(HttpStatusCode.Forbidden); // It is a hash, and HGETALL is not hers.
+        // It is a hash, and HGETALL is not hers.
+        (await ReadAsync("/keys/mine:3")).AssertProblem(HttpStatusCode.Forbidden);
 
         (await WriteAsync("/keys", new { key = "both", value = "e" })).AssertJson(HttpStatusCode.OK);
         (await WriteAsync("/keys", new { key = "mine:1", value = "e" })).AssertProblem(HttpStatusCode.Forbidden);
@@ -74,7 +85,8 @@ public sealed class AclTests : IAsyncLifetime
         await SetAsync("ana on >pw ~mine:* +@all");
         using var client = new HttpClient { BaseAddress = _cluster.Leader.Address };
         client.DefaultRequestHeaders.Authorization = LoginOf("ana:pw");
-        using var answer = await client.GetAsync(new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
+        using var answer =
+            await client.GetAsync(new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
         using var events = new StreamReader(await answer.Content.ReadAsStreamAsync());
         var heard = "";
         while (!heard.Contains("mine:3", StringComparison.Ordinal)) // The last of what was written before.
@@ -116,7 +128,8 @@ public sealed class AclTests : IAsyncLifetime
 
     private Task<ApiResponse> ReadAsync(string path) => CallAsync("ana:pw", HttpMethod.Get, path);
 
-    private Task<ApiResponse> WriteAsync(string path, object body) => CallAsync("ana:pw", HttpMethod.Post, path, JsonContent.Create(body));
+    private Task<ApiResponse> WriteAsync(string path, object body) =>
+        CallAsync("ana:pw", HttpMethod.Post, path, JsonContent.Create(body));
 
     private async Task<ApiResponse> CallAsync(string? login, HttpMethod method, string path, HttpContent? body = null)
     {
@@ -125,5 +138,6 @@ public sealed class AclTests : IAsyncLifetime
         return await client.RequestAsync(method, path, body);
     }
 
-    private static AuthenticationHeaderValue LoginOf(string user) => new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(user)));
+    private static AuthenticationHeaderValue LoginOf(string user) =>
+        new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(user)));
 }

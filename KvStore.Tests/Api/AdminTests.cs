@@ -20,13 +20,18 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
     {
         foreach (var node in _cluster.Nodes)
         {
-            AuthenticationHeaderValue?[] wrong = [null, new("Bearer", "wrong"), new("Bearer", ""), new("Basic", SecuredCluster.Secret)];
+            AuthenticationHeaderValue?[] wrong =
+                [null, new("Bearer", "wrong"), new("Bearer", ""), new("Basic", SecuredCluster.Secret)];
             foreach (var authorization in wrong)
             {
-                using var request = new HttpRequestMessage(HttpMethod.Post, path) { Headers = { Authorization = authorization } };
+                using var request =
+                    new HttpRequestMessage(HttpMethod.Post, path) { Headers = { Authorization = authorization } };
                 using var response = await node.Client.SendAsync(request);
                 var answer = new ApiResponse(
-                    response.StatusCode, response.Headers, response.Content.Headers, await response.Content.ReadAsByteArrayAsync());
+                    response.StatusCode,
+                    response.Headers,
+                    response.Content.Headers,
+                    await response.Content.ReadAsByteArrayAsync());
 
                 answer.AssertProblem(HttpStatusCode.Unauthorized);
                 Assert.Equal("Bearer", Assert.Single(answer.Headers.WwwAuthenticate).Scheme);
@@ -42,7 +47,8 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
     [Theory]
     [InlineData("0", "0", "follower1 runs an older version than the others")]
     [InlineData("9", "9", "leader runs an older version than the others")]
-    public async Task Nodes_that_cannot_read_each_others_data_do_not_talk_and_hear_which_is_old(string reads, string writes, string words) =>
+    public async Task Nodes_that_cannot_read_each_others_data_do_not_talk_and_hear_which_is_old(
+        string reads, string writes, string words) =>
         await Eventually.WaitForAsync(
             async () =>
             {
@@ -59,7 +65,9 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
                 using var response = await _cluster.Client.SendAsync(request);
                 return $"{response.StatusCode} {await response.Content.ReadAsStringAsync()}";
             },
-            answer => answer.StartsWith("Conflict", StringComparison.Ordinal) && answer.Contains(words, StringComparison.Ordinal),
+            answer =>
+                answer.StartsWith("Conflict", StringComparison.Ordinal)
+                && answer.Contains(words, StringComparison.Ordinal),
             answer => answer, words);
 
     [Fact]
@@ -68,7 +76,12 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         await guarded.PauseAsync("follower3");
         for (var i = 0; i < 20; i++)
         {
-            Assert.InRange((await _cluster.Client.PutKeyAsync("paused", $"{i}")).AssertJson(HttpStatusCode.OK).GetInt64("replicated_to"), 3, 4);
+            Assert.InRange(
+                (await _cluster.Client.PutKeyAsync("paused", $"{i}"))
+                    .AssertJson(HttpStatusCode.OK)
+                    .GetInt64("replicated_to"),
+                3,
+                4);
         }
 
         var paused = await Eventually.WaitForAsync(
@@ -77,7 +90,8 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         Assert.True(paused.GetProperty("paused").GetBoolean());
         Assert.NotEmpty(paused.GetString("cause"));
         Assert.True(paused.GetProperty("lag_seconds").GetDouble() > 0);
-        (await _cluster.Followers[2].Client.GetKeyAsync("paused")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await _cluster.Followers[2].Client.GetKeyAsync("paused"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
 
         await guarded.ResumeAsync("follower3");
         await _cluster.WaitForConvergenceAsync();
@@ -89,7 +103,8 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         var detail = (await guarded.PostAdminAsync("/admin/replication/follower9/pause"))
             .AssertProblem(HttpStatusCode.NotFound).GetString("detail");
 
-        Assert.Equal("'follower9' is no follower; there are: follower1, follower2, follower3, follower4, follower5.", detail);
+        Assert.Equal(
+            "'follower9' is no follower; there are: follower1, follower2, follower3, follower4, follower5.", detail);
     }
 
     [Theory]
@@ -97,7 +112,8 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
     [InlineData("/admin/cut/0", HttpStatusCode.UnprocessableEntity)]
     [InlineData("/admin/cut/601", HttpStatusCode.UnprocessableEntity)]
     [InlineData("/admin/cut/long", HttpStatusCode.UnprocessableEntity)]
-    public async Task Nonsense_is_refused(string path, HttpStatusCode status) => (await guarded.PostAdminAsync(path)).AssertProblem(status);
+    public async Task Nonsense_is_refused(string path, HttpStatusCode status) =>
+        (await guarded.PostAdminAsync(path)).AssertProblem(status);
 
     [Fact]
     public async Task HONEST_without_its_quorum_a_write_is_unknown_with_every_field_and_stays()
@@ -108,8 +124,11 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         var answer = await _cluster.Client.PutKeyAsync("unknown", "v");
 
         var problem = answer.AssertProblem(HttpStatusCode.ServiceUnavailable);
-        Assert.StartsWith("Write quorum not met. Got 4/5 confirmations. ", problem.GetString("detail"), StringComparison.Ordinal);
-        Assert.Equal(("unknown", 4, 5), (problem.GetString("outcome"), problem.GetInt64("replicated_to"), problem.GetInt64("write_quorum")));
+        Assert.StartsWith(
+            "Write quorum not met. Got 4/5 confirmations. ", problem.GetString("detail"), StringComparison.Ordinal);
+        Assert.Equal(
+            ("unknown", 4, 5),
+            (problem.GetString("outcome"), problem.GetInt64("replicated_to"), problem.GetInt64("write_quorum")));
         Assert.Null(answer.Headers.RetryAfter); // It is not safe to try again.
         var version = problem.GetInt64("version");
         var read = (await _cluster.Client.GetKeyAsync("unknown")).AssertJson(HttpStatusCode.OK);
@@ -125,7 +144,8 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
     [Fact]
     public async Task The_statistics_tell_of_every_write_whom_it_waited_for()
     {
-        (await guarded.PostAdminAsync("/config/lag", new { min_delay_ms = 5, max_delay_ms = 60 })).AssertJson(HttpStatusCode.OK);
+        (await guarded.PostAdminAsync("/config/lag", new { min_delay_ms = 5, max_delay_ms = 60 }))
+            .AssertJson(HttpStatusCode.OK);
         var before = (await StatisticsAsync()).GetInt64("writes");
 
         var write = (await _cluster.Client.PutKeyAsync("a slow key", "v")).AssertJson(HttpStatusCode.OK);
@@ -133,7 +153,10 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         var version = write.GetInt64("version");
         var story = await Eventually.WaitForAsync(
             async () => (await _cluster.Client.FetchAsync($"/writes/{version}")).AssertJson(HttpStatusCode.OK),
-            story => story.GetProperty("followers").EnumerateArray().All(follower => follower.HasProperty("confirmed_after_seconds")),
+            story => story
+                .GetProperty("followers")
+                .EnumerateArray()
+                .All(follower => follower.HasProperty("confirmed_after_seconds")),
             story => $"{story}", "a confirmation of each follower");
         var inOrder = story.GetProperty("followers").EnumerateArray()
             .OrderBy(follower => Real(follower, "confirmed_after_seconds")).ToList();
@@ -143,18 +166,28 @@ public sealed class AdminTests(SecuredCluster guarded) : IClassFixture<SecuredCl
         Assert.Equal(["writes", "min_delay_ms", "max_delay_ms", "write_quorum", "last", "latency", "slowest"],
             seen.EnumerateObject().Select(member => member.Name));
         Assert.Equal((before + 1, 5, 60, 3),
-            (seen.GetInt64("writes"), seen.GetInt64("min_delay_ms"), seen.GetInt64("max_delay_ms"), seen.GetInt64("write_quorum")));
+            (seen.GetInt64("writes"),
+                seen.GetInt64("min_delay_ms"),
+                seen.GetInt64("max_delay_ms"),
+                seen.GetInt64("write_quorum")));
         var slow = seen.GetProperty("slowest").EnumerateArray().First(slow => slow.GetInt64("version") == version);
         Assert.InRange(Real(slow, "latency_seconds"), Real(inOrder[2], "lag_seconds"), Real(write, "latency_seconds"));
         Assert.Equal(version, seen.GetProperty("last").GetInt64("version"));
-        Assert.Equal(inOrder[2].GetString("follower"), seen.GetProperty("last").GetProperty("confirmed_by")[2].GetString("follower"));
-        (await guarded.PostAdminAsync("/config/lag", new { min_delay_ms = 0, max_delay_ms = 0 })).AssertJson(HttpStatusCode.OK);
+        Assert.Equal(
+            inOrder[2].GetString("follower"),
+            seen.GetProperty("last").GetProperty("confirmed_by")[2].GetString("follower"));
+        (await guarded.PostAdminAsync("/config/lag", new { min_delay_ms = 0, max_delay_ms = 0 }))
+            .AssertJson(HttpStatusCode.OK);
     }
 
-    private async Task<JsonElement> StatisticsAsync() => (await _cluster.Client.FetchAsync("/replication/writes")).AssertJson(HttpStatusCode.OK);
+    private async Task<JsonElement> StatisticsAsync() =>
+        (await _cluster.Client.FetchAsync("/replication/writes")).AssertJson(HttpStatusCode.OK);
 
     private async Task<JsonElement> FollowerAsync(string id) =>
-        (await _cluster.Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK).GetProperty("followers").EnumerateArray()
+        (await _cluster.Client.FetchAsync("/replication"))
+            .AssertJson(HttpStatusCode.OK)
+            .GetProperty("followers")
+            .EnumerateArray()
             .Single(follower => follower.GetString("id") == id);
 
     private static double Real(JsonElement json, string name) => json.GetProperty(name).GetDouble();

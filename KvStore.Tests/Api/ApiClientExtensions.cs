@@ -6,7 +6,8 @@ using System.Text.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary>What a node answered, read whole.</summary>
-internal sealed record ApiResponse(HttpStatusCode Status, HttpResponseHeaders Headers, HttpContentHeaders ContentHeaders, byte[] Body)
+internal sealed record ApiResponse(
+    HttpStatusCode Status, HttpResponseHeaders Headers, HttpContentHeaders ContentHeaders, byte[] Body)
 {
     public string Text => Encoding.UTF8.GetString(Body);
 
@@ -22,7 +23,9 @@ internal sealed record ApiResponse(HttpStatusCode Status, HttpResponseHeaders He
         return Json;
     }
 
-    /// <summary>The answer is an error as the contract wants it: problem details (RFC 9457) with a plain sentence.</summary>
+    /// <summary>
+    /// The answer is an error as the contract wants it: problem details (RFC 9457) with a plain sentence.
+    /// </summary>
     public JsonElement AssertProblem(HttpStatusCode status)
     {
         Assert.True(Status == status, $"{(int)Status} came instead of {(int)status}: {Text}");
@@ -51,7 +54,8 @@ internal sealed record ApiResponse(HttpStatusCode Status, HttpResponseHeaders He
         var problem = AssertProblem(HttpStatusCode.UnprocessableEntity);
         var errors = problem.GetProperty("errors");
         Assert.Equal(fields.Order(), errors.EnumerateObject().Select(error => error.Name).Order());
-        Assert.All(errors.EnumerateObject(), error => Assert.All(error.Value.EnumerateArray(), text => Assert.NotEmpty(text.GetString()!)));
+        Assert.All(errors.EnumerateObject(), error =>
+            Assert.All(error.Value.EnumerateArray(), text => Assert.NotEmpty(text.GetString()!)));
         return problem;
     }
 
@@ -62,7 +66,8 @@ internal sealed record ApiResponse(HttpStatusCode Status, HttpResponseHeaders He
 /// <summary>Short calls.</summary>
 internal static class ApiClientExtensions
 {
-    public static Task<ApiResponse> FetchAsync(this HttpClient client, string path) => client.RequestAsync(HttpMethod.Get, path);
+    public static Task<ApiResponse> FetchAsync(this HttpClient client, string path) =>
+        client.RequestAsync(HttpMethod.Get, path);
 
     public static Task<ApiResponse> PostAsync(this HttpClient client, string path, object body) =>
         client.RequestAsync(HttpMethod.Post, path, JsonContent.Create(body));
@@ -70,14 +75,18 @@ internal static class ApiClientExtensions
     public static Task<ApiResponse> PostRawAsync(this HttpClient client, string path, string json) =>
         client.RequestAsync(HttpMethod.Post, path, new StringContent(json, Encoding.UTF8, "application/json"));
 
-    public static Task<ApiResponse> PutKeyAsync(this HttpClient client, string key, string value) => client.PostAsync("/keys", new { key, value });
+    public static Task<ApiResponse> PutKeyAsync(this HttpClient client, string key, string value) =>
+        client.PostAsync("/keys", new { key, value });
 
     /// <summary>Writes under an idempotency key.</summary>
-    public static Task<ApiResponse> PutKeyAsync(this HttpClient client, string key, string value, string idempotencyKey) =>
-        client.RequestAsync(HttpMethod.Post, "/keys", JsonContent.Create(new { key, value }), idempotencyKey: idempotencyKey);
+    public static Task<ApiResponse> PutKeyAsync(
+        this HttpClient client, string key, string value, string idempotencyKey) =>
+        client.RequestAsync(
+            HttpMethod.Post, "/keys", JsonContent.Create(new { key, value }), idempotencyKey: idempotencyKey);
 
     /// <summary>Writes as a part of a trace that the client has begun, and sampled.</summary>
-    public static Task<ApiResponse> PutKeyTracedAsync(this HttpClient client, string key, string value, string traceId) =>
+    public static Task<ApiResponse> PutKeyTracedAsync(
+        this HttpClient client, string key, string value, string traceId) =>
         client.RequestAsync(HttpMethod.Post, "/keys", JsonContent.Create(new { key, value }), traceId: traceId);
 
     /// <summary>Writes on a condition.</summary>
@@ -85,14 +94,19 @@ internal static class ApiClientExtensions
     public static Task<ApiResponse> PutKeyIfAsync(
         this HttpClient client, string key, string value, string header, string tags, string? idempotencyKey = null) =>
         client.RequestAsync(
-            HttpMethod.Post, "/keys", JsonContent.Create(new { key, value }), idempotencyKey: idempotencyKey, header: (header, tags));
+            HttpMethod.Post,
+            "/keys",
+            JsonContent.Create(new { key, value }),
+            idempotencyKey: idempotencyKey,
+            header: (header, tags));
 
     /// <summary>Deletes under an idempotency key.</summary>
     public static Task<ApiResponse> DeleteKeyAsync(this HttpClient client, string key, string idempotencyKey) =>
         client.RequestAsync(HttpMethod.Delete, $"/keys/{Uri.EscapeDataString(key)}", idempotencyKey: idempotencyKey);
 
     /// <summary>Reads a key that may be any text but a dot segment, which no <see cref="Uri"/> lets through.</summary>
-    public static Task<ApiResponse> GetKeyAsync(this HttpClient client, string key) => client.FetchAsync($"/keys/{Uri.EscapeDataString(key)}");
+    public static Task<ApiResponse> GetKeyAsync(this HttpClient client, string key) =>
+        client.FetchAsync($"/keys/{Uri.EscapeDataString(key)}");
 
     public static Task<ApiResponse> DeleteKeyAsync(this HttpClient client, string key) =>
         client.RequestAsync(HttpMethod.Delete, $"/keys/{Uri.EscapeDataString(key)}");
@@ -127,14 +141,20 @@ internal static class ApiClientExtensions
         }
 
         using var response = await client.SendAsync(request);
-        return new ApiResponse(response.StatusCode, response.Headers, response.Content.Headers, await response.Content.ReadAsByteArrayAsync());
+        return new ApiResponse(
+            response.StatusCode,
+            response.Headers,
+            response.Content.Headers,
+            await response.Content.ReadAsByteArrayAsync());
     }
 
     /// <summary>The string under a name; fails when it is absent or of another type.</summary>
-    public static string GetString(this JsonElement json, string name) => Member(json, name, JsonValueKind.String).GetString()!;
+    public static string GetString(this JsonElement json, string name) =>
+        Member(json, name, JsonValueKind.String).GetString()!;
 
     /// <summary>The whole number under a name; fails when it is absent or of another type.</summary>
-    public static long GetInt64(this JsonElement json, string name) => Member(json, name, JsonValueKind.Number).GetInt64();
+    public static long GetInt64(this JsonElement json, string name) =>
+        Member(json, name, JsonValueKind.Number).GetInt64();
 
     public static bool HasProperty(this JsonElement json, string name) => json.TryGetProperty(name, out _);
 

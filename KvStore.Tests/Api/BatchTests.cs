@@ -20,15 +20,24 @@ public sealed class BatchTests(TestCluster cluster)
             new { key = $"{_name}b", value_base64 = "/w==" },
             new { key = $"{_name}missing", delete = true })).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(("success", 4, before + 1), (answer.GetString("status"), answer.GetInt64("count"), answer.GetInt64("version")));
-        Assert.True(answer.GetProperty("committed").GetBoolean() && answer.GetInt64("replicated_to") >= 3 && !answer.HasProperty("key"));
+        Assert.Equal(
+            ("success", 4, before + 1),
+            (answer.GetString("status"), answer.GetInt64("count"), answer.GetInt64("version")));
+        Assert.True(
+            answer.GetProperty("committed").GetBoolean()
+                && answer.GetInt64("replicated_to") >= 3
+                && !answer.HasProperty("key"));
         Assert.Equal(before + 1, await cluster.GetLastIndexAsync());
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
             var read = (await node.Client.GetKeyAsync($"{_name}a")).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(("1", before + 1, true), (read.GetString("value"), read.GetInt64("version"), read.HasProperty("expires_at")));
-            Assert.Equal("/w==", (await node.Client.GetKeyAsync($"{_name}b")).AssertJson(HttpStatusCode.OK).GetString("value_base64"));
+            Assert.Equal(
+                ("1", before + 1, true),
+                (read.GetString("value"), read.GetInt64("version"), read.HasProperty("expires_at")));
+            Assert.Equal(
+                "/w==",
+                (await node.Client.GetKeyAsync($"{_name}b")).AssertJson(HttpStatusCode.OK).GetString("value_base64"));
             (await node.Client.GetKeyAsync($"{_name}old")).AssertProblem(HttpStatusCode.NotFound);
         }
     }
@@ -40,7 +49,8 @@ public sealed class BatchTests(TestCluster cluster)
         var before = await cluster.GetLastIndexAsync();
 
         var problem = (await WriteAsync(
-            new { key = $"{_name}a", value = "2", if_match = tag }, new { key = $"{_name}b", delete = true, if_match = "3-17" },
+            new { key = $"{_name}a", value = "2", if_match = tag },
+            new { key = $"{_name}b", delete = true, if_match = "3-17" },
             new { key = $"{_name}c", value = "x", if_match = "*" })).AssertProblem(HttpStatusCode.PreconditionFailed);
 
         Assert.Equal(($"{_name}b", "rejected"), (problem.GetString("key"), problem.GetString("outcome")));
@@ -56,7 +66,8 @@ public sealed class BatchTests(TestCluster cluster)
     [Fact]
     public async Task Who_reads_what_is_moved_to_and_fro_always_finds_one_of_two_keys()
     {
-        var (here, there) = ($"{_name}here", $"{_name}there");
+        var here = $"{_name}here";
+        var there = $"{_name}there";
         (await cluster.Client.PutKeyAsync(here, "v")).AssertJson(HttpStatusCode.OK);
         await cluster.WaitUntilVisibleEverywhereAsync();
 
@@ -84,14 +95,20 @@ public sealed class BatchTests(TestCluster cluster)
     [Fact]
     public async Task A_repeated_one_is_made_once_also_when_it_changed_nothing()
     {
-        foreach (var write in (object[])[new { key = $"{_name}a", value = "1" }, new { key = $"{_name}missing", delete = true }])
+        foreach (var write in (object[])[
+            new { key = $"{_name}a", value = "1" },
+            new { key = $"{_name}missing", delete = true }
+        ])
         {
             var id = Guid.NewGuid().ToString();
             var first = (await WriteAsync(id, write)).AssertJson(HttpStatusCode.OK);
 
-            Assert.Equal(first.GetInt64("version"), (await WriteAsync(id, write)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+            Assert.Equal(
+                first.GetInt64("version"),
+                (await WriteAsync(id, write)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
 
-            (await WriteAsync(id, write, new { key = "another", value = "v" })).AssertProblem(HttpStatusCode.UnprocessableEntity);
+            (await WriteAsync(id, write, new { key = "another", value = "v" }))
+                .AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
     }
 
@@ -103,7 +120,8 @@ public sealed class BatchTests(TestCluster cluster)
         Assert.Equal(1000, (await WriteAsync(writes)).AssertJson(HttpStatusCode.OK).GetInt64("count"));
         (await WriteAsync([.. writes, new { key = $"{_name}more", value = "v" }])).AssertValidationProblem("writes");
 
-        (await WriteAsync([.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_name}{i}", delete = true })])).AssertJson(HttpStatusCode.OK);
+        (await WriteAsync([.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_name}{i}", delete = true })]))
+            .AssertJson(HttpStatusCode.OK);
     }
 
     [Theory]
@@ -120,12 +138,15 @@ public sealed class BatchTests(TestCluster cluster)
     [InlineData("""{"writes":[{"key":"a","value":"1","ttl_seconds":0}]}""", "writes[0].ttl_seconds")]
     [InlineData("""{"writes":[{"key":"a","value":"1","if_match":"\"3-17"}]}""", "writes[0].if_match")]
     [InlineData("""{"writes":[{"key":"a","value":"1","if_none_match":null}]}""", "writes[0].if_none_match")]
-    [InlineData("""{"writes":[{"key":"a","value":"1"},{"key":"b","value":"1"},{"key":"a","delete":true}]}""", "writes[2].key")]
+    [InlineData(
+        """{"writes":[{"key":"a","value":"1"},{"key":"b","value":"1"},{"key":"a","delete":true}]}""", "writes[2].key")]
     public async Task The_place_of_what_is_wrong_is_named(string body, string place)
     {
         var before = await cluster.GetLastIndexAsync();
 
-        Assert.Contains(place, (await cluster.Client.PostRawAsync("/batch", body)).AssertValidationProblem(place).GetString("detail"),
+        Assert.Contains(
+            place,
+            (await cluster.Client.PostRawAsync("/batch", body)).AssertValidationProblem(place).GetString("detail"),
             StringComparison.Ordinal);
 
         Assert.Equal(before, await cluster.GetLastIndexAsync());
@@ -136,11 +157,14 @@ public sealed class BatchTests(TestCluster cluster)
     {
         var answer = await cluster.Followers[0].Client.PostRawAsync("/batch", "{}");
 
-        Assert.Equal(cluster.Leader.Url, answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
+        Assert.Equal(
+            cluster.Leader.Url,
+            answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
     }
 
     private Task<ApiResponse> WriteAsync(params object[] writes) => cluster.Client.PostAsync("/batch", new { writes });
 
     private Task<ApiResponse> WriteAsync(string idempotencyKey, params object[] writes) =>
-        cluster.Client.RequestAsync(HttpMethod.Post, "/batch", JsonContent.Create(new { writes }), idempotencyKey: idempotencyKey);
+        cluster.Client.RequestAsync(
+            HttpMethod.Post, "/batch", JsonContent.Create(new { writes }), idempotencyKey: idempotencyKey);
 }

@@ -12,20 +12,23 @@ public sealed class BinaryValueTests(TestCluster cluster)
     [Fact]
     public async Task They_come_back_as_they_were_sent()
     {
-        Assert.Equal(Base64, (await WriteAsync("bytes", Base64)).AssertJson(HttpStatusCode.OK).GetString("value_base64"));
+        Assert.Equal(
+            Base64, (await WriteAsync("bytes", Base64)).AssertJson(HttpStatusCode.OK).GetString("value_base64"));
         await cluster.WaitUntilVisibleEverywhereAsync();
 
         foreach (var node in cluster.Nodes)
         {
             var read = (await node.Client.GetKeyAsync("bytes")).AssertJson(HttpStatusCode.OK);
-            Assert.Equal((JsonValueKind.Null, Base64), (read.GetProperty("value").ValueKind, read.GetString("value_base64")));
+            Assert.Equal(
+                (JsonValueKind.Null, Base64), (read.GetProperty("value").ValueKind, read.GetString("value_base64")));
             var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
             Assert.Equal(JsonValueKind.Null, state.GetProperty("store").GetProperty("bytes").ValueKind);
             Assert.Equal(Base64, state.GetProperty("store_base64").GetString("bytes"));
         }
 
         (await cluster.Client.DeleteKeyAsync("bytes")).AssertJson(HttpStatusCode.OK);
-        Assert.False((await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).HasProperty("store_base64"));
+        Assert.False(
+            (await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).HasProperty("store_base64"));
     }
 
     [Fact]
@@ -48,7 +51,9 @@ public sealed class BinaryValueTests(TestCluster cluster)
 
     [Fact]
     public async Task One_of_more_than_1_MiB_is_413() =>
-        (await WriteAsync("large", Convert.ToBase64String(new byte[(1 << 20) + 1]))).AssertProblem(HttpStatusCode.RequestEntityTooLarge);
+        (await WriteAsync("large", Convert.ToBase64String(new byte[(1 << 20) + 1])))
+            .AssertProblem(HttpStatusCode.RequestEntityTooLarge);
 
-    private Task<ApiResponse> WriteAsync(string key, string base64) => cluster.Client.PostAsync("/keys", new { key, value_base64 = base64 });
+    private Task<ApiResponse> WriteAsync(string key, string base64) =>
+        cluster.Client.PostAsync("/keys", new { key, value_base64 = base64 });
 }

@@ -20,7 +20,8 @@ public sealed class CollectionTests(TestCluster cluster)
             .Append(cluster.Followers[0].Client.FetchAsync($"/keys/cart?after={token}")))
         {
             var answer = (await read).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(("hash", """{"cup":"1","tea":"2"}"""), (answer.GetString("type"), $"{answer.GetProperty("value")}"));
+            Assert.Equal(
+                ("hash", """{"cup":"1","tea":"2"}"""), (answer.GetString("type"), $"{answer.GetProperty("value")}"));
         }
 
         var state = (await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);

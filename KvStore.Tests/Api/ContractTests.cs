@@ -3,7 +3,9 @@ using System.Text.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>The HTTP contract, row by row: the members of each body with their types, in the order in which they stand there.</summary>
+/// <summary>
+/// The HTTP contract, row by row: the members of each body with their types, in the order in which they stand there.
+/// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class ContractTests(TestCluster cluster)
 {
@@ -44,10 +46,12 @@ public sealed class ContractTests(TestCluster cluster)
     [Fact]
     public async Task A_write_and_what_can_be_read_of_it()
     {
-        var written = (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).AssertJson(HttpStatusCode.OK);
+        var written =
+            (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal([.. WriteMembers, "version", "term", "committed", "token"], Members(written));
-        Assert.Equal(("success", "k", "v"), (written.GetString("status"), written.GetString("key"), written.GetString("value")));
+        Assert.Equal(
+            ("success", "k", "v"), (written.GetString("status"), written.GetString("key"), written.GetString("value")));
         Assert.InRange(written.GetInt64("replicated_to"), 3, 5);
         Assert.Equal((5, 3), (written.GetInt64("total_followers"), written.GetInt64("write_quorum")));
         Assert.True(written.GetProperty("latency_seconds").GetDouble() > 0);
@@ -59,14 +63,18 @@ public sealed class ContractTests(TestCluster cluster)
         {
             var read = (await node.Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK);
             Assert.Equal(["key", "value", "version"], Members(read)[..3]);
-            Assert.Equal(("k", "v", version), (read.GetString("key"), read.GetString("value"), read.GetInt64("version")));
-            Assert.Equal(["keys", "token"], Members((await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK)));
+            Assert.Equal(
+                ("k", "v", version), (read.GetString("key"), read.GetString("value"), read.GetInt64("version")));
+            Assert.Equal(
+                ["keys", "token"], Members((await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK)));
 
             var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
             Assert.Equal("v", state.GetProperty("store").GetString("k"));
             Assert.Equal(version, state.GetProperty("versions").GetInt64("k"));
             Assert.Equal(state.GetProperty("store").EnumerateObject().Count(), state.GetInt64("keys_count"));
-            Assert.Equal(node == cluster.Leader ? null : node.Id, state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
+            Assert.Equal(
+                node == cluster.Leader ? null : node.Id,
+                state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
         }
     }
 
@@ -77,7 +85,9 @@ public sealed class ContractTests(TestCluster cluster)
 
         var deleted = (await cluster.Client.DeleteKeyAsync("deleted")).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal([.. WriteMembers.Where(name => name != "value"), "version", "term", "committed", "token"], Members(deleted));
+        Assert.Equal(
+            [.. WriteMembers.Where(name => name != "value"), "version", "term", "committed", "token"],
+            Members(deleted));
         (await cluster.Client.DeleteKeyAsync("deleted")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
@@ -85,14 +95,19 @@ public sealed class ContractTests(TestCluster cluster)
     public async Task What_became_of_a_write_with_its_story()
     {
         var written = (await cluster.Client.PutKeyAsync("looked up", "v")).AssertJson(HttpStatusCode.OK);
-        var (version, term) = (written.GetInt64("version"), written.GetInt64("term"));
+        var version = written.GetInt64("version");
+        var term = written.GetInt64("term");
 
         var write = await Eventually.WaitForAsync(
-            async () => (await cluster.Client.FetchAsync($"/writes/{version}?term={term}")).AssertJson(HttpStatusCode.OK),
+            async () =>
+                (await cluster.Client.FetchAsync($"/writes/{version}?term={term}")).AssertJson(HttpStatusCode.OK),
             write => write.GetInt64("replicated_to") == 5, write => $"{write}", "five confirmations");
 
         Assert.Equal((version, term, "looked up", 3),
-            (write.GetInt64("version"), write.GetInt64("term"), write.GetString("key"), write.GetInt64("write_quorum")));
+            (write.GetInt64("version"),
+                write.GetInt64("term"),
+                write.GetString("key"),
+                write.GetInt64("write_quorum")));
         Assert.True(write.GetProperty("committed").GetBoolean());
         Assert.True(write.GetProperty("stored_after_seconds").GetDouble() > 0);
         Assert.Equal(cluster.Followers.Select(node => node.Id),
@@ -102,7 +117,8 @@ public sealed class ContractTests(TestCluster cluster)
                 follower.GetProperty("confirmed_after_seconds").GetDouble()));
 
         (await cluster.Client.FetchAsync($"/writes/{version}?term={term + 1}")).AssertProblem(HttpStatusCode.Gone);
-        (await cluster.Client.FetchAsync($"/writes/{version}?term=x")).AssertProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.FetchAsync($"/writes/{version}?term=x"))
+            .AssertProblem(HttpStatusCode.UnprocessableEntity);
     }
 
     [Theory]
@@ -148,7 +164,9 @@ public sealed class ContractTests(TestCluster cluster)
             {
                 var answer = await follower.Client.RequestAsync(new HttpMethod(method), path, new StringContent(body));
 
-                Assert.Equal(cluster.Leader.Url, answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
+                Assert.Equal(
+                    cluster.Leader.Url,
+                    answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
                 Assert.Equal(["GET"], answer.ContentHeaders.Allow);
             }
         }
@@ -170,7 +188,8 @@ public sealed class ContractTests(TestCluster cluster)
 
         var seen = (await cluster.Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(("leader", "leader", "leader"), (seen.GetString("role"), seen.GetString("id"), seen.GetString("leader")));
+        Assert.Equal(
+            ("leader", "leader", "leader"), (seen.GetString("role"), seen.GetString("id"), seen.GetString("leader")));
         Assert.True(seen.GetInt64("term") > 0);
         Assert.True(seen.GetProperty("leader_since").GetDateTime() < DateTime.UtcNow);
         var followers = seen.GetProperty("followers").EnumerateArray().ToList();
@@ -186,8 +205,12 @@ public sealed class ContractTests(TestCluster cluster)
 
         var follower1 = (await cluster.Followers[0].Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
         Assert.Equal(("follower", "follower1", "leader", seen.GetInt64("term")),
-            (follower1.GetString("role"), follower1.GetString("id"), follower1.GetString("leader"), follower1.GetInt64("term")));
-        Assert.All(follower1.GetProperty("nodes").EnumerateArray(), node => Assert.True(node.GetProperty("connected").GetBoolean()));
+            (follower1.GetString("role"),
+                follower1.GetString("id"),
+                follower1.GetString("leader"),
+                follower1.GetInt64("term")));
+        Assert.All(follower1.GetProperty("nodes").EnumerateArray(), node =>
+            Assert.True(node.GetProperty("connected").GetBoolean()));
     }
 
     [Fact]

@@ -16,7 +16,8 @@ public sealed class DeleteTests(TestCluster cluster)
         foreach (var node in cluster.Nodes)
         {
             (await node.Client.GetKeyAsync("gone")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
-            Assert.DoesNotContain("gone", (await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+            Assert.DoesNotContain(
+                "gone", (await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
             var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
             Assert.False(state.GetProperty("store").HasProperty("gone"));
             Assert.False(state.GetProperty("versions").HasProperty("gone"));
@@ -66,7 +67,8 @@ public sealed class DeleteTests(TestCluster cluster)
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal("2", (await node.Client.GetKeyAsync("again")).AssertJson(HttpStatusCode.OK).GetString("value"));
+            Assert.Equal(
+                "2", (await node.Client.GetKeyAsync("again")).AssertJson(HttpStatusCode.OK).GetString("value"));
         }
     }
 }

@@ -11,18 +11,26 @@ public sealed class ExpiryTests(TestCluster cluster)
     public async Task A_value_says_when_it_ends_and_is_gone_from_every_node_then()
     {
         var before = DateTimeOffset.UtcNow;
-        (await cluster.Client.PostAsync("/keys", new { key = "short", value = "v", ttl_seconds = 0.4 })).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.PostAsync("/keys", new { key = "long", value = "v", ttl_seconds = 3600 })).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PostAsync("/keys", new { key = "short", value = "v", ttl_seconds = 0.4 }))
+            .AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PostAsync("/keys", new { key = "long", value = "v", ttl_seconds = 3600 }))
+            .AssertJson(HttpStatusCode.OK);
         await cluster.WaitUntilVisibleEverywhereAsync();
 
         var ends = (await Task.WhenAll(cluster.Nodes.Select(async node =>
-            (await node.Client.GetKeyAsync("long")).AssertJson(HttpStatusCode.OK).GetProperty("expires_at").GetDateTimeOffset()))).Distinct();
+            (await node.Client.GetKeyAsync("long"))
+                .AssertJson(HttpStatusCode.OK)
+                .GetProperty("expires_at")
+                .GetDateTimeOffset()))).Distinct();
         Assert.InRange(Assert.Single(ends), before.AddSeconds(3599), DateTimeOffset.UtcNow.AddSeconds(3601));
         foreach (var node in cluster.Nodes)
         {
             await Eventually.IsTrueAsync($"the value is gone from {node.Id}", async () =>
                 (await node.Client.GetKeyAsync("short")).Status == HttpStatusCode.NotFound);
-            Assert.False((await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).GetProperty("store").HasProperty("short"));
+            Assert.False((await node.Client.FetchAsync("/state"))
+                .AssertJson(HttpStatusCode.OK)
+                .GetProperty("store")
+                .HasProperty("short"));
         }
 
         (await cluster.Client.DeleteKeyAsync("short")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
@@ -36,10 +44,12 @@ public sealed class ExpiryTests(TestCluster cluster)
     [Fact]
     public async Task A_later_write_without_it_makes_the_value_stay()
     {
-        (await cluster.Client.PostAsync("/keys", new { key = "kept", value = "v", ttl_seconds = 3600 })).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PostAsync("/keys", new { key = "kept", value = "v", ttl_seconds = 3600 }))
+            .AssertJson(HttpStatusCode.OK);
         (await cluster.Client.PutKeyAsync("kept", "w")).AssertJson(HttpStatusCode.OK);
 
-        Assert.False((await cluster.Client.GetKeyAsync("kept")).AssertJson(HttpStatusCode.OK).HasProperty("expires_at"));
+        Assert.False(
+            (await cluster.Client.GetKeyAsync("kept")).AssertJson(HttpStatusCode.OK).HasProperty("expires_at"));
     }
 
     [Fact]

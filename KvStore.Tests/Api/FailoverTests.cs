@@ -10,7 +10,8 @@ public sealed class FailoverTests
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
         (await cluster.Client.PostAsync("/config/quorum", new { quorum = 4 })).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.PostAsync("/config/lag", new { min_delay_ms = 1, max_delay_ms = 7 })).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PostAsync("/config/lag", new { min_delay_ms = 1, max_delay_ms = 7 }))
+            .AssertJson(HttpStatusCode.OK);
         var before = (await cluster.Client.PutKeyAsync("before", "v")).AssertJson(HttpStatusCode.OK);
         await cluster.StopNodeAsync("leader");
 
@@ -63,13 +64,19 @@ public sealed class FailoverTests
         answer.AssertRetryAfter();
         Assert.Equal("v", (await left.Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK).GetString("value"));
         await Eventually.IsTrueAsync("it says how many nodes are missing", async () =>
-            (await left.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.OK) is var health && health.HasProperty("reasons")
-                && health.GetStrings("reasons")[0].Contains("3 of 6 nodes answer; 4 are needed", StringComparison.Ordinal));
+            (await left.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.OK) is var health
+                && health.HasProperty("reasons")
+                && health.GetStrings("reasons")[0]
+                    .Contains("3 of 6 nodes answer; 4 are needed", StringComparison.Ordinal));
 
         // The preferred leader does not do its job then.
         await cluster.StopNodeAsync("follower3");
         await cluster.StartNodeAsync("leader");
-        Assert.Equal("unhealthy", (await cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable).GetString("status"));
+        Assert.Equal(
+            "unhealthy",
+            (await cluster.Client.FetchAsync("/health"))
+                .AssertJson(HttpStatusCode.ServiceUnavailable)
+                .GetString("status"));
     }
 
     [Fact]
@@ -101,7 +108,8 @@ public sealed class FailoverTests
             new TestCluster { Settings = new() { ["MIN_DELAY_MS"] = "300", ["MAX_DELAY_MS"] = "300" } });
         var open = Enumerable.Range(0, 10).Select(i => cluster.Client.PutKeyAsync($"open{i}", "v")).ToList();
         await Eventually.IsTrueAsync(
-            "they are logged", async () => (await cluster.Client.FetchAsync("/keys")).Json.GetStrings("keys").Count == 10);
+            "they are logged",
+            async () => (await cluster.Client.FetchAsync("/keys")).Json.GetStrings("keys").Count == 10);
 
         cluster.Leader.BeginShutdown();
 
@@ -120,13 +128,16 @@ public sealed class FailoverTests
         {
             await using var cluster = await TestCluster.StartAsync(new TestCluster());
             using var writer = new HttpClient { BaseAddress = new(cluster.Leader.Url) };
-            var (stopping, ended) = (cluster.StopNodeAsync("leader"), 0);
+            var stopping = cluster.StopNodeAsync("leader");
+            var ended = 0;
             try
             {
                 while (ended < 3)
                 {
                     var answer = await writer.PutKeyAsync("k", "v");
-                    ended += answer is { Status: HttpStatusCode.MethodNotAllowed, Headers.ConnectionClose: true } ? 1 : 0;
+                    ended += answer is { Status: HttpStatusCode.MethodNotAllowed, Headers.ConnectionClose: true }
+                        ? 1
+                        : 0;
                 }
             }
             catch (Exception e) when (NetworkFailure.Matches(e))
@@ -147,7 +158,8 @@ public sealed class FailoverTests
         (await cluster.Client.PostAdminAsync("/admin/handover/follower2")).AssertJson(HttpStatusCode.OK);
 
         var next = cluster.Followers[1];
-        await Eventually.IsTrueAsync("follower2 leads", async () => (await next.Client.FetchAsync("/")).Json.GetString("role") == "leader");
+        await Eventually.IsTrueAsync(
+            "follower2 leads", async () => (await next.Client.FetchAsync("/")).Json.GetString("role") == "leader");
         (await next.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
         Assert.Equal("follower2", (await next.Client.FetchAsync("/replication")).Json.GetString("preferred_leader"));
     }
@@ -160,7 +172,9 @@ public sealed class FailoverTests
         (await cluster.Followers[0].Client.PostAdminAsync("/admin/cut/1")).AssertJson(HttpStatusCode.OK);
 
         await Eventually.IsTrueAsync("it is gone", async () =>
-            (await cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[0].GetString("state") == "unreachable");
+            (await cluster.Client.FetchAsync("/replication"))
+                .Json.GetProperty("followers")[0]
+                .GetString("state") == "unreachable");
         (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
         await cluster.WaitUntilHealthyAsync();
         await cluster.WaitForConvergenceAsync();
@@ -172,7 +186,9 @@ public sealed class FailoverTests
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Secret = "right" });
         await cluster.StopNodeAsync("follower5");
         await cluster.StartNodeAsync(
-            "follower5", new() { ["NODES"] = $"leader={cluster.Leader.Url},follower5={cluster.FollowerUrls[4]}" }, wipeData: true);
+            "follower5",
+            new() { ["NODES"] = $"leader={cluster.Leader.Url},follower5={cluster.FollowerUrls[4]}" },
+            wipeData: true);
         await SaysAsync("NODES names");
 
         await cluster.StopNodeAsync("follower5");
@@ -184,11 +200,15 @@ public sealed class FailoverTests
         {
             await Eventually.WaitForAsync(
                 async () => (await cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[4],
-                follower => follower.HasProperty("cause") && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
+                follower =>
+                    follower.HasProperty("cause")
+                    && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
                 follower => $"{follower}", $"a cause with '{words}'");
             await Eventually.WaitForAsync(
                 () => cluster.Followers[4].Client.FetchAsync("/health"),
-                health => health.Status == HttpStatusCode.ServiceUnavailable && health.Text.Contains(words, StringComparison.Ordinal),
+                health =>
+                    health.Status == HttpStatusCode.ServiceUnavailable
+                    && health.Text.Contains(words, StringComparison.Ordinal),
                 health => health.Text, $"an unhealthy node that says '{words}'");
         }
     }
@@ -202,10 +222,19 @@ public sealed class FailoverTests
         var urls = Enumerable.Range(0, count).Select(_ => $"http://127.0.0.1:{FreePort.Next()}").ToList();
         var list = string.Join(',', urls.Select((url, i) => $"n{i}={url}"));
         var nodes = await Task.WhenAll(urls.Select((url, i) => TestNode.StartAsync(
-            $"n{i}", url, [new("NODES", list), new("DATA_DIR", Path.Combine(folder.FullName, $"{i}")), new("WRITE_QUORUM", $"{count - 1}")])));
+            $"n{i}",
+            url,
+            [
+                new("NODES", list),
+                new("DATA_DIR", Path.Combine(folder.FullName, $"{i}")),
+                new("WRITE_QUORUM", $"{count - 1}")
+            ])));
 
         await Eventually.WaitForAsync(
-            () => nodes[0].Client.PutKeyAsync("k", "v"), answer => answer.Status == HttpStatusCode.OK, answer => answer.Text, "a write");
+            () => nodes[0].Client.PutKeyAsync("k", "v"),
+            answer => answer.Status == HttpStatusCode.OK,
+            answer => answer.Text,
+            "a write");
 
         Assert.Equal("v", (await nodes[^1].Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK).GetString("value"));
         await Task.WhenAll(nodes.Select(node => node.DisposeAsync().AsTask()));
@@ -220,7 +249,9 @@ public sealed class FailoverTests
 
         await Eventually.WaitForAsync(
             () => second.Client.FetchAsync("/health"),
-            health => health.Status == HttpStatusCode.ServiceUnavailable && health.Text.Contains("two nodes named leader", StringComparison.Ordinal),
+            health =>
+                health.Status == HttpStatusCode.ServiceUnavailable
+                && health.Text.Contains("two nodes named leader", StringComparison.Ordinal),
             health => health.Text, "a node that says that there is another one");
         (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
     }

@@ -2,7 +2,9 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary><c>Idempotency-Key</c>: a write that is sent again under the same key is the same write, and is made once.</summary>
+/// <summary>
+/// <c>Idempotency-Key</c>: a write that is sent again under the same key is the same write, and is made once.
+/// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class IdempotencyTests(TestCluster cluster)
 {
@@ -13,11 +15,13 @@ public sealed class IdempotencyTests(TestCluster cluster)
     {
         var first = (await cluster.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
         (await cluster.Client.PutKeyAsync("k", "newer")).AssertJson(HttpStatusCode.OK);
-        var (last, counted) = (await cluster.GetLastIndexAsync(), await CountedAsync());
+        var last = await cluster.GetLastIndexAsync();
+        var counted = await CountedAsync();
 
         var again = (await cluster.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal((first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
+        Assert.Equal(
+            (first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
         Assert.Equal(("success", "v"), (again.GetString("status"), again.GetString("value")));
         Assert.InRange(again.GetInt64("replicated_to"), 3, 5);
         Assert.Equal(last, await cluster.GetLastIndexAsync());
@@ -35,7 +39,9 @@ public sealed class IdempotencyTests(TestCluster cluster)
             var answers = await Task.WhenAll(
                 Enumerable.Range(0, 24).Select(_ => cluster.Client.PutKeyAsync("k", $"{round}", $"{_name}-{round}")));
 
-            Assert.Equal([last + 1], answers.Select(answer => answer.AssertJson(HttpStatusCode.OK).GetInt64("version")).Distinct());
+            Assert.Equal(
+                [last + 1],
+                answers.Select(answer => answer.AssertJson(HttpStatusCode.OK).GetInt64("version")).Distinct());
             Assert.Equal(last + 1, await cluster.GetLastIndexAsync());
         }
     }
@@ -45,7 +51,8 @@ public sealed class IdempotencyTests(TestCluster cluster)
     {
         for (var round = 1; round <= 10; round++)
         {
-            var answers = await Task.WhenAll(Enumerable.Range(0, 12).Select(i => cluster.Client.PutKeyAsync("k", $"{i}", $"{_name}-{round}")));
+            var answers = await Task.WhenAll(
+                Enumerable.Range(0, 12).Select(i => cluster.Client.PutKeyAsync("k", $"{i}", $"{_name}-{round}")));
 
             var made = Assert.Single(answers, answer => answer.Status == HttpStatusCode.OK).Json;
             Assert.All(answers.Where(answer => answer.Status != HttpStatusCode.OK), IsReused);
@@ -57,11 +64,15 @@ public sealed class IdempotencyTests(TestCluster cluster)
     public async Task A_repeated_delete_succeeds_with_the_same_version()
     {
         (await cluster.Client.PutKeyAsync("removed", "v")).AssertJson(HttpStatusCode.OK);
-        var version = (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        var version =
+            (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version");
 
-        Assert.Equal(version, (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+        Assert.Equal(
+            version,
+            (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
 
-        (await cluster.Client.DeleteKeyAsync("removed", $"{_name}-2")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync("removed", $"{_name}-2"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Fact]
@@ -88,7 +99,10 @@ public sealed class IdempotencyTests(TestCluster cluster)
         var last = await cluster.GetLastIndexAsync();
         var text = key is int length ? new string('x', length) : (string)key;
 
-        foreach (var answer in (ApiResponse[])[await cluster.Client.PutKeyAsync("k", "v", text), await cluster.Client.DeleteKeyAsync("k", text)])
+        foreach (var answer in (ApiResponse[])[
+            await cluster.Client.PutKeyAsync("k", "v", text),
+            await cluster.Client.DeleteKeyAsync("k", text)
+        ])
         {
             var problem = answer.AssertProblem(HttpStatusCode.UnprocessableEntity);
             Assert.Contains("Idempotency-Key", problem.GetString("detail"), StringComparison.Ordinal);
@@ -109,7 +123,8 @@ public sealed class IdempotencyTests(TestCluster cluster)
 
         var again = (await next.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal((first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
+        Assert.Equal(
+            (first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
         IsReused(await next.Client.PutKeyAsync("k", "other", _name));
     }
 

@@ -58,7 +58,8 @@ public sealed class InvalidWriteTests(TestCluster cluster)
 
         await IsRefusedAsync(new StringContent(nested, Encoding.UTF8, "application/json"), "body");
         await IsRefusedAsync(
-            new StringContent($$"""{"key":"bad","value":"v","x":{{nested}}}""", Encoding.UTF8, "application/json"), "body");
+            new StringContent($$"""{"key":"bad","value":"v","x":{{nested}}}""", Encoding.UTF8, "application/json"),
+            "body");
     }
 
     [Fact]
@@ -107,9 +108,13 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("""[1]""", "an array")]
     public async Task What_is_wrong_is_called_by_its_name(string body, string name)
     {
-        var answer = await cluster.Client.RequestAsync(HttpMethod.Post, "/keys", new StringContent(body, Encoding.UTF8, "application/json"));
+        var answer = await cluster.Client.RequestAsync(
+            HttpMethod.Post, "/keys", new StringContent(body, Encoding.UTF8, "application/json"));
 
-        Assert.Contains(name, answer.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("detail"), StringComparison.Ordinal);
+        Assert.Contains(
+            name,
+            answer.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("detail"),
+            StringComparison.Ordinal);
     }
 
     [Theory]
@@ -117,9 +122,11 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("value")]
     public Task Bytes_that_are_not_UTF8_are_refused(string field)
     {
-        var bytes = Encoding.UTF8.GetBytes(field == "key" ? """{"key":"bad#","value":"v"}""" : """{"key":"bad","value":"v#"}""");
+        var bytes = Encoding.UTF8.GetBytes(
+            field == "key" ? """{"key":"bad#","value":"v"}""" : """{"key":"bad","value":"v#"}""");
         bytes[bytes.IndexOf((byte)'#')] = 0xFF;
-        return IsRefusedAsync(new ByteArrayContent(bytes) { Headers = { ContentType = new("application/json") } }, field);
+        return IsRefusedAsync(
+            new ByteArrayContent(bytes) { Headers = { ContentType = new("application/json") } }, field);
     }
 
     private async Task IsRefusedAsync(HttpContent? content, params string[] fields)

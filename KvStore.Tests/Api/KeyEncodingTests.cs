@@ -9,10 +9,14 @@ public sealed class KeyEncodingTests(TestCluster cluster)
 {
     private static readonly string[] Keys =
     [
-        "a", "a/b", "a%2Fb", "a%2fb", "a%252Fb", "/", "//", "/a", "a/", "a//b", "/keys/a", "keys", "key", ".", "..", "...", "./a", "../a",
-        "../../state", "a/../b", "a/./b", "a/..", " ", "  ", " a ", "a b", "+", "a+b", "%", "100%", "%%", "%41", "%2E%2E", "%zz", "%FF",
-        "%00", "?", "a?b", "a?b=c&d", "#", "a#b", "&", "=", ";a=b", ":", "http://x/keys/y", "*", "{key}", "\"", "'", "\\", "a\\b", "<b>",
-        "\t", "\n", "\r\n", "\u0001", "\u001F", "\u007F", "\u0085", "\u00A0", "\u2028", "\u2029", "\uFEFF", "\uFEFFa", "\uFFFD", "\uFFFF",
+        "a", "a/b", "a%2Fb", "a%2fb", "a%252Fb", "/", "//", "/a", "a/", "a//b", "/keys/a", "keys", "key", ".", "..",
+        "...", "./a", "../a",
+        "../../state", "a/../b", "a/./b", "a/..", " ", "  ", " a ", "a b", "+", "a+b", "%", "100%", "%%", "%41",
+        "%2E%2E", "%zz", "%FF",
+        "%00", "?", "a?b", "a?b=c&d", "#", "a#b", "&", "=", ";a=b", ":", "http://x/keys/y", "*", "{key}", "\"", "'",
+        "\\", "a\\b", "<b>",
+        "\t", "\n", "\r\n", "\u0001", "\u001F", "\u007F", "\u0085", "\u00A0", "\u2028", "\u2029", "\uFEFF", "\uFEFFa",
+        "\uFFFD", "\uFFFF",
         "é", "e\u0301", "ﬁ", "İ", "ß", "日本語", "עברית", "😀", "👩‍👩‍👧‍👦", "\uD800\uDC00", "\uDBFF\uDFFF",
         "null", "true", "0", "__proto__",
         "store", "A",
@@ -42,7 +46,8 @@ public sealed class KeyEncodingTests(TestCluster cluster)
             var deleted = await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", Target(key));
             Assert.Equal(HttpStatusCode.OK, deleted.Status);
             Assert.Equal(key, deleted.Json.GetString("key"));
-            (await RawHttp.GetAsync(cluster.Leader.Address, Target(key))).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+            (await RawHttp.GetAsync(cluster.Leader.Address, Target(key)))
+                .AssertProblem(HttpStatusCode.NotFound, "Key not found");
         }
 
         static string ValueOf(string key) => $"the value of {JsonSerializer.Serialize(key)}";
@@ -53,7 +58,8 @@ public sealed class KeyEncodingTests(TestCluster cluster)
     {
         string[] keys =
         [
-            "x/y", "x%2Fy", "x%2fy", "x%252Fy", "x//y", "x/./y", "x/../y", "X/Y", "x", "x ", " x", "x+y", "x y", "x%20y", "é", "e\u0301",
+            "x/y", "x%2Fy", "x%2fy", "x%252Fy", "x//y", "x/./y", "x/../y", "X/Y", "x", "x ", " x", "x+y", "x y",
+            "x%20y", "é", "e\u0301",
             "É", "x?y", "x%3Fy", "x\uFEFF",
         ];
         foreach (var key in keys)
@@ -92,13 +98,21 @@ public sealed class KeyEncodingTests(TestCluster cluster)
     [InlineData("{\"store\":{}}")]
     public async Task A_value_of_any_text_comes_back_as_it_was_from_a_read_and_from_the_state(string value)
     {
-        Assert.Equal(value, (await cluster.Client.PutKeyAsync("any value", value)).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            value,
+            (await cluster.Client.PutKeyAsync("any value", value)).AssertJson(HttpStatusCode.OK).GetString("value"));
 
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal(value, (await node.Client.GetKeyAsync("any value")).AssertJson(HttpStatusCode.OK).GetString("value"));
-            Assert.Equal(value, (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).GetProperty("store").GetString("any value"));
+            Assert.Equal(
+                value, (await node.Client.GetKeyAsync("any value")).AssertJson(HttpStatusCode.OK).GetString("value"));
+            Assert.Equal(
+                value,
+                (await node.Client.FetchAsync("/state"))
+                    .AssertJson(HttpStatusCode.OK)
+                    .GetProperty("store")
+                    .GetString("any value"));
         }
     }
 

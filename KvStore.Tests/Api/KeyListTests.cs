@@ -7,7 +7,8 @@ namespace KvStore.Tests.Api;
 public sealed class KeyListTests(TestCluster cluster)
 {
     // In the order of their bytes, which is not that of UTF-16.
-    private static readonly string[] Keys = ["list/", "list/a b", "list/a+b", "list/a/1", "list/b", "list/é", "list/\uFFFF", "list/😀"];
+    private static readonly string[] Keys =
+        ["list/", "list/a b", "list/a+b", "list/a/1", "list/b", "list/é", "list/\uFFFF", "list/😀"];
 
     [Fact]
     public async Task Every_node_lists_the_keys_with_a_prefix_in_parts_that_follow_one_another()
@@ -20,7 +21,9 @@ public sealed class KeyListTests(TestCluster cluster)
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            Assert.Equal(Keys, (await node.Client.FetchAsync("/keys?prefix=list/")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+            Assert.Equal(
+                Keys,
+                (await node.Client.FetchAsync("/keys?prefix=list/")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
             for (var limit = 1; limit <= Keys.Length + 1; limit++)
             {
                 Assert.Equal(Keys.Chunk(limit), await ReadPartsAsync(node, limit));
@@ -34,8 +37,12 @@ public sealed class KeyListTests(TestCluster cluster)
         (await cluster.Client.PutKeyAsync("some key", "v")).AssertJson(HttpStatusCode.OK);
         var all = (await cluster.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK).GetStrings("keys");
 
-        Assert.Equal(all, (await cluster.Client.FetchAsync("/keys?limit=10000")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
-        Assert.Equal(all.Take(1), (await cluster.Client.FetchAsync("/keys?limit=1")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+        Assert.Equal(
+            all,
+            (await cluster.Client.FetchAsync("/keys?limit=10000")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+        Assert.Equal(
+            all.Take(1),
+            (await cluster.Client.FetchAsync("/keys?limit=1")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
         Assert.Empty((await cluster.Client.FetchAsync($"/keys?limit=1&after={Uri.EscapeDataString(all[^1])}"))
             .AssertJson(HttpStatusCode.OK).GetStrings("keys"));
     }
@@ -43,13 +50,23 @@ public sealed class KeyListTests(TestCluster cluster)
     [Fact]
     public async Task A_session_sends_its_token_as_a_header()
     {
-        var token = (await cluster.Client.PutKeyAsync("of a session", "v")).AssertJson(HttpStatusCode.OK).GetString("token");
+        var token =
+            (await cluster.Client.PutKeyAsync("of a session", "v")).AssertJson(HttpStatusCode.OK).GetString("token");
         foreach (var node in cluster.Nodes)
         {
             Assert.Equal(["of a session"],
-                (await FetchAsync(node, "/keys?prefix=of%20a%20session&after=a", token)).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
-            Assert.Equal("v", (await FetchAsync(node, "/keys/of%20a%20session", token)).AssertJson(HttpStatusCode.OK).GetString("value"));
-            Assert.True((await FetchAsync(node, "/state", token)).AssertJson(HttpStatusCode.OK).GetProperty("store").HasProperty("of a session"));
+                (await FetchAsync(node, "/keys?prefix=of%20a%20session&after=a", token))
+                    .AssertJson(HttpStatusCode.OK)
+                    .GetStrings("keys"));
+            Assert.Equal(
+                "v",
+                (await FetchAsync(node, "/keys/of%20a%20session", token))
+                    .AssertJson(HttpStatusCode.OK)
+                    .GetString("value"));
+            Assert.True((await FetchAsync(node, "/state", token))
+                .AssertJson(HttpStatusCode.OK)
+                .GetProperty("store")
+                .HasProperty("of a session"));
             (await FetchAsync(node, "/keys?limit=1", "0-1")).AssertProblem(HttpStatusCode.Gone);
             (await FetchAsync(node, "/keys?limit=1", "x")).AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
@@ -72,7 +89,8 @@ public sealed class KeyListTests(TestCluster cluster)
         var parts = new List<IReadOnlyList<string>>();
         for (var after = ""; after is not null && parts.Count <= Keys.Length;)
         {
-            var part = (await node.Client.FetchAsync($"/keys?prefix=list/&limit={limit}&after={Uri.EscapeDataString(after)}"))
+            var part = (await node.Client.FetchAsync(
+                $"/keys?prefix=list/&limit={limit}&after={Uri.EscapeDataString(after)}"))
                 .AssertJson(HttpStatusCode.OK);
             parts.Add(part.GetStrings("keys"));
             after = part.HasProperty("next") ? part.GetString("next") : null;

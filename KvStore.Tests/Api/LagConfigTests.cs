@@ -28,7 +28,8 @@ public sealed class LagConfigTests(SecuredCluster guarded) : IClassFixture<Secur
     [InlineData(2999, 2999)]
     public async Task A_range_below_the_write_timeout_can_be_set_with_the_secret(int min, int max)
     {
-        var lag = (await PostAsync(new { min_delay_ms = min, max_delay_ms = max }, Secret)).AssertJson(HttpStatusCode.OK);
+        var lag = (await PostAsync(new { min_delay_ms = min, max_delay_ms = max }, Secret))
+            .AssertJson(HttpStatusCode.OK);
 
         Assert.Equal(min, lag.GetInt64("min_delay_ms"));
         Assert.Equal(max, lag.GetInt64("max_delay_ms"));
@@ -49,7 +50,8 @@ public sealed class LagConfigTests(SecuredCluster guarded) : IClassFixture<Secur
 
         var answer = await PostAsync($$"""{"min_delay_ms":{{min}},"max_delay_ms":{{max}}}""", Secret);
 
-        Assert.Contains("3000", answer.AssertProblem(HttpStatusCode.BadRequest).GetString("detail"), StringComparison.Ordinal);
+        Assert.Contains(
+            "3000", answer.AssertProblem(HttpStatusCode.BadRequest).GetString("detail"), StringComparison.Ordinal);
         Assert.Equal(before, await LagAsync());
     }
 

@@ -26,7 +26,8 @@ public sealed partial class NodeProcessTests
             await node.WaitForExitAsync().WaitAsync(EndLimit);
 
             Assert.Equal(1, node.ExitCode);
-            Assert.Matches($"^The node cannot start.\\s+Failed to bind to address {Regex.Escape(url)}: address already in use\\.\\s*$",
+            Assert.Matches(
+                $"^The node cannot start.\\s+Failed to bind to address {Regex.Escape(url)}: address already in use\\.\\s*$",
                 await error);
             Assert.DoesNotMatch(StackFrame(), await output);
         }
@@ -43,7 +44,9 @@ public sealed partial class NodeProcessTests
     public async Task A_client_that_sends_without_a_pause_keeps_no_other_waiting(string request, bool isOfRedis)
     {
         const int Rounds = 5; // Whom it would hold up is a matter of luck.
-        var (bytes, port, redisPort) = (Encoding.ASCII.GetBytes(request), FreePort.Next(), FreePort.Next());
+        var bytes = Encoding.ASCII.GetBytes(request);
+        var port = FreePort.Next();
+        var redisPort = FreePort.Next();
         var folder = Directory.CreateTempSubdirectory("kvstore-program-test-");
         using var node = Start($"http://127.0.0.1:{port}", folder, redisPort);
         _ = node.StandardOutput.ReadToEndAsync();
@@ -115,7 +118,8 @@ public sealed partial class NodeProcessTests
     [Fact]
     public async Task Clients_beyond_what_the_limit_of_open_files_allows_are_told_so_and_the_node_goes_on()
     {
-        var (port, redisPort) = (FreePort.Next(), FreePort.Next());
+        var port = FreePort.Next();
+        var redisPort = FreePort.Next();
         var folder = Directory.CreateTempSubdirectory("kvstore-program-test-");
         using var node = Start($"http://127.0.0.1:{port}", folder, redisPort, filesMax: 500);
         _ = node.StandardOutput.ReadToEndAsync();
@@ -139,7 +143,8 @@ public sealed partial class NodeProcessTests
                     return await AskAsync(port, Alive);
                 },
                 answer => answer.Contains("ulimit -n", StringComparison.Ordinal), answer => answer, "a refusal");
-            Assert.StartsWith("-ERR max number of clients reached", await AskAsync(redisPort, "PING\r\n"), StringComparison.Ordinal);
+            Assert.StartsWith(
+                "-ERR max number of clients reached", await AskAsync(redisPort, "PING\r\n"), StringComparison.Ordinal);
             idle.ForEach(client => client.Dispose());
             await Eventually.WaitForAsync(
                 () => AskAsync(redisPort, "PING\r\n"), answer => answer == "+PONG\r\n", answer => answer, "an answer");
@@ -178,8 +183,13 @@ public sealed partial class NodeProcessTests
     private static Process Start(string url, DirectoryInfo folder, int? redisPort = null, int? filesMax = null)
     {
         string[] command =
-            [Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet", Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll")];
-        command = filesMax is null ? command : ["bash", "-c", $"ulimit -n {filesMax} && exec \"$0\" \"$1\"", .. command];
+            [
+                Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
+                Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll")
+            ];
+        command = filesMax is null
+            ? command
+            : ["bash", "-c", $"ulimit -n {filesMax} && exec \"$0\" \"$1\"", .. command];
         return Process.Start(new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,

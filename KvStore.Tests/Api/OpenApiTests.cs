@@ -41,12 +41,19 @@ public sealed class OpenApiTests(TestCluster cluster)
     [Fact]
     public async Task The_OpenAPI_document_has_every_call_of_the_contract()
     {
-        var paths = (await cluster.Client.FetchAsync("/openapi/v1.json")).AssertJson(HttpStatusCode.OK).GetProperty("paths");
+        var paths =
+            (await cluster.Client.FetchAsync("/openapi/v1.json")).AssertJson(HttpStatusCode.OK).GetProperty("paths");
 
         Assert.True(paths.GetProperty("/keys").HasProperty("get") && paths.GetProperty("/keys").HasProperty("post"));
-        Assert.True(paths.GetProperty("/keys/{key}").HasProperty("get") && paths.GetProperty("/keys/{key}").HasProperty("delete"));
-        Assert.True(paths.GetProperty("/config/quorum").HasProperty("get") && paths.GetProperty("/config/quorum").HasProperty("post"));
-        Assert.True(paths.GetProperty("/config/lag").HasProperty("get") && paths.GetProperty("/config/lag").HasProperty("post"));
+        Assert.True(
+            paths.GetProperty("/keys/{key}").HasProperty("get")
+                && paths.GetProperty("/keys/{key}").HasProperty("delete"));
+        Assert.True(
+            paths.GetProperty("/config/quorum").HasProperty("get")
+                && paths.GetProperty("/config/quorum").HasProperty("post"));
+        Assert.True(
+            paths.GetProperty("/config/lag").HasProperty("get")
+                && paths.GetProperty("/config/lag").HasProperty("post"));
         Assert.All(["/", "/health", "/state", "/watch", "/replication", "/writes/{version}"], path =>
             Assert.True(paths.GetProperty(path).HasProperty("get")));
     }
@@ -56,10 +63,13 @@ public sealed class OpenApiTests(TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            var paths = (await node.Client.FetchAsync("/openapi/v1.json")).AssertJson(HttpStatusCode.OK).GetProperty("paths");
+            var paths =
+                (await node.Client.FetchAsync("/openapi/v1.json")).AssertJson(HttpStatusCode.OK).GetProperty("paths");
             foreach (var operation in paths.GetProperty("/keys/{key}").EnumerateObject())
             {
-                Assert.True(operation.Value.HasProperty("parameters"), $"{operation.Name} of /keys/{{key}} on {node.Id} declares no parameter.");
+                Assert.True(
+                    operation.Value.HasProperty("parameters"),
+                    $"{operation.Name} of /keys/{{key}} on {node.Id} declares no parameter.");
                 var parameter = Assert.Single(
                     operation.Value.GetProperty("parameters").EnumerateArray(), item => item.GetString("in") == "path");
                 Assert.Equal("key", parameter.GetString("name"));
@@ -81,7 +91,10 @@ public sealed class OpenApiTests(TestCluster cluster)
             .GetProperty("content").GetProperty("application/json").GetProperty("schema");
         if (schema.HasProperty("$ref"))
         {
-            schema = document.GetProperty("components").GetProperty("schemas").GetProperty(schema.GetString("$ref").Split('/')[^1]);
+            schema = document
+                .GetProperty("components")
+                .GetProperty("schemas")
+                .GetProperty(schema.GetString("$ref").Split('/')[^1]);
         }
 
         Assert.Equal(fields, schema.GetProperty("properties").EnumerateObject().Select(member => member.Name).Order());
@@ -98,7 +111,8 @@ public sealed class OpenApiTests(TestCluster cluster)
         var guarded =
             from path in document.GetProperty("paths").EnumerateObject()
             from operation in path.Value.EnumerateObject()
-            where operation.Value.HasProperty("security") && operation.Value.GetProperty("security")[0].HasProperty(scheme.Name)
+            where operation.Value.HasProperty("security")
+                && operation.Value.GetProperty("security")[0].HasProperty(scheme.Name)
             select path.Name;
         Assert.Equal(
             [
@@ -116,20 +130,32 @@ public sealed class OpenApiTests(TestCluster cluster)
         {
             var document = (await node.Client.FetchAsync("/openapi/v1.json")).AssertJson(HttpStatusCode.OK);
             string[] paths =
-                ["/", "/keys", "/state", "/health", "/replication", "/replication/writes", "/replication/digest", "/config/quorum"];
+                [
+                    "/", "/keys", "/state", "/health", "/replication", "/replication/writes", "/replication/digest",
+                    "/config/quorum"
+                ];
             foreach (var path in paths)
             {
                 if (node == cluster.Leader || path is not ("/config/quorum" or "/replication/writes"))
                 {
-                    var schema = SchemaOf(document, document.GetProperty("paths").GetProperty(path).GetProperty("get"), "200");
-                    Fits(document, schema, (await node.Client.FetchAsync(path)).AssertJson(HttpStatusCode.OK), $"{path} of {node.Id}");
+                    var schema =
+                        SchemaOf(document, document.GetProperty("paths").GetProperty(path).GetProperty("get"), "200");
+                    Fits(
+                        document,
+                        schema,
+                        (await node.Client.FetchAsync(path)).AssertJson(HttpStatusCode.OK),
+                        $"{path} of {node.Id}");
                 }
             }
         }
 
         var leader = (await cluster.Client.FetchAsync("/openapi/v1.json")).Json;
         var delete = leader.GetProperty("paths").GetProperty("/keys/{key}").GetProperty("delete");
-        Fits(leader, SchemaOf(leader, delete, "200"), (await cluster.Client.DeleteKeyAsync("described")).AssertJson(HttpStatusCode.OK), "a delete");
+        Fits(
+            leader,
+            SchemaOf(leader, delete, "200"),
+            (await cluster.Client.DeleteKeyAsync("described")).AssertJson(HttpStatusCode.OK),
+            "a delete");
     }
 
     private static JsonElement SchemaOf(JsonElement document, JsonElement operation, string status) => Follow(
@@ -144,7 +170,8 @@ public sealed class OpenApiTests(TestCluster cluster)
     private static void Fits(JsonElement document, JsonElement schema, JsonElement value, string place)
     {
         var type = schema.HasProperty("type") ? $"{schema.GetProperty("type")}" : "";
-        Assert.False(type.Contains("string", StringComparison.Ordinal) && type.Contains("integer", StringComparison.Ordinal),
+        Assert.False(
+            type.Contains("string", StringComparison.Ordinal) && type.Contains("integer", StringComparison.Ordinal),
             $"{place} is {type}.");
         Assert.True(
             value.ValueKind != JsonValueKind.Number || type.Contains("integer", StringComparison.Ordinal)
@@ -156,13 +183,17 @@ public sealed class OpenApiTests(TestCluster cluster)
                 Assert.True(value.HasProperty(name.GetString()!), $"{place} lacks {name}."));
             foreach (var member in value.EnumerateObject())
             {
-                Fits(document, Follow(document, schema.GetProperty("properties").GetProperty(member.Name)), member.Value,
+                Fits(
+                    document,
+                    Follow(document, schema.GetProperty("properties").GetProperty(member.Name)),
+                    member.Value,
                     $"{place}, {member.Name}");
             }
         }
         else if (value.ValueKind == JsonValueKind.Array)
         {
-            Assert.All(value.EnumerateArray(), item => Fits(document, Follow(document, schema.GetProperty("items")), item, $"{place}[]"));
+            Assert.All(value.EnumerateArray(), item =>
+                Fits(document, Follow(document, schema.GetProperty("items")), item, $"{place}[]"));
         }
     }
 }

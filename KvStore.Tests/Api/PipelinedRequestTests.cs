@@ -3,7 +3,9 @@ using System.Net.Sockets;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Several requests on one connection before the first answer: short ones, and ones that leave the socket's thread.</summary>
+/// <summary>
+/// Several requests on one connection before the first answer: short ones, and ones that leave the socket's thread.
+/// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class PipelinedRequestTests(TestCluster cluster)
 {
@@ -28,7 +30,11 @@ public sealed class PipelinedRequestTests(TestCluster cluster)
         for (var i = 0; i < rounds; i++)
         {
             var value = $"\"value\":\"{i}\"";
-            foreach (var expected in (string[])[$"\"status\":\"success\",\"key\":\"pipelined\",{value}", value, "\"digest\":"])
+            foreach (var expected in (string[])[
+                $"\"status\":\"success\",\"key\":\"pipelined\",{value}",
+                value,
+                "\"digest\":"
+            ])
             {
                 var found = answers.IndexOf(expected, at, StringComparison.Ordinal);
                 Assert.True(found > 0, $"{expected} of round {i} is not in its place: {answers[at..]}");

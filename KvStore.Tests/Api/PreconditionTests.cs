@@ -71,11 +71,13 @@ public sealed class PreconditionTests(TestCluster cluster)
         foreach (var stale in (string[])[tag, $"W/{tag}", "\"other\""])
         {
             await FailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "3", IfMatch, stale));
-            await FailsAsync(() => cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, stale)));
+            await FailsAsync(() =>
+                cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, stale)));
         }
 
         (await cluster.Client.PutKeyIfAsync(_key, "4", IfMatch, "*")).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, "*"))).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, "*")))
+            .AssertJson(HttpStatusCode.OK);
         await FailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "5", IfMatch, "*"));
         (await cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, "*")))
             .AssertProblem(HttpStatusCode.NotFound, "Key not found");
@@ -84,7 +86,8 @@ public sealed class PreconditionTests(TestCluster cluster)
     [Fact]
     public async Task Of_many_who_create_a_key_at_once_exactly_one_does()
     {
-        var answers = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => cluster.Client.PutKeyIfAsync(_key, $"{i}", IfNoneMatch, "*")));
+        var answers = await Task.WhenAll(
+            Enumerable.Range(0, 20).Select(i => cluster.Client.PutKeyIfAsync(_key, $"{i}", IfNoneMatch, "*")));
 
         var made = Assert.Single(answers, answer => answer.Status == HttpStatusCode.OK).Json;
         Assert.All(answers.Where(answer => answer.Status != HttpStatusCode.OK), answer =>
@@ -118,13 +121,17 @@ public sealed class PreconditionTests(TestCluster cluster)
     [Fact]
     public async Task A_repeated_write_gets_its_first_answer_although_its_condition_holds_no_longer()
     {
-        var first = (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key)).AssertJson(HttpStatusCode.OK);
+        var first =
+            (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key)).AssertJson(HttpStatusCode.OK);
 
         Assert.Equal(first.GetInt64("version"),
-            (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+            (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key))
+                .AssertJson(HttpStatusCode.OK)
+                .GetInt64("version"));
 
         // The condition belongs to the write.
-        (await cluster.Client.PutKeyIfAsync(_key, "v", IfMatch, "*", _key)).AssertProblem(HttpStatusCode.UnprocessableEntity);
+        (await cluster.Client.PutKeyIfAsync(_key, "v", IfMatch, "*", _key))
+            .AssertProblem(HttpStatusCode.UnprocessableEntity);
         (await cluster.Client.PutKeyAsync(_key, "v", _key)).AssertProblem(HttpStatusCode.UnprocessableEntity);
     }
 
@@ -137,7 +144,8 @@ public sealed class PreconditionTests(TestCluster cluster)
     {
         foreach (var header in (string[])[IfMatch, IfNoneMatch])
         {
-            var refused = (await cluster.Client.PutKeyIfAsync(_key, "v", header, tags)).AssertProblem(HttpStatusCode.UnprocessableEntity);
+            var refused = (await cluster.Client.PutKeyIfAsync(_key, "v", header, tags))
+                .AssertProblem(HttpStatusCode.UnprocessableEntity);
             Assert.Contains("ETag", refused.GetString("detail"), StringComparison.Ordinal);
             (await cluster.Client.RequestAsync(HttpMethod.Get, PathOf(_key), header: (header, tags)))
                 .AssertProblem(HttpStatusCode.UnprocessableEntity);

@@ -90,7 +90,8 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
         (await _client.PostRawAsync("/config/quorum", "")).AssertValidationProblem("body");
         (await _client.PostRawAsync("/config/quorum", "2")).AssertValidationProblem("body");
         (await _client.PostRawAsync("/config/quorum", "not JSON")).AssertValidationProblem("body");
-        (await _client.RequestAsync(HttpMethod.Post, "/config/quorum", new StringContent("""{"quorum":2}"""))).AssertValidationProblem("body");
+        (await _client.RequestAsync(HttpMethod.Post, "/config/quorum", new StringContent("""{"quorum":2}""")))
+            .AssertValidationProblem("body");
 
         Assert.Equal(before, await QuorumAsync());
     }
@@ -110,7 +111,9 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
         Assert.Equal(1, (await _client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK).GetInt64("write_quorum"));
     }
 
-    private Task<ApiResponse> ChangeAsync(string quorum) => _client.PostRawAsync("/config/quorum", $$"""{"quorum":{{quorum}}}""");
+    private Task<ApiResponse> ChangeAsync(string quorum) =>
+        _client.PostRawAsync("/config/quorum", $$"""{"quorum":{{quorum}}}""");
 
-    private async Task<long> QuorumAsync() => (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK).GetInt64("quorum");
+    private async Task<long> QuorumAsync() =>
+        (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK).GetInt64("quorum");
 }

@@ -17,7 +17,10 @@ public sealed class RandomKeysTests(TestCluster cluster)
     {
         var random = new Random(seed);
         var keys = Enumerable.Range(0, 60).Select(_ => RandomKey(random)).Distinct().ToList();
-        var expected = (await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).GetProperty("store").EnumerateObject()
+        var expected = (await cluster.Client.FetchAsync("/state"))
+            .AssertJson(HttpStatusCode.OK)
+            .GetProperty("store")
+            .EnumerateObject()
             .ToDictionary(member => member.Name, member => member.Value.GetString()!);
         for (var step = 0; step < 150; step++)
         {
@@ -43,10 +46,14 @@ public sealed class RandomKeysTests(TestCluster cluster)
         }
     }
 
-    private static async Task AgreesAsync(TestNode node, Dictionary<string, string> expected, List<string> keys, int seed)
+    private static async Task AgreesAsync(
+        TestNode node, Dictionary<string, string> expected, List<string> keys, int seed)
     {
         var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
-        var store = state.GetProperty("store").EnumerateObject().ToDictionary(member => member.Name, member => member.Value.GetString()!);
+        var store = state
+            .GetProperty("store")
+            .EnumerateObject()
+            .ToDictionary(member => member.Name, member => member.Value.GetString()!);
         Assert.True(
             expected.OrderBy(pair => pair.Key, StringComparer.Ordinal)
                 .SequenceEqual(store.OrderBy(pair => pair.Key, StringComparer.Ordinal)),
@@ -58,7 +65,9 @@ public sealed class RandomKeysTests(TestCluster cluster)
         {
             var read = await RawHttp.GetAsync(node.Address, Target(key));
             var value = read.Status == HttpStatusCode.OK ? read.Json.GetString("value") : null;
-            Assert.True(value == expected.GetValueOrDefault(key), $"{node.Id} reads {Target(key)} otherwise, with seed {seed}.");
+            Assert.True(
+                value == expected.GetValueOrDefault(key),
+                $"{node.Id} reads {Target(key)} otherwise, with seed {seed}.");
         }
     }
 

@@ -5,8 +5,8 @@ using System.Text.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// HTTP/1.1 over a bare socket: the request target goes out byte for byte. <see cref="Uri"/> would take <c>/keys/..</c> for
-/// <c>/</c> and change escapes before a server ever saw them.
+/// HTTP/1.1 over a bare socket: the request target goes out byte for byte. <see cref="Uri"/> would take <c>/keys/..</c>
+/// for <c>/</c> and change escapes before a server ever saw them.
 /// </summary>
 internal static class RawHttp
 {
@@ -15,7 +15,8 @@ internal static class RawHttp
         using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         await socket.ConnectAsync(IPAddress.Parse(address.Host), address.Port);
         await socket.SendAsync(
-            Encoding.Latin1.GetBytes($"{method} {target} HTTP/1.1\r\nHost: {address.Authority}\r\nConnection: close\r\n\r\n"));
+            Encoding.Latin1.GetBytes(
+                $"{method} {target} HTTP/1.1\r\nHost: {address.Authority}\r\nConnection: close\r\n\r\n"));
         using var whole = new MemoryStream();
         await using var stream = new NetworkStream(socket);
         await stream.CopyToAsync(whole);
@@ -64,7 +65,9 @@ internal sealed record RawResponse(HttpStatusCode Status, string Head, string Bo
 
     public void AssertKeyValue(string key, string value)
     {
-        Assert.True(Status == HttpStatusCode.OK, $"{(int)Status} came instead of 200 for {JsonSerializer.Serialize(key)}: {Body}");
+        Assert.True(
+            Status == HttpStatusCode.OK,
+            $"{(int)Status} came instead of 200 for {JsonSerializer.Serialize(key)}: {Body}");
         Assert.Equal(key, Json.GetString("key"));
         Assert.Equal(value, Json.GetString("value"));
     }

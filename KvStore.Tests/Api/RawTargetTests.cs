@@ -2,7 +2,9 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>The key is whatever follows <c>/keys/</c> in the raw request target, percent-decoded exactly once.</summary>
+/// <summary>
+/// The key is whatever follows <c>/keys/</c> in the raw request target, percent-decoded exactly once.
+/// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class RawTargetTests(TestCluster cluster)
 {
@@ -40,7 +42,8 @@ public sealed class RawTargetTests(TestCluster cluster)
 
         (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyValue(key, $"of {target}");
         Assert.Equal(key, (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).Json.GetString("key"));
-        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, target))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Theory]
@@ -91,8 +94,10 @@ public sealed class RawTargetTests(TestCluster cluster)
     [Fact]
     public async Task The_empty_key_is_unknown()
     {
-        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", "/keys/")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", "/keys/"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Theory]
@@ -106,7 +111,8 @@ public sealed class RawTargetTests(TestCluster cluster)
 
         foreach (var method in (string[])["GET", "DELETE"])
         {
-            (await RawHttp.SendAsync(cluster.Leader.Address, method, target)).AssertProblem(HttpStatusCode.NotFound, "Not Found");
+            (await RawHttp.SendAsync(cluster.Leader.Address, method, target))
+                .AssertProblem(HttpStatusCode.NotFound, "Not Found");
         }
 
         (await cluster.Client.GetKeyAsync("there")).AssertJson(HttpStatusCode.OK);
@@ -118,7 +124,8 @@ public sealed class RawTargetTests(TestCluster cluster)
         var key = string.Concat(Enumerable.Repeat("😀", 256));
         (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:x2}"))))
+        (await RawHttp.GetAsync(
+            cluster.Leader.Address, "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:x2}"))))
             .AssertKeyValue(key, "v");
     }
 
@@ -127,8 +134,10 @@ public sealed class RawTargetTests(TestCluster cluster)
     {
         var target = "/keys/" + new string('k', 2000);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, target))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
     }
 
     [Fact]

@@ -4,7 +4,8 @@ using System.Net.Http.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// A cluster with a secret, and a write timeout of 3 s, for tests that change its settings or pause followers; each begins with the same.
+/// A cluster with a secret, and a write timeout of 3 s, for tests that change its settings or pause followers; each
+/// begins with the same.
 /// </summary>
 public sealed class SecuredCluster : IAsyncLifetime
 {
@@ -41,5 +42,6 @@ public sealed class SecuredCluster : IAsyncLifetime
     }
 
     /// <summary>Sets W.</summary>
-    public async Task SetQuorumAsync(int quorum) => (await Client.PostAsync("/config/quorum", new { quorum })).AssertJson(HttpStatusCode.OK);
+    public async Task SetQuorumAsync(int quorum) =>
+        (await Client.PostAsync("/config/quorum", new { quorum })).AssertJson(HttpStatusCode.OK);
 }

@@ -22,11 +22,17 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
             {
                 var answer = await node.Client.FetchAsync($"/keys/own?after={token}");
 
-                Assert.Equal(($"{i}", token), (answer.AssertJson(HttpStatusCode.OK).GetString("value"), answer.Json.GetString("token")));
+                Assert.Equal(
+                    ($"{i}", token),
+                    (answer.AssertJson(HttpStatusCode.OK).GetString("value"), answer.Json.GetString("token")));
                 Assert.Equal(token, Assert.Single(answer.Headers.GetValues("KvStore-Token")));
                 var state = (await node.Client.FetchAsync($"/state?after={token}")).AssertJson(HttpStatusCode.OK);
                 Assert.Equal($"{i}", state.GetProperty("store").GetString("own"));
-                Assert.Contains("own", (await node.Client.FetchAsync($"/keys?after={token}")).AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+                Assert.Contains(
+                    "own",
+                    (await node.Client.FetchAsync($"/keys?after={token}"))
+                        .AssertJson(HttpStatusCode.OK)
+                        .GetStrings("keys"));
             }
         }
     }
@@ -36,14 +42,19 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
     {
         (await _cluster.Client.PutKeyAsync("gone", "v")).AssertJson(HttpStatusCode.OK);
         (await _cluster.Client.DeleteKeyAsync("gone")).AssertJson(HttpStatusCode.OK);
-        var token = (await _cluster.Client.GetKeyAsync("gone")).AssertProblem(HttpStatusCode.NotFound, "Key not found").GetString("token");
+        var token = (await _cluster.Client.GetKeyAsync("gone"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found")
+            .GetString("token");
 
         foreach (var node in _cluster.Followers)
         {
-            (await node.Client.FetchAsync($"/keys/gone?after={token}")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+            (await node.Client.FetchAsync($"/keys/gone?after={token}"))
+                .AssertProblem(HttpStatusCode.NotFound, "Key not found");
         }
 
-        Assert.NotEmpty((await _cluster.Client.DeleteKeyAsync("gone")).AssertProblem(HttpStatusCode.NotFound, "Key not found").GetString("token"));
+        Assert.NotEmpty((await _cluster.Client.DeleteKeyAsync("gone"))
+            .AssertProblem(HttpStatusCode.NotFound, "Key not found")
+            .GetString("token"));
     }
 
     [Fact]
@@ -59,7 +70,9 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
 
         Assert.Equal(_cluster.Leader.Url, redirect.AssertProblem(HttpStatusCode.TemporaryRedirect).GetString("leader"));
         Assert.Equal($"{_cluster.Leader.Url}{Path}", redirect.Headers.Location!.OriginalString);
-        Assert.Equal("v", (await _cluster.Followers[0].Client.FetchAsync(Path)).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            "v",
+            (await _cluster.Followers[0].Client.FetchAsync(Path)).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Fact]
@@ -101,7 +114,13 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
     {
         public TestCluster Cluster { get; } = new()
         {
-            Settings = new() { ["WRITE_QUORUM"] = "1", ["MIN_DELAY_MS"] = "0", ["MAX_DELAY_MS"] = "600", ["WRITE_TIMEOUT_MS"] = "6000" },
+            Settings = new()
+            {
+                ["WRITE_QUORUM"] = "1",
+                ["MIN_DELAY_MS"] = "0",
+                ["MAX_DELAY_MS"] = "600",
+                ["WRITE_TIMEOUT_MS"] = "6000"
+            },
         };
 
         public Task InitializeAsync() => Cluster.InitializeAsync();

@@ -4,14 +4,21 @@ using System.Text.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>A key has 1 to 1,024 bytes of UTF-8, a value at most 1 MiB; counted after JSON's escapes are gone.</summary>
+/// <summary>
+/// A key has 1 to 1,024 bytes of UTF-8, a value at most 1 MiB; counted after JSON's escapes are gone.
+/// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class SizeLimitTests(TestCluster cluster)
 {
     private const int MiB = 1 << 20;
 
     public static TheoryData<string> LongestKeys =>
-        [new string('k', 1024), new string('é', 512), new string('€', 341) + "k", string.Concat(Enumerable.Repeat("😀", 256))];
+        [
+            new string('k', 1024),
+            new string('é', 512),
+            new string('€', 341) + "k",
+            string.Concat(Enumerable.Repeat("😀", 256))
+        ];
 
     [Theory]
     [MemberData(nameof(LongestKeys))]
@@ -52,9 +59,11 @@ public sealed class SizeLimitTests(TestCluster cluster)
     {
         var value = Repeat(text, times);
 
-        Assert.Equal(value, (await cluster.Client.PutKeyAsync("large", value)).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            value, (await cluster.Client.PutKeyAsync("large", value)).AssertJson(HttpStatusCode.OK).GetString("value"));
 
-        Assert.Equal(value, (await cluster.Client.GetKeyAsync("large")).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            value, (await cluster.Client.GetKeyAsync("large")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Fact]
@@ -64,7 +73,9 @@ public sealed class SizeLimitTests(TestCluster cluster)
 
         (await cluster.Client.PostRawAsync("/keys", body)).AssertJson(HttpStatusCode.OK);
 
-        Assert.Equal(Repeat("a", MiB), (await cluster.Client.GetKeyAsync(Repeat("k", 1024))).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            Repeat("a", MiB),
+            (await cluster.Client.GetKeyAsync(Repeat("k", 1024))).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Theory]
@@ -97,14 +108,21 @@ public sealed class SizeLimitTests(TestCluster cluster)
             using var response = await cluster.Client.SendAsync(request);
 
             var answer = new ApiResponse(
-                response.StatusCode, response.Headers, response.Content.Headers, await response.Content.ReadAsByteArrayAsync());
-            Assert.Contains($"{MiB}", answer.AssertProblem(HttpStatusCode.RequestEntityTooLarge).GetString("detail"), StringComparison.Ordinal);
+                response.StatusCode,
+                response.Headers,
+                response.Content.Headers,
+                await response.Content.ReadAsByteArrayAsync());
+            Assert.Contains(
+                $"{MiB}",
+                answer.AssertProblem(HttpStatusCode.RequestEntityTooLarge).GetString("detail"),
+                StringComparison.Ordinal);
         }
 
         Assert.Equal(before, await cluster.GetLastIndexAsync());
     }
 
-    // Many clients look for an answer only when they have sent everything, and find the connection broken if it was closed meanwhile.
+    // Many clients look for an answer only when they have sent everything, and find the connection broken if it was
+    // closed meanwhile.
     [Fact]
     public async Task A_client_that_sends_such_a_body_to_its_end_gets_the_answer_and_keeps_its_connection()
     {
@@ -124,5 +142,6 @@ public sealed class SizeLimitTests(TestCluster cluster)
         Assert.Contains("HTTP/1.1 200 OK", answers, StringComparison.Ordinal);
     }
 
-    private static string Repeat(string text, int times) => new StringBuilder(text.Length * times).Insert(0, text, times).ToString();
+    private static string Repeat(string text, int times) =>
+        new StringBuilder(text.Length * times).Insert(0, text, times).ToString();
 }

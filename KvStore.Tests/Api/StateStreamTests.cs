@@ -5,8 +5,8 @@ using System.Text.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// <c>GET /keys</c> and <c>GET /state</c> of a store that no socket buffer holds: one consistent view, a bounded number at a
-/// time, and never a copy of the store in memory.
+/// <c>GET /keys</c> and <c>GET /state</c> of a store that no socket buffer holds: one consistent view, a bounded number
+/// at a time, and never a copy of the store in memory.
 /// </summary>
 public sealed class StateStreamTests : IAsyncLifetime
 {
@@ -27,12 +27,14 @@ public sealed class StateStreamTests : IAsyncLifetime
 
         var state = await stream.ReadJsonAsync();
         Assert.Equal(KeyCount, state.GetInt64("keys_count"));
-        Assert.All(state.GetProperty("store").EnumerateObject(), member => Assert.Equal(Value, member.Value.GetString()));
+        Assert.All(
+            state.GetProperty("store").EnumerateObject(), member => Assert.Equal(Value, member.Value.GetString()));
         Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
             state.GetProperty("store").EnumerateObject().Select(member => member.Name));
         Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
             state.GetProperty("versions").EnumerateObject().Select(member => member.Name));
-        Assert.Equal("overwritten", (await _cluster.Client.GetKeyAsync("k39")).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            "overwritten", (await _cluster.Client.GetKeyAsync("k39")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
     [Fact]
@@ -79,7 +81,8 @@ public sealed class StateStreamTests : IAsyncLifetime
         {
             var reader = new SlowReader();
             await reader._socket.ConnectAsync(IPAddress.Parse(address.Host), address.Port);
-            await reader._socket.SendAsync(Encoding.ASCII.GetBytes($"GET {path} HTTP/1.0\r\nHost: {address.Authority}\r\n\r\n"));
+            await reader._socket.SendAsync(
+                Encoding.ASCII.GetBytes($"GET {path} HTTP/1.0\r\nHost: {address.Authority}\r\n\r\n"));
             var head = new StringBuilder();
             var one = new byte[1];
             while (!head.ToString().EndsWith("\r\n\r\n", StringComparison.Ordinal))

@@ -14,21 +14,26 @@ internal sealed class TestCertificateAuthority : IDisposable
 
     /// <summary>An authority.</summary>
     /// <param name="name">Its name.</param>
-    /// <param name="root">Who has signed its certificate, which nobody knows but who is shown it; null for itself.</param>
+    /// <param name="root">
+    /// Who has signed its certificate, which nobody knows but who is shown it; null for itself.
+    /// </param>
     public TestCertificateAuthority(string name, TestCertificateAuthority? root = null)
     {
         var request = new CertificateRequest($"CN={name}", _key, HashAlgorithmName.SHA256);
         request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
         if (root is null)
         {
-            _authority = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddYears(1));
-            File.WriteAllText(CaCertificateFile = Path.Combine(_folder.FullName, "ca.pem"), _authority.ExportCertificatePem());
+            _authority =
+                request.CreateSelfSigned(DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddYears(1));
+            File.WriteAllText(
+                CaCertificateFile = Path.Combine(_folder.FullName, "ca.pem"), _authority.ExportCertificatePem());
             return;
         }
 
         using var certificate = request.Create(
             root._authority, DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddDays(300), serialNumber: [1]);
-        (_authority, CaCertificateFile) = (certificate.CopyWithPrivateKey(_key), root.CaCertificateFile);
+        _authority = certificate.CopyWithPrivateKey(_key);
+        CaCertificateFile = root.CaCertificateFile;
         _between = certificate.ExportCertificatePem();
     }
 
@@ -52,8 +57,12 @@ internal sealed class TestCertificateAuthority : IDisposable
         names.AddIpAddress(IPAddress.Parse(address));
         request.CertificateExtensions.Add(names.Build());
         using var certificate = request.Create(
-            _authority, DateTimeOffset.UtcNow.AddYears(-1), notAfter ?? DateTimeOffset.UtcNow.AddDays(30), Guid.NewGuid().ToByteArray());
-        File.WriteAllText(file, $"{certificate.ExportCertificatePem()}\n{_between}\n{key.ExportPkcs8PrivateKeyPem()}\n");
+            _authority,
+            DateTimeOffset.UtcNow.AddYears(-1),
+            notAfter ?? DateTimeOffset.UtcNow.AddDays(30),
+            Guid.NewGuid().ToByteArray());
+        File.WriteAllText(
+            file, $"{certificate.ExportCertificatePem()}\n{_between}\n{key.ExportPkcs8PrivateKeyPem()}\n");
     }
 
     public void Dispose()

@@ -3,7 +3,9 @@ using System.Text.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Tests that leave the cluster as they found it share one: it takes longer to start than they do to run.</summary>
+/// <summary>
+/// Tests that leave the cluster as they found it share one: it takes longer to start than they do to run.
+/// </summary>
 [CollectionDefinition(Name)]
 public sealed class SharedCluster : ICollectionFixture<TestCluster>
 {
@@ -11,11 +13,13 @@ public sealed class SharedCluster : ICollectionFixture<TestCluster>
 }
 
 /// <summary>
-/// Nodes on free ports, with data in a temporary folder that goes with them. <c>leader</c> leads, W is 3, and there is no secret.
+/// Nodes on free ports, with data in a temporary folder that goes with them. <c>leader</c> leads, W is 3, and there is
+/// no secret.
 /// </summary>
 public sealed class TestCluster : IAsyncLifetime
 {
-    private static readonly string[] Names = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+    private static readonly string[] Names =
+        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-api-tests-");
     private readonly Dictionary<string, int> _ports = Names.ToDictionary(id => id, _ => FreePort.Next());
@@ -91,7 +95,8 @@ public sealed class TestCluster : IAsyncLifetime
     /// <param name="id">Its name.</param>
     /// <param name="overrides">Variables that are not as for the others.</param>
     /// <param name="wipeData">Whether its folder is empty now.</param>
-    public async Task<TestNode> StartNodeAsync(string id, Dictionary<string, string>? overrides = null, bool wipeData = false)
+    public async Task<TestNode> StartNodeAsync(
+        string id, Dictionary<string, string>? overrides = null, bool wipeData = false)
     {
         if (wipeData)
         {
@@ -101,11 +106,14 @@ public sealed class TestCluster : IAsyncLifetime
         return _running[Array.IndexOf(Names, id)] = await NewNodeAsync(id, overrides ?? []);
     }
 
-    /// <summary>Starts another node with the name of one that runs, an address of its own, and an empty folder.</summary>
+    /// <summary>
+    /// Starts another node with the name of one that runs, an address of its own, and an empty folder.
+    /// </summary>
     public Task<TestNode> StartDuplicateNodeAsync(string id) => TestNode.StartAsync(
         id, $"http://127.0.0.1:{FreePort.Next()}",
         [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", GetDataDirectory($"{id}-twin")),
+            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))),
+            new("DATA_DIR", GetDataDirectory($"{id}-twin")),
             new("CLUSTER_SECRET", Secret), .. Settings,
         ]);
 
@@ -113,7 +121,8 @@ public sealed class TestCluster : IAsyncLifetime
     public Task WaitUntilHealthyAsync() => Eventually.WaitForAsync(
         () => Client.FetchAsync("/replication"),
         answer => answer.Json.GetString("role") == "leader" && answer.Json.GetProperty("followers").EnumerateArray()
-            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id"))).All(follower => follower.GetString("state") == "healthy"),
+            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
+            .All(follower => follower.GetString("state") == "healthy"),
         answer => answer.Text, "a leader with healthy followers");
 
     /// <summary>Waits until a node of those that run leads.</summary>
@@ -135,7 +144,10 @@ public sealed class TestCluster : IAsyncLifetime
     /// <summary>Waits until every follower that runs shows the leader's whole log.</summary>
     public Task WaitUntilVisibleEverywhereAsync() => Eventually.WaitForAsync(
         async () => (await Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK),
-        seen => seen.GetProperty("followers").EnumerateArray().Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
+        seen => seen
+            .GetProperty("followers")
+            .EnumerateArray()
+            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
             .All(follower => follower.GetInt64("shown_index") == seen.GetInt64("last_index")),
         seen => $"{seen}", "every follower to show everything");
 
@@ -143,8 +155,10 @@ public sealed class TestCluster : IAsyncLifetime
     public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
         async () =>
         {
-            var indexes = await Task.WhenAll(Nodes.Select(async node => (await node.Client.FetchAsync("/")).Json.GetInt64("last_index")));
-            var digests = await Task.WhenAll(Nodes.Select(async node => (await node.Client.FetchAsync("/replication/digest")).Text));
+            var indexes = await Task.WhenAll(
+                Nodes.Select(async node => (await node.Client.FetchAsync("/")).Json.GetInt64("last_index")));
+            var digests = await Task.WhenAll(
+                Nodes.Select(async node => (await node.Client.FetchAsync("/replication/digest")).Text));
             return (Last: indexes.Max(), Digests: digests);
         },
         seen => seen.Digests.Distinct().Count() == 1 && JsonDocument.Parse(seen.Digests[0]).RootElement is var digest
@@ -172,7 +186,8 @@ public sealed class TestCluster : IAsyncLifetime
     private Task<TestNode> NewNodeAsync(string id, Dictionary<string, string> changed) => TestNode.StartAsync(
         id, UrlOf(id),
         [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))), new("DATA_DIR", GetDataDirectory(id)),
+            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))),
+            new("DATA_DIR", GetDataDirectory(id)),
             new("CLUSTER_SECRET", Secret),
             new("REDIS_PORT", $"{_redisPorts[id]}"),
             .. Settings, .. changed,

@@ -6,8 +6,8 @@ using Microsoft.Extensions.Hosting;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// One node of the real program inside the test's process, on a real socket. Every variable that a node reads is given as an
-/// argument, so the environment of the machine changes nothing.
+/// One node of the real program inside the test's process, on a real socket. Every variable that a node reads is given
+/// as an argument, so the environment of the machine changes nothing.
 /// </summary>
 public sealed class TestNode : IAsyncDisposable
 {
@@ -39,11 +39,12 @@ public sealed class TestNode : IAsyncDisposable
 
     private TestNode(string id, WebApplication app)
     {
-        (Id, _app) = (id, app);
+        Id = id;
+        _app = app;
         Address = new Uri(app.Urls.First());
 
-        // Without propagation, so that the trace of a request is the one that the test names, whatever listens in this process.
-        // Whom a client trusts is its own affair.
+        // Without propagation, so that the trace of a request is the one that the test names, whatever listens in this
+        // process. Whom a client trusts is its own affair.
         var handler = new SocketsHttpHandler { ActivityHeadersPropagator = null };
         handler.SslOptions.RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is not null;
         Client = new HttpClient(handler) { BaseAddress = Address, Timeout = TimeSpan.FromSeconds(60) };
@@ -68,7 +69,8 @@ public sealed class TestNode : IAsyncDisposable
     /// <param name="id">NODE_ID.</param>
     /// <param name="url">Where it listens.</param>
     /// <param name="settings">Further variables; they win over the defaults of the tests.</param>
-    public static async Task<TestNode> StartAsync(string id, string url, params IEnumerable<KeyValuePair<string, string>> settings)
+    public static async Task<TestNode> StartAsync(
+        string id, string url, params IEnumerable<KeyValuePair<string, string>> settings)
     {
         var variables = new Dictionary<string, string>(Defaults) { ["NODE_ID"] = id, ["urls"] = url };
         foreach (var (name, value) in settings)
@@ -89,7 +91,9 @@ public sealed class TestNode : IAsyncDisposable
         }
     }
 
-    /// <summary>The node is told to stop but goes on listening, as it does while it answers the last requests.</summary>
+    /// <summary>
+    /// The node is told to stop but goes on listening, as it does while it answers the last requests.
+    /// </summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
 
     /// <summary>Stops the node in good order and frees its address and its folder.</summary>

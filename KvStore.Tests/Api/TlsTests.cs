@@ -24,7 +24,12 @@ public sealed class TlsTests : IAsyncLifetime, IDisposable
     {
         (await _cluster.Client.PutKeyAsync("city", "Soroca")).AssertJson(HttpStatusCode.OK);
 
-        var options = new ConfigurationOptions { Ssl = true, AsyncTimeout = 60_000, EndPoints = { { Address, _cluster.GetRedisPort("leader") } } };
+        var options = new ConfigurationOptions
+        {
+            Ssl = true,
+            AsyncTimeout = 60_000,
+            EndPoints = { { Address, _cluster.GetRedisPort("leader") } }
+        };
         options.TrustIssuer(_files.CaCertificateFile);
         await using var redis = await ConnectionMultiplexer.ConnectAsync(options);
         var keys = redis.GetDatabase();
@@ -65,10 +70,13 @@ public sealed class TlsTests : IAsyncLifetime, IDisposable
         })
         {
             await _cluster.StopNodeAsync("follower2");
-            await _cluster.StartNodeAsync("follower2", new(settings) { ["TLS_CA_CERT_FILE"] = _files.CaCertificateFile });
+            await _cluster.StartNodeAsync(
+                "follower2", new(settings) { ["TLS_CA_CERT_FILE"] = _files.CaCertificateFile });
             await Eventually.WaitForAsync(
                 async () => (await _cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[1],
-                follower => follower.HasProperty("cause") && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
+                follower =>
+                    follower.HasProperty("cause")
+                    && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
                 follower => $"{follower}", $"a cause with '{words}'");
             _files.WriteCertificate(settings["TLS_CERT_FILE"], Address);
         }

@@ -34,7 +34,8 @@ public sealed class UnknownPathTests(TestCluster cluster)
     [InlineData("PUT", "/config/quorum", "GET, POST")]
     [InlineData("PUT", "/config/lag", "GET, POST")]
     [InlineData("POST", "/writes/1", "GET")]
-    public async Task A_wrong_method_on_the_leader_is_405_and_names_the_right_ones(string method, string path, string allowed)
+    public async Task A_wrong_method_on_the_leader_is_405_and_names_the_right_ones(
+        string method, string path, string allowed)
     {
         var answer = await cluster.Client.RequestAsync(new HttpMethod(method), path);
 
@@ -57,7 +58,8 @@ public sealed class UnknownPathTests(TestCluster cluster)
             var answer = await node.Client.RequestAsync(HttpMethod.Head, path);
 
             Assert.Equal(status, answer.Status);
-            Assert.Equal(status == HttpStatusCode.OK ? "application/json" : "application/problem+json", answer.MediaType);
+            Assert.Equal(
+                status == HttpStatusCode.OK ? "application/json" : "application/problem+json", answer.MediaType);
             Assert.Empty(answer.Body);
         }
     }

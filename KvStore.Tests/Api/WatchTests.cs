@@ -20,7 +20,9 @@ public sealed class WatchTests(TestCluster cluster)
         var versions = new List<long>();
         for (var i = 0; i < 20; i++)
         {
-            versions.Add((await cluster.Client.PutKeyAsync($"{_name}{i % 3}", $"{i}\n")).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+            versions.Add((await cluster.Client.PutKeyAsync($"{_name}{i % 3}", $"{i}\n"))
+                .AssertJson(HttpStatusCode.OK)
+                .GetInt64("version"));
             (await cluster.Client.PutKeyAsync("another", "v")).AssertJson(HttpStatusCode.OK);
         }
 
@@ -37,7 +39,9 @@ public sealed class WatchTests(TestCluster cluster)
             }
 
             var (last, _, gone) = await watcher.NextAsync();
-            Assert.Equal(("delete", $"{_name}0", deleted.GetString("token")), (last, gone.GetString("key"), gone.GetString("token")));
+            Assert.Equal(
+                ("delete", $"{_name}0", deleted.GetString("token")),
+                (last, gone.GetString("key"), gone.GetString("token")));
             watcher.Dispose();
         }
     }
@@ -49,33 +53,43 @@ public sealed class WatchTests(TestCluster cluster)
         var second = (await cluster.Client.PostAsync("/batch", new
         {
             writes = (object[])
-                [new { key = $"{_name}a", delete = true }, new { key = $"{_name}b", value = "2" }, new { key = "another", value = "3" }],
+                [
+                    new { key = $"{_name}a", delete = true },
+                    new { key = $"{_name}b", value = "2" },
+                    new { key = "another", value = "3" }
+                ],
         })).AssertJson(HttpStatusCode.OK);
 
-        using var watcher = await Watcher.StartAsync(cluster.Leader, $"{PathOf(_name)}&from={first.GetInt64("version")}");
+        using var watcher =
+            await Watcher.StartAsync(cluster.Leader, $"{PathOf(_name)}&from={first.GetInt64("version")}");
         Assert.Equal(first.GetString("token"), (await watcher.NextAsync()).Id);
         var half = await watcher.NextAsync();
-        Assert.Equal(("delete", first.GetString("token")), (half.Kind, half.Id)); // It has no id of its own, so the one before counts.
+        // It has no id of its own, so the one before counts.
+        Assert.Equal(("delete", first.GetString("token")), (half.Kind, half.Id));
 
         foreach (var node in cluster.Nodes)
         {
             using var back = await Watcher.StartAsync(node, $"{PathOf(_name)}&from=1", half.Id);
             Assert.Equal(("delete", second.GetInt64("version")), (await back.NextAsync()) is var (kind, _, change)
                 ? (kind, change.GetInt64("version")) : default);
-            Assert.Equal(("put", second.GetString("token")), (await back.NextAsync()) is var (next, id, _) ? (next, id) : default);
+            Assert.Equal(
+                ("put", second.GetString("token")),
+                (await back.NextAsync()) is var (next, id, _) ? (next, id) : default);
         }
     }
 
     [Fact]
     public async Task It_ends_at_once_when_the_node_stops_and_never_tells_of_what_may_be_lost()
     {
-        await using var own = await TestCluster.StartAsync(new TestCluster { Settings = new() { ["WRITE_TIMEOUT_MS"] = "2000" } });
+        await using var own =
+            await TestCluster.StartAsync(new TestCluster { Settings = new() { ["WRITE_TIMEOUT_MS"] = "2000" } });
         using var watcher = await Watcher.StartAsync(own.Leader, "/watch");
         // One is left, which is too few to commit.
         await Task.WhenAll(own.Followers.Skip(1).Select(follower => own.StopNodeAsync(follower.Id)));
         var write = own.Client.PutKeyAsync("lonely", "v");
         await Eventually.IsTrueAsync(
-            "the write is in the log", async () => (await own.Client.GetKeyAsync("lonely")).Status == HttpStatusCode.OK);
+            "the write is in the log",
+            async () => (await own.Client.GetKeyAsync("lonely")).Status == HttpStatusCode.OK);
 
         own.Leader.BeginShutdown();
 
@@ -91,7 +105,8 @@ public sealed class WatchTests(TestCluster cluster)
         (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
         Assert.Equal(0, await SnapshotCommand.RunAsync(["save", "--node", cluster.Leader.Url, path]));
         await using var restored = new TestCluster();
-        Assert.Equal(0, await SnapshotCommand.RunAsync(["restore", path, "--data", restored.GetDataDirectory("leader")]));
+        Assert.Equal(
+            0, await SnapshotCommand.RunAsync(["restore", path, "--data", restored.GetDataDirectory("leader")]));
         folder.Delete(recursive: true);
 
         // A follower with an empty log, which gets all that was in it as a snapshot.
@@ -126,7 +141,8 @@ public sealed class WatchTests(TestCluster cluster)
         // Twice, since those who went away make room.
         for (var round = 0; round < 2; round++)
         {
-            var watchers = await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(cluster.Followers[4], "/watch")));
+            var watchers = await Task.WhenAll(
+                Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(cluster.Followers[4], "/watch")));
 
             var refused = await cluster.Followers[4].Client.FetchAsync("/watch");
 
@@ -152,8 +168,12 @@ public sealed class WatchTests(TestCluster cluster)
                     request.Headers.TryAddWithoutValidation("Last-Event-ID", lastEventId is null ? [] : [lastEventId]);
                     return node.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
                 },
-                response => response.StatusCode != HttpStatusCode.ServiceUnavailable, response => $"{response.StatusCode}", "a place");
-            Assert.Equal((HttpStatusCode.OK, "text/event-stream"), (response.StatusCode, response.Content.Headers.ContentType?.MediaType));
+                response => response.StatusCode != HttpStatusCode.ServiceUnavailable,
+                response => $"{response.StatusCode}",
+                "a place");
+            Assert.Equal(
+                (HttpStatusCode.OK, "text/event-stream"),
+                (response.StatusCode, response.Content.Headers.ContentType?.MediaType));
             return new Watcher(response, SseParser.Create(await response.Content.ReadAsStreamAsync()));
         }
 

@@ -12,7 +12,9 @@ public sealed class WriteTests(TestCluster cluster)
         var versions = new List<long>();
         for (var i = 0; i < 5; i++)
         {
-            versions.Add((await cluster.Client.PutKeyAsync("counted", $"{i}")).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+            versions.Add((await cluster.Client.PutKeyAsync("counted", $"{i}"))
+                .AssertJson(HttpStatusCode.OK)
+                .GetInt64("version"));
         }
 
         Assert.Equal(versions.Order().Distinct(), versions);
@@ -24,7 +26,8 @@ public sealed class WriteTests(TestCluster cluster)
     [Fact]
     public async Task A_write_is_readable_on_the_leader_at_once_and_on_every_follower_in_the_end()
     {
-        var version = (await cluster.Client.PutKeyAsync("everywhere", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        var version =
+            (await cluster.Client.PutKeyAsync("everywhere", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
 
         (await cluster.Client.GetKeyAsync("everywhere")).AssertJson(HttpStatusCode.OK);
         await cluster.WaitUntilVisibleEverywhereAsync();
@@ -46,14 +49,16 @@ public sealed class WriteTests(TestCluster cluster)
 
             var reads = await Task.WhenAll(cluster.Followers.Select(follower => follower.Client.GetKeyAsync("quorum")));
 
-            Assert.True(reads.Count(read => read.Status == HttpStatusCode.OK && read.Json.GetString("value") == $"{i}") >= 3);
+            Assert.True(
+                reads.Count(read => read.Status == HttpStatusCode.OK && read.Json.GetString("value") == $"{i}") >= 3);
         }
     }
 
     [Fact]
     public async Task An_empty_value_is_a_value()
     {
-        Assert.Equal("", (await cluster.Client.PutKeyAsync("empty", "")).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal(
+            "", (await cluster.Client.PutKeyAsync("empty", "")).AssertJson(HttpStatusCode.OK).GetString("value"));
         Assert.Equal("", (await cluster.Client.GetKeyAsync("empty")).AssertJson(HttpStatusCode.OK).GetString("value"));
     }
 
@@ -96,7 +101,8 @@ public sealed class WriteTests(TestCluster cluster)
     [Fact]
     public async Task Every_node_shows_its_state_with_versions_and_a_follower_its_id()
     {
-        var version = (await cluster.Client.PutKeyAsync("stated", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        var version =
+            (await cluster.Client.PutKeyAsync("stated", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version");
         await cluster.WaitUntilVisibleEverywhereAsync();
 
         foreach (var node in cluster.Nodes)
@@ -109,7 +115,9 @@ public sealed class WriteTests(TestCluster cluster)
             Assert.Equal(
                 store.EnumerateObject().Select(member => member.Name),
                 state.GetProperty("versions").EnumerateObject().Select(member => member.Name));
-            Assert.Equal(node == cluster.Leader ? null : node.Id, state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
+            Assert.Equal(
+                node == cluster.Leader ? null : node.Id,
+                state.HasProperty("follower_id") ? state.GetString("follower_id") : null);
         }
     }
 }

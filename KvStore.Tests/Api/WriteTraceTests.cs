@@ -4,7 +4,9 @@ using KvStore.Tests.Telemetry;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>What a write's trace tells. All nodes are in this process, so the leader's exporter has the followers' spans too.</summary>
+/// <summary>
+/// What a write's trace tells. All nodes are in this process, so the leader's exporter has the followers' spans too.
+/// </summary>
 public sealed class WriteTraceTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
@@ -12,7 +14,8 @@ public sealed class WriteTraceTests : IAsyncLifetime
     private readonly string _traceId = ActivityTraceId.CreateRandom().ToHexString();
     private OtlpReceiver? _receiver;
 
-    private OtlpReceiver Receiver => _receiver ?? throw new InvalidOperationException("The receiver has not been started.");
+    private OtlpReceiver Receiver =>
+        _receiver ?? throw new InvalidOperationException("The receiver has not been started.");
 
     public async Task InitializeAsync() => _receiver = await OtlpReceiver.StartAsync();
 
@@ -29,17 +32,24 @@ public sealed class WriteTraceTests : IAsyncLifetime
         await Receiver.WaitForAsync(() => Trace().Count == 18, Deadline);
         var request = Assert.Single(Trace(), span => span.Kind == ActivityKind.Server);
         Assert.Equal((answer.GetInt64("version"), 3L, "success"),
-            (request.Attributes["kvstore.version"], request.Attributes["kvstore.write_quorum"], request.Attributes["kvstore.outcome"]));
+            (request.Attributes["kvstore.version"],
+                request.Attributes["kvstore.write_quorum"],
+                request.Attributes["kvstore.outcome"]));
         Assert.Equal(request.SpanId, Assert.Single(Trace(), span => span.Name == "commit").ParentSpanId);
-        var shares = Trace().Where(span => span.Name.StartsWith("replicate ", StringComparison.Ordinal)).OrderBy(span => span.End).ToList();
-        Assert.Equal(cluster.Followers.Select(node => $"replicate {node.Id}"), shares.Select(span => span.Name).Order());
+        var shares = Trace()
+            .Where(span => span.Name.StartsWith("replicate ", StringComparison.Ordinal))
+            .OrderBy(span => span.End)
+            .ToList();
+        Assert.Equal(
+            cluster.Followers.Select(node => $"replicate {node.Id}"), shares.Select(span => span.Name).Order());
         Assert.All(shares, share =>
         {
             Assert.Equal(request.SpanId, share.ParentSpanId);
             var append = Assert.Single(Trace(), span => span.Name == "append" && span.ParentSpanId == share.SpanId);
             var lag = Assert.Single(Trace(), span => span.Name == "simulated lag" && span.ParentSpanId == share.SpanId);
             Assert.InRange((lag.End - lag.Start).TotalMilliseconds, 20, 120);
-            Assert.True(append.End <= share.End && lag.End <= share.End, "A follower went on working after it had confirmed.");
+            Assert.True(
+                append.End <= share.End && lag.End <= share.End, "A follower went on working after it had confirmed.");
         });
 
         // It ends at the third confirmation.
@@ -51,7 +61,8 @@ public sealed class WriteTraceTests : IAsyncLifetime
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         Assert.Equal("+OK", await redis.ExecuteAsync("SET k v"));
         await Receiver.WaitForAsync(() =>
-            Receiver.Spans.Any(span => span.Name == "set" && Receiver.Spans.Any(wait => wait.ParentSpanId == span.SpanId)), Deadline);
+            Receiver.Spans.Any(span =>
+                span.Name == "set" && Receiver.Spans.Any(wait => wait.ParentSpanId == span.SpanId)), Deadline);
     }
 
     [Fact]
@@ -66,12 +77,16 @@ public sealed class WriteTraceTests : IAsyncLifetime
             && Trace().Any(span => span.Name.StartsWith("wait", StringComparison.Ordinal)), Deadline);
         var request = Assert.Single(Trace(), span => span.Kind == ActivityKind.Server);
         var tags = request.Attributes;
-        Assert.Equal(("unknown", 4L, 5L), (tags["kvstore.outcome"], tags["kvstore.replicated_to"], tags["kvstore.write_quorum"]));
+        Assert.Equal(
+            ("unknown", 4L, 5L),
+            (tags["kvstore.outcome"], tags["kvstore.replicated_to"], tags["kvstore.write_quorum"]));
         Assert.StartsWith("4 of 5 confirmations: ", request.StatusMessage, StringComparison.Ordinal);
-        Assert.Equal(ActivityStatusCode.Error, Assert.Single(Trace(), span => span.Name == "wait for 5 of 5 followers").Status);
+        Assert.Equal(
+            ActivityStatusCode.Error, Assert.Single(Trace(), span => span.Name == "wait for 5 of 5 followers").Status);
     }
 
-    // The sampler sees the requests of every test in this process, and at the usual rate they would take this one's place.
+    // The sampler sees the requests of every test in this process, and at the usual rate they would take this one's
+    // place.
     private Task<TestCluster> StartAsync(Dictionary<string, string> settings) => TestCluster.StartAsync(new TestCluster
     {
         Settings = new(settings)
@@ -82,5 +97,6 @@ public sealed class WriteTraceTests : IAsyncLifetime
         },
     });
 
-    private List<ReceivedSpan> Trace() => [.. Receiver.Spans.Where(span => span.TraceId == _traceId).DistinctBy(span => span.SpanId)];
+    private List<ReceivedSpan> Trace() =>
+        [.. Receiver.Spans.Where(span => span.TraceId == _traceId).DistinctBy(span => span.SpanId)];
 }

@@ -31,9 +31,12 @@ public sealed class SnapshotTests : IDisposable
         await using (var old = await TestCluster.StartAsync(new TestCluster()))
         {
             version = await FillAsync(old);
-            Assert.Equal(1, await SnapshotCommand.RunAsync(["save", "--data", old.GetDataDirectory("follower3"), path])); // It runs.
+            // It runs.
+            Assert.Equal(
+                1, await SnapshotCommand.RunAsync(["save", "--data", old.GetDataDirectory("follower3"), path]));
             await old.StopNodeAsync("follower3");
-            Assert.Equal(0, await SnapshotCommand.RunAsync(["save", "--data", old.GetDataDirectory("follower3"), path]));
+            Assert.Equal(
+                0, await SnapshotCommand.RunAsync(["save", "--data", old.GetDataDirectory("follower3"), path]));
         }
 
         await FoundAsync(path, version);
@@ -42,7 +45,8 @@ public sealed class SnapshotTests : IDisposable
     [Fact]
     public async Task A_damaged_or_shortened_file_is_refused_and_leaves_nothing_behind()
     {
-        var (path, target) = (Path.Combine(_folder.FullName, "file"), Path.Combine(_folder.FullName, "data"));
+        var path = Path.Combine(_folder.FullName, "file");
+        var target = Path.Combine(_folder.FullName, "data");
         await File.WriteAllBytesAsync(path, new byte[100]);
 
         Assert.Equal(1, await SnapshotCommand.RunAsync(["restore", path, "--data", target]));
@@ -59,7 +63,9 @@ public sealed class SnapshotTests : IDisposable
         }
 
         (await cluster.Client.DeleteKeyAsync("k0")).AssertJson(HttpStatusCode.OK);
-        var last = (await cluster.Client.PutKeyAsync("named", "v", idempotencyKey: "once")).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        var last = (await cluster.Client.PutKeyAsync("named", "v", idempotencyKey: "once"))
+            .AssertJson(HttpStatusCode.OK)
+            .GetInt64("version");
         await cluster.WaitForConvergenceAsync();
         return last;
     }
@@ -67,7 +73,8 @@ public sealed class SnapshotTests : IDisposable
     private static async Task FoundAsync(string path, long version)
     {
         var cluster = new TestCluster();
-        Assert.Equal(0, await SnapshotCommand.RunAsync(["restore", path, "--data", cluster.GetDataDirectory("leader")]));
+        Assert.Equal(
+            0, await SnapshotCommand.RunAsync(["restore", path, "--data", cluster.GetDataDirectory("leader")]));
         await using var running = await TestCluster.StartAsync(cluster);
         await cluster.WaitForConvergenceAsync();
         foreach (var node in cluster.Nodes)
@@ -77,7 +84,10 @@ public sealed class SnapshotTests : IDisposable
         }
 
         Assert.Equal(version,
-            (await cluster.Client.PutKeyAsync("named", "v", idempotencyKey: "once")).AssertJson(HttpStatusCode.OK).GetInt64("version"));
-        Assert.True((await cluster.Client.PutKeyAsync("new", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version") > version);
+            (await cluster.Client.PutKeyAsync("named", "v", idempotencyKey: "once"))
+                .AssertJson(HttpStatusCode.OK)
+                .GetInt64("version"));
+        Assert.True(
+            (await cluster.Client.PutKeyAsync("new", "v")).AssertJson(HttpStatusCode.OK).GetInt64("version") > version);
     }
 }

@@ -4,7 +4,9 @@ using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Configuration;
 
-/// <summary>The settings of a node: what is missing or wrong is said at once, with the variable, its value and what is allowed.</summary>
+/// <summary>
+/// The settings of a node: what is missing or wrong is said at once, with the variable, its value and what is allowed.
+/// </summary>
 public sealed class NodeOptionsTests
 {
     private const string Three = "leader=http://leader,follower1=http://follower1:8001,follower2=http://10.0.0.3:8002";
@@ -22,7 +24,9 @@ public sealed class NodeOptionsTests
         Assert.Equal(Path.GetFullPath("data/follower1"), options.DataDirectory);
         Assert.Null(options.PublicUrl);
         Assert.Null(options.ClusterSecret);
-        Assert.Equal((null, null, null, false), (options.RedisPort, options.RedisPublicPort, options.RedisPassword, options.AllowFlush));
+        Assert.Equal(
+            (null, null, null, false),
+            (options.RedisPort, options.RedisPublicPort, options.RedisPassword, options.AllowFlush));
     }
 
     [Fact]
@@ -33,7 +37,8 @@ public sealed class NodeOptionsTests
             ("MIN_DELAY_MS", "x"), ("WRITE_TIMEOUT_MS", "0"));
 
         Assert.Contains("NODE_ID is 'follower9', allowed is a name in NODES: leader, follower1, follower2.", failures);
-        Assert.Contains("WRITE_QUORUM is '3', allowed is a number from 1 to 2: how many followers must confirm a write.", failures);
+        Assert.Contains(
+            "WRITE_QUORUM is '3', allowed is a number from 1 to 2: how many followers must confirm a write.", failures);
         Assert.Equal(
             ["MIN_DELAY_MS", "NODE_ID", "PUBLIC_URL", "WRITE_QUORUM", "WRITE_TIMEOUT_MS"],
             failures.Select(failure => failure.Split(' ')[0]).Order());
@@ -48,7 +53,8 @@ public sealed class NodeOptionsTests
     [InlineData("leader=http://a,follower1=b")]
     [InlineData("leader=http://a,=http://b")]
     [InlineData("leader=http://a,two words=http://b")]
-    [InlineData("leader=http://a,b=http://b,c=http://c,d=http://d,e=http://e,f=http://f,g=http://g,h=http://h,i=http://i,j=http://j")]
+    [InlineData(
+        "leader=http://a,b=http://b,c=http://c,d=http://d,e=http://e,f=http://f,g=http://g,h=http://h,i=http://i,j=http://j")]
     public void A_list_that_is_no_cluster_is_refused(string nodes) => Assert.StartsWith(
         $"NODES is '{nodes}', allowed is 2 to 9 nodes, each once, such as leader=",
         Assert.Single(Refusal(("NODE_ID", "leader"), ("NODES", nodes))), StringComparison.Ordinal);
@@ -72,11 +78,14 @@ public sealed class NodeOptionsTests
     [InlineData("two\nlines")]
     public void A_secret_that_no_header_can_carry_is_refused_and_not_shown(string secret) => Assert.StartsWith(
         "CLUSTER_SECRET is '***', allowed is ",
-        Assert.Single(Refusal(("NODE_ID", "leader"), ("NODES", Three), ("CLUSTER_SECRET", secret))), StringComparison.Ordinal);
+        Assert.Single(Refusal(("NODE_ID", "leader"), ("NODES", Three), ("CLUSTER_SECRET", secret))),
+        StringComparison.Ordinal);
 
     private static IEnumerable<string> Refusal(params (string Name, string Value)[] variables) =>
         Assert.Throws<OptionsValidationException>(() => Read(variables)).Failures;
 
-    private static NodeOptions Read(params (string Name, string Value)[] variables) => NodeOptions.Read(new ConfigurationBuilder()
-        .AddInMemoryCollection(variables.Select(variable => new KeyValuePair<string, string?>(variable.Name, variable.Value))).Build());
+    private static NodeOptions Read(params (string Name, string Value)[] variables) =>
+        NodeOptions.Read(new ConfigurationBuilder()
+            .AddInMemoryCollection(variables.Select(variable =>
+                new KeyValuePair<string, string?>(variable.Name, variable.Value))).Build());
 }

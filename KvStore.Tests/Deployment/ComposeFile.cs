@@ -11,7 +11,8 @@ internal static partial class ComposeFile
 
     private static Dictionary<string, JsonObject> Read()
     {
-        var text = Variable().Replace(File.ReadAllText(Repository.GetPath("docker-compose.yml")), match => match.Groups["default"].Value);
+        var text = Variable().Replace(
+            File.ReadAllText(Repository.GetPath("docker-compose.yml")), match => match.Groups["default"].Value);
         return YamlDocuments.Read(text).Single()["services"]!.AsObject()
             .ToDictionary(service => service.Key, service => service.Value!.AsObject());
     }

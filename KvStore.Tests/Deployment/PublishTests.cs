@@ -3,7 +3,8 @@ using KvStore.Tests.Storage;
 namespace KvStore.Tests.Deployment;
 
 /// <summary>
-/// The compose file that the AppHost publishes. <c>.ci/run</c> compares it with the one in the repository, and runs that.
+/// The compose file that the AppHost publishes. <c>.ci/run</c> compares it with the one in the repository, and runs
+/// that.
 /// </summary>
 public sealed class PublishTests
 {
@@ -11,8 +12,10 @@ public sealed class PublishTests
     public async Task Settings_are_published_as_defaults_and_secrets_not_at_all()
     {
         using var folder = new TemporaryFolder();
-        var output = new DirectoryInfo(AppContext.BaseDirectory); // The AppHost's own has the same end, such as Debug/net10.0.
-        var appHost = Repository.GetPath("KvStore.AppHost", "bin", output.Parent!.Name, output.Name, "KvStore.AppHost.dll");
+        // The AppHost's own has the same end, such as Debug/net10.0.
+        var output = new DirectoryInfo(AppContext.BaseDirectory);
+        var appHost =
+            Repository.GetPath("KvStore.AppHost", "bin", output.Parent!.Name, output.Name, "KvStore.AppHost.dll");
 
         (await ChildProcess.RunAsync(
             Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
@@ -25,6 +28,7 @@ public sealed class PublishTests
         var text = await File.ReadAllTextAsync(Path.Combine(folder.Path, "docker-compose.yaml"));
         Assert.Contains("WRITE_QUORUM: ${WRITE_QUORUM:-2}", text, StringComparison.Ordinal);
         Assert.DoesNotContain("a-secret-that-stays-here", text, StringComparison.Ordinal);
-        Assert.All(text.Split("${").Skip(1), variable => Assert.Contains(":-", variable.Split('}')[0], StringComparison.Ordinal));
+        Assert.All(text.Split("${").Skip(1), variable =>
+            Assert.Contains(":-", variable.Split('}')[0], StringComparison.Ordinal));
     }
 }

@@ -22,11 +22,14 @@ internal static class YamlDocuments
             map.Children.Select(pair => KeyValuePair.Create(((YamlScalarNode)pair.Key).Value!, Convert(pair.Value)))),
         YamlSequenceNode list => new JsonArray([.. list.Children.Select(Convert)]),
         YamlScalarNode { Style: ScalarStyle.Plain, Value: "" or "~" or "null" } => null,
-        YamlScalarNode { Style: ScalarStyle.Plain, Value: "true" or "false" } scalar => JsonValue.Create(scalar.Value == "true"),
-        YamlScalarNode { Style: ScalarStyle.Plain } scalar when long.TryParse(scalar.Value, CultureInfo.InvariantCulture, out var whole)
+        YamlScalarNode { Style: ScalarStyle.Plain, Value: "true" or "false" } scalar =>
+            JsonValue.Create(scalar.Value == "true"),
+        YamlScalarNode { Style: ScalarStyle.Plain } scalar
+            when long.TryParse(scalar.Value, CultureInfo.InvariantCulture, out var whole)
             => JsonValue.Create(whole),
         YamlScalarNode { Style: ScalarStyle.Plain, Value: [>= '0' and <= '9', ..] } scalar
-            when double.TryParse(scalar.Value, CultureInfo.InvariantCulture, out var number) => JsonValue.Create(number),
+            when double.TryParse(scalar.Value, CultureInfo.InvariantCulture, out var number) =>
+            JsonValue.Create(number),
         YamlScalarNode scalar => JsonValue.Create(scalar.Value),
         _ => throw new InvalidOperationException($"Not expected in these files: {node.NodeType} at {node.Start}."),
     };

@@ -23,16 +23,22 @@ public sealed partial class DocumentationLinkTests
     public void Every_link_to_a_heading_finds_one()
     {
         var broken =
-            from page in Directory.GetFiles(Repository.GetPath("docs"), "*.md").Concat(Directory.GetFiles(Repository.Root, "*.md"))
+            from page in Directory.GetFiles(Repository.GetPath("docs"), "*.md")
+                .Concat(Directory.GetFiles(Repository.Root, "*.md"))
             from Match link in LinkToHeading().Matches(File.ReadAllText(page))
-            let target = link.Groups[1].Success ? Path.Combine(Path.GetDirectoryName(page)!, link.Groups[1].Value) : page
+            let target = link.Groups[1].Success
+                ? Path.Combine(Path.GetDirectoryName(page)!, link.Groups[1].Value)
+                : page
             where !File.ReadLines(target).Any(line => line.StartsWith('#') && AnchorOf(line) == link.Groups[2].Value)
             select $"{Path.GetFileName(page)}: {link.Value}";
 
         Assert.Empty(broken);
 
         static string AnchorOf(string heading) =>
-            string.Concat(heading.Where(c => char.IsLetterOrDigit(c) || c is ' ' or '-')).Trim().Replace(' ', '-').ToLowerInvariant();
+            string.Concat(heading.Where(c => char.IsLetterOrDigit(c) || c is ' ' or '-'))
+                .Trim()
+                .Replace(' ', '-')
+                .ToLowerInvariant();
     }
 
     [GeneratedRegex(@"\]\(([\w./-]+\.md)?#([\w-]+)\)")]

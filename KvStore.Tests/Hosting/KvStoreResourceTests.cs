@@ -31,7 +31,8 @@ public sealed class KvStoreResourceTests
 
         var error = await Assert.ThrowsAsync<AggregateException>(() => app.StartAsync());
         Assert.Equal(
-            "WithWriteQuorum(4) asks for more followers than 'shop' has, which are 3.", Assert.Single(error.InnerExceptions).Message);
+            "WithWriteQuorum(4) asks for more followers than 'shop' has, which are 3.",
+            Assert.Single(error.InnerExceptions).Message);
     }
 
     [Fact]
@@ -40,6 +41,7 @@ public sealed class KvStoreResourceTests
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
 
         Assert.All(builder.Resources.OfType<ExecutableResource>(), program =>
-            Assert.Equal("kvstore", Assert.Single(program.Annotations.OfType<ResourceRelationshipAnnotation>()).Resource.Name));
+            Assert.Equal(
+                "kvstore", Assert.Single(program.Annotations.OfType<ResourceRelationshipAnnotation>()).Resource.Name));
     }
 }

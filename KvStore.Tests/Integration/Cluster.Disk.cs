@@ -1,6 +1,7 @@
 namespace KvStore.Tests.Integration;
 
-/// <content>A disk that can be full: the nodes' folders are on a small file system of their own, where the tests may mount one.</content>
+/// <content>A disk that can be full: the nodes' folders are on a small file system of their own, where the tests may
+/// mount one.</content>
 public sealed partial class Cluster
 {
     private const string DiskSize = "3g";
@@ -13,7 +14,9 @@ public sealed partial class Cluster
 
     private string Balloon => Path.Combine(_dataPath, "balloon");
 
-    /// <summary>Fills the disk that all nodes share, if the tests may have one. Who cannot write any more ends itself.</summary>
+    /// <summary>
+    /// Fills the disk that all nodes share, if the tests may have one. Who cannot write any more ends itself.
+    /// </summary>
     public async Task FillDiskAsync()
     {
         if (!_hasOwnDisk)
@@ -47,7 +50,9 @@ public sealed partial class Cluster
         }
     }
 
-    /// <summary>Has each fsync of a node take longer, until <see cref="HealAsync"/>. It needs Debian's package strace.</summary>
+    /// <summary>
+    /// Has each fsync of a node take longer, until <see cref="HealAsync"/>. It needs Debian's package strace.
+    /// </summary>
     public async Task SlowDiskAsync(string node, TimeSpan fsync)
     {
         if (File.Exists(Tracer))

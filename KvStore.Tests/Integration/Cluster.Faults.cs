@@ -3,14 +3,17 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Integration;
 
-/// <content>What crash rounds do to the cluster beside stopping nodes: clocks that jump, and links cut here and there.</content>
+/// <content>What crash rounds do to the cluster beside stopping nodes: clocks that jump, and links cut here and
+/// there.</content>
 public sealed partial class Cluster
 {
     private static readonly int[] JumpsSeconds = [-7200, -60, -3, 3, 60, 7200];
 
     private readonly Dictionary<string, FakeWallClock> _clocks = [];
 
-    /// <summary>Restarts every node with a wall clock of its own, if it has none and this machine has the library.</summary>
+    /// <summary>
+    /// Restarts every node with a wall clock of its own, if it has none and this machine has the library.
+    /// </summary>
     internal async Task EnableFakeClocksAsync()
     {
         FakeWallClock.CleanUp();
@@ -38,7 +41,8 @@ public sealed partial class Cluster
         await RestorePreferredLeaderAsync();
         foreach (var info in await Task.WhenAll(Nodes.Select(GetInfoAsync)))
         {
-            Assert.Contains("libfaketime", await File.ReadAllTextAsync($"/proc/{info.Pid}/maps"), StringComparison.Ordinal);
+            Assert.Contains(
+                "libfaketime", await File.ReadAllTextAsync($"/proc/{info.Pid}/maps"), StringComparison.Ordinal);
         }
     }
 

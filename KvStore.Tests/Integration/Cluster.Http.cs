@@ -5,17 +5,23 @@ using System.Text.Json;
 
 namespace KvStore.Tests.Integration;
 
-/// <content>What a client asks of the nodes. Every call has a time limit, since a node that is away may hang instead of refusing.</content>
+/// <content>What a client asks of the nodes. Every call has a time limit, since a node that is away may hang instead of
+/// refusing.</content>
 public sealed partial class Cluster
 {
-    private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly HttpClient _client;
 
     /// <summary>Writes a value, and returns the answer, success or not.</summary>
     internal async Task<WriteResponse> WriteAsync(
-        string key, string value, string? traceParent = null, string? node = null, CancellationToken cancellationToken = default)
+        string key,
+        string value,
+        string? traceParent = null,
+        string? node = null,
+        CancellationToken cancellationToken = default)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(node ?? Leader, "/keys"));
         request.Content = JsonContent.Create(new { key, value });
@@ -30,8 +36,12 @@ public sealed partial class Cluster
     /// <summary>Deletes a key on the leader.</summary>
     internal async Task<WriteResponse> DeleteAsync(string key, CancellationToken cancellationToken = default)
     {
-        // HttpClient sends a request without a body again by itself when its connection breaks, also one that was received.
-        using var request = new HttpRequestMessage(HttpMethod.Delete, GetKeyAddress(Leader, key)) { Content = new ByteArrayContent([]) };
+        // HttpClient sends a request without a body again by itself when its connection breaks, also one that was
+        // received.
+        using var request = new HttpRequestMessage(HttpMethod.Delete, GetKeyAddress(Leader, key))
+        {
+            Content = new ByteArrayContent([])
+        };
         return await SendWriteAsync(request, cancellationToken);
     }
 
@@ -53,10 +63,12 @@ public sealed partial class Cluster
         (await GetReplicationAsync(Leader)).Followers!.Single(other => other.Id == follower);
 
     /// <summary>What a node says of the cluster.</summary>
-    internal Task<ReplicationResponse> GetReplicationAsync(string node) => GetAsync<ReplicationResponse>(node, "/replication");
+    internal Task<ReplicationResponse> GetReplicationAsync(string node) =>
+        GetAsync<ReplicationResponse>(node, "/replication");
 
     /// <summary>The write quorum in force.</summary>
-    public async Task<int> GetQuorumAsync() => (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
+    public async Task<int> GetQuorumAsync() =>
+        (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
 
     /// <summary>Changes the write quorum.</summary>
     public Task SetQuorumAsync(int quorum) => PostAsync("/config/quorum", new { quorum });
@@ -65,7 +77,8 @@ public sealed partial class Cluster
     internal Task<LagResponse> GetLagAsync() => GetAsync<LagResponse>(Leader, "/config/lag");
 
     /// <summary>Changes the simulated lag.</summary>
-    public Task SetLagAsync(int minMs, int maxMs) => PostAsync("/config/lag", new { min_delay_ms = minMs, max_delay_ms = maxMs });
+    public Task SetLagAsync(int minMs, int maxMs) =>
+        PostAsync("/config/lag", new { min_delay_ms = minMs, max_delay_ms = maxMs });
 
     /// <summary>Waits until one node leads, and all others follow it, each with a disk that counts.</summary>
     /// <param name="requireCaughtUp">Whether nobody writes: then they must have all that it has.</param>
@@ -73,16 +86,20 @@ public sealed partial class Cluster
     {
         var seen = await Eventually.WaitForAsync(
             () => Task.WhenAll(Nodes.Select(GetReplicationAsync)),
-            now => now.Count(IsFollowed) == 1 && now.All(node => node.Leader == now[0].Leader && node.Leader is not null),
+            now =>
+                now.Count(IsFollowed) == 1 && now.All(node => node.Leader == now[0].Leader && node.Leader is not null),
             now => string.Join("; ", now.Select(node => $"{node} {string.Join(", ", node.Followers ?? [])}")),
             "a leader that five nodes follow");
         Leader = seen[0].Leader!;
 
         bool IsFollowed(ReplicationResponse node) =>
-            node.Followers?.All(follower => follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == true;
+            node.Followers?.All(follower =>
+                follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == true;
     }
 
-    /// <summary>Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait longer for its deaths.</summary>
+    /// <summary>
+    /// Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait longer for its deaths.
+    /// </summary>
     internal Task RestorePreferredLeaderAsync() => Eventually.IsTrueAsync("the first node to lead", async () =>
     {
         await WaitForStableLeaderAsync();
@@ -100,8 +117,12 @@ public sealed partial class Cluster
     internal async Task<StateResponse> WaitForConvergenceAsync()
     {
         var seen = await Eventually.WaitForAsync(
-            async () => (Nodes: await Task.WhenAll(Nodes.Select(GetInfoAsync)), States: await Task.WhenAll(Nodes.Select(GetStateAsync))),
-            now => now.Nodes.All(node => node.AppliedIndex == now.Nodes[0].LastIndex) && now.States.All(now.States[0].IsSameAs),
+            async () =>
+                (Nodes: await Task.WhenAll(Nodes.Select(GetInfoAsync)),
+                    States: await Task.WhenAll(Nodes.Select(GetStateAsync))),
+            now =>
+                now.Nodes.All(node => node.AppliedIndex == now.Nodes[0].LastIndex)
+                && now.States.All(now.States[0].IsSameAs),
             now => string.Join(", ", now.Nodes.Zip(now.States.Select(now.States[0].IsSameAs))),
             "six identical states");
         return seen.States[0];
@@ -146,7 +167,10 @@ public sealed partial class Cluster
     // What a node says that does not lead, or not any more; null for success.
     private async Task<string?> TryPostAsync(string path, object? body)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(Leader, path)) { Content = JsonContent.Create(body) };
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(Leader, path))
+        {
+            Content = JsonContent.Create(body)
+        };
         request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", Secret);
         using var response = await _client.SendAsync(request);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.ServiceUnavailable)
@@ -161,12 +185,14 @@ public sealed partial class Cluster
     private static async Task<T> ReadBodyAsync<T>(HttpResponseMessage response)
     {
         var body = await response.Content.ReadAsStringAsync();
-        Assert.True(response.IsSuccessStatusCode, $"{response.RequestMessage?.RequestUri}: {(int)response.StatusCode} {body}");
+        Assert.True(
+            response.IsSuccessStatusCode, $"{response.RequestMessage?.RequestUri}: {(int)response.StatusCode} {body}");
         return JsonSerializer.Deserialize<T>(body, Json)!;
     }
 
-    private async Task WaitUntilAsync(string node, string path, Func<int, bool> isRight) => await Eventually.WaitForAsync(
-        () => ProbeAsync(node, path), now => isRight(now.Status), now => now.Body, $"{path} of {node} as wanted");
+    private async Task WaitUntilAsync(string node, string path, Func<int, bool> isRight) =>
+        await Eventually.WaitForAsync(
+            () => ProbeAsync(node, path), now => isRight(now.Status), now => now.Body, $"{path} of {node} as wanted");
 
     private async Task<(int Status, string Body)> ProbeAsync(string node, string path)
     {

@@ -6,8 +6,8 @@ using KvStore.Tests.Redis;
 namespace KvStore.Tests.Integration;
 
 /// <content>
-/// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made for that.
-/// </content>
+/// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made
+/// for that. </content>
 public sealed partial class Cluster : IClusterEndpoints
 {
     private const string Host = "127.0.0.1";
@@ -32,7 +32,8 @@ public sealed partial class Cluster : IClusterEndpoints
         new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
 
     /// <summary>A Redis client of a node.</summary>
-    internal Task<RedisClient> ConnectRedisAsync(string node) => RedisClient.ConnectAsync(GetRedisAddress(node).Port, Tls);
+    internal Task<RedisClient> ConnectRedisAsync(string node) =>
+        RedisClient.ConnectAsync(GetRedisAddress(node).Port, Tls);
 
     Task<RedisClient> IClusterEndpoints.ConnectRedisAsync(string node) => ConnectRedisAsync(node);
 
@@ -44,7 +45,8 @@ public sealed partial class Cluster : IClusterEndpoints
             return;
         }
 
-        var (id, address) = (node.Resource.Id, $"https://{Host}:{FreePort.Next()}");
+        var id = node.Resource.Id;
+        var address = $"https://{Host}:{FreePort.Next()}";
         _secureAddresses[id] = new Uri(address);
         foreach (var (name, value) in _certificates.IssueNodeSettings(Host))
         {
@@ -53,7 +55,8 @@ public sealed partial class Cluster : IClusterEndpoints
 
         node.WithEnvironment("PUBLIC_URL", address)
             .WithEnvironment("ASPNETCORE_URLS", $"{node.Resource.HttpEndpoint};{address}")
-            .WithEnvironment("NODES", () => string.Join(',', Nodes.Select(to => $"{to}=https://{WayTo(to).Authority}")));
+            .WithEnvironment(
+                "NODES", () => string.Join(',', Nodes.Select(to => $"{to}=https://{WayTo(to).Authority}")));
 
         Uri WayTo(string to) => _links.TryGetValue((id, to), out var link) ? new(link.Address) : _secureAddresses[to];
     }

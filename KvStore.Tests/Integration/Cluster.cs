@@ -5,14 +5,15 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// The AppHost's cluster, six real processes with data in a temporary folder. Several tests share one; before each it is
-/// brought back to six running nodes, quorum 3 and no lag.
+/// The AppHost's cluster, six real processes with data in a temporary folder. Several tests share one; before each it
+/// is brought back to six running nodes, quorum 3 and no lag.
 /// </summary>
 public sealed partial class Cluster : IAsyncDisposable
 {
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
 
-    public static readonly IReadOnlyList<string> Nodes = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+    public static readonly IReadOnlyList<string> Nodes =
+        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     /// <summary>Who led when it was last looked at.</summary>
     public string Leader { get; private set; } = Nodes[0];
@@ -45,9 +46,11 @@ public sealed partial class Cluster : IAsyncDisposable
     public bool NeedsReplacement { get; set; }
 
     /// <summary>What the nodes say over OTLP.</summary>
-    internal OtlpReceiver Telemetry => _telemetry ?? throw new InvalidOperationException("The cluster has not been started.");
+    internal OtlpReceiver Telemetry =>
+        _telemetry ?? throw new InvalidOperationException("The cluster has not been started.");
 
-    private DistributedApplication App => _app ?? throw new InvalidOperationException("The cluster has not been started.");
+    private DistributedApplication App =>
+        _app ?? throw new InvalidOperationException("The cluster has not been started.");
 
     /// <summary>Starts the six nodes, and returns when each is healthy.</summary>
     internal static async Task<Cluster> StartAsync()
@@ -62,11 +65,14 @@ public sealed partial class Cluster : IAsyncDisposable
         {
             var log = string.Join(Environment.NewLine, cluster.Log.Since(0));
             await cluster.DisposeAsync();
-            throw new InvalidOperationException($"The cluster does not start. The nodes said:{Environment.NewLine}{log}", e);
+            throw new InvalidOperationException(
+                $"The cluster does not start. The nodes said:{Environment.NewLine}{log}", e);
         }
     }
 
-    /// <summary>Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until all follow the first node.</summary>
+    /// <summary>
+    /// Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until all follow the first node.
+    /// </summary>
     public async Task ResetAsync()
     {
         await HealAsync();
@@ -75,7 +81,9 @@ public sealed partial class Cluster : IAsyncDisposable
         await SetQuorumAsync(3);
     }
 
-    /// <summary>Heals the links, makes room on the disk, puts the clocks right, and sees to it that six nodes run.</summary>
+    /// <summary>
+    /// Heals the links, makes room on the disk, puts the clocks right, and sees to it that six nodes run.
+    /// </summary>
     public async Task HealAsync()
     {
         await DetachTracersAsync();
@@ -135,7 +143,8 @@ public sealed partial class Cluster : IAsyncDisposable
 
     /// <summary>What the AppHost gives to a project that refers to the cluster, for its Redis client.</summary>
     public async Task<string> GetRedisConnectionStringAsync() =>
-        await App.GetConnectionStringAsync("kvstore") ?? throw new InvalidOperationException("The AppHost has no connection string.");
+        await App.GetConnectionStringAsync("kvstore")
+        ?? throw new InvalidOperationException("The AppHost has no connection string.");
 
     /// <summary>The folder of a node's database.</summary>
     public string GetDataDirectory(string node) => Path.Combine(_dataPath, node);
@@ -176,7 +185,8 @@ public sealed partial class Cluster : IAsyncDisposable
             "--Parameters:max-delay-ms=0",
             $"--Parameters:write-timeout-ms={WriteTimeoutMs}",
         ]);
-        builder.Services.AddLogging(logging => logging.AddProvider(Log).AddFilter<ClusterLog>((_, level) => level >= LogLevel.Information));
+        builder.Services.AddLogging(logging =>
+            logging.AddProvider(Log).AddFilter<ClusterLog>((_, level) => level >= LogLevel.Information));
         foreach (var node in builder.Resources.OfType<ExecutableResource>().Select(builder.CreateResourceBuilder))
         {
             node.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", _telemetry.GrpcEndpoint)
@@ -211,9 +221,11 @@ public sealed partial class Cluster : IAsyncDisposable
 
         _app = await builder.BuildAsync();
         await _app.StartAsync().WaitAsync(Deadline);
-        await Task.WhenAll(Nodes.Select(node => _app.ResourceNotifications.WaitForResourceHealthyAsync(node).WaitAsync(Deadline)));
+        await Task.WhenAll(
+            Nodes.Select(node => _app.ResourceNotifications.WaitForResourceHealthyAsync(node).WaitAsync(Deadline)));
 
-        IResourceBuilder<KvStoreNodeResource> NodeOf(string name) => builder.CreateResourceBuilder<KvStoreNodeResource>(name);
+        IResourceBuilder<KvStoreNodeResource> NodeOf(string name) =>
+            builder.CreateResourceBuilder<KvStoreNodeResource>(name);
     }
 
     // The process that the engine knows may be a launcher around the node, so the node is asked.
@@ -243,7 +255,8 @@ public sealed partial class Cluster : IAsyncDisposable
     }
 
     /// <summary>Executes a command of a node or of the cluster, and fails the test when it fails.</summary>
-    public async Task<ExecuteCommandResult> ExecuteAsync(string node, string command, params (string Name, string Value)[] arguments)
+    public async Task<ExecuteCommandResult> ExecuteAsync(
+        string node, string command, params (string Name, string Value)[] arguments)
     {
         var result = await TryExecuteAsync(node, command, arguments);
         Assert.True(result.Success, $"{command} {node}: {result.Message}");
@@ -251,10 +264,12 @@ public sealed partial class Cluster : IAsyncDisposable
     }
 
     /// <summary>Executes a command of a node or of the cluster.</summary>
-    public Task<ExecuteCommandResult> TryExecuteAsync(string node, string command, params (string Name, string Value)[] arguments)
+    public Task<ExecuteCommandResult> TryExecuteAsync(
+        string node, string command, params (string Name, string Value)[] arguments)
     {
         var inputs = new InteractionInputCollection([.. arguments.Select(
-            argument => new InteractionInput { Name = argument.Name, InputType = InputType.Number, Value = argument.Value })]);
+            argument =>
+                new InteractionInput { Name = argument.Name, InputType = InputType.Number, Value = argument.Value })]);
         return App.ResourceCommands.ExecuteCommandAsync(node, command, inputs).WaitAsync(Deadline);
     }
 

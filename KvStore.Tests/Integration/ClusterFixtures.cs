@@ -24,7 +24,9 @@ public sealed class ClusterFixture : IAsyncLifetime
         }
     }
 
-    /// <summary>Brings the cluster back to what each test begins with; a new one replaces it when a test left it damaged.</summary>
+    /// <summary>
+    /// Brings the cluster back to what each test begins with; a new one replaces it when a test left it damaged.
+    /// </summary>
     public async Task ResetAsync()
     {
         if (Cluster.NeedsReplacement)

@@ -57,7 +57,12 @@ internal sealed class ClusterLog : ILoggerProvider
         public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
 
         public void Log<TState>(
-            LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-            log.Add($"{TimeProvider.System.GetUtcNow():HH:mm:ss.fff} {source} | {formatter(state, exception)} {exception}");
+            LogLevel logLevel,
+            EventId eventId,
+            TState state,
+            Exception? exception,
+            Func<TState, Exception?, string> formatter) =>
+            log.Add(
+                $"{TimeProvider.System.GetUtcNow():HH:mm:ss.fff} {source} | {formatter(state, exception)} {exception}");
     }
 }

@@ -2,7 +2,9 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>A test on a cluster. What the nodes said meanwhile is in the output, which is shown when the test fails.</summary>
+/// <summary>
+/// A test on a cluster. What the nodes said meanwhile is in the output, which is shown when the test fails.
+/// </summary>
 public abstract class ClusterTest(ClusterFixture fixture, ITestOutputHelper output) : IAsyncLifetime
 {
     private int _linesBefore;

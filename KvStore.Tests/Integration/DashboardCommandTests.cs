@@ -4,7 +4,8 @@ namespace KvStore.Tests.Integration;
 
 /// <summary>The commands that Aspire's dashboard shows on the nodes.</summary>
 [Collection(IntegrationTests.Name)]
-public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
+public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHelper output)
+    : ClusterTest(fixture, output)
 {
     [Fact]
     public async Task A_follower_can_be_paused_and_resumed()
@@ -51,7 +52,8 @@ public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHel
         await Cluster.WaitForStableLeaderAsync();
 
         await Cluster.ExecuteAsync(next, "hand-over");
-        await Eventually.IsTrueAsync($"{next} to lead", async () => (await Cluster.GetReplicationAsync(next)).Role == "leader");
+        await Eventually.IsTrueAsync(
+            $"{next} to lead", async () => (await Cluster.GetReplicationAsync(next)).Role == "leader");
         await Cluster.RestorePreferredLeaderAsync(); // For other tests.
     }
 

@@ -21,15 +21,20 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
     [Theory]
     [InlineData(1)]
     [InlineData(5)]
-    public async Task Concurrent_writes_of_few_keys_with_lag_have_their_quorum_and_end_in_six_identical_states(int quorum)
+    public async Task Concurrent_writes_of_few_keys_with_lag_have_their_quorum_and_end_in_six_identical_states(
+        int quorum)
     {
         const int Writes = 300;
         await Cluster.SetQuorumAsync(quorum);
         await Cluster.SetLagAsync(0, 200);
 
         var answers = new WriteResponse[Writes];
-        await Parallel.ForAsync(0, Writes, new ParallelOptions { MaxDegreeOfParallelism = 50 }, async (i, cancellationToken) =>
-            answers[i] = await Cluster.WriteAsync(KeyOf(i), $"{i}", cancellationToken: cancellationToken));
+        await Parallel.ForAsync(
+            0,
+            Writes,
+            new ParallelOptions { MaxDegreeOfParallelism = 50 },
+            async (i, cancellationToken) =>
+                answers[i] = await Cluster.WriteAsync(KeyOf(i), $"{i}", cancellationToken: cancellationToken));
 
         Assert.All(answers, answer => Assert.True(answer is { IsAcknowledged: true, Committed: true }, $"{answer}"));
         Assert.All(answers, answer => Assert.InRange(answer.ReplicatedTo!.Value, quorum, 5));
@@ -37,7 +42,8 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
         foreach (var key in Enumerable.Range(0, Writes).GroupBy(KeyOf))
         {
             var newest = key.MaxBy(i => answers[i].Version);
-            Assert.Equal((answers[newest].Version!.Value, $"{newest}"), (state.Versions[key.Key], state.Store[key.Key]));
+            Assert.Equal(
+                (answers[newest].Version!.Value, $"{newest}"), (state.Versions[key.Key], state.Store[key.Key]));
         }
 
         string KeyOf(int i) => $"race-{quorum}-{i * 7 % 5}";
@@ -57,7 +63,9 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
                 using var health = await client.GetAsync(new Uri(Cluster.GetHttpAddress(stuck), "/health"));
                 return (health.StatusCode, Text: await health.Content.ReadAsStringAsync());
             },
-            health => health.StatusCode == HttpStatusCode.ServiceUnavailable && health.Text.Contains("disk", StringComparison.Ordinal),
+            health =>
+                health.StatusCode == HttpStatusCode.ServiceUnavailable
+                && health.Text.Contains("disk", StringComparison.Ordinal),
             health => health.Text, "the node to name its disk");
 
         await Cluster.HealAsync();
@@ -68,7 +76,8 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
     {
         foreach (var node in Cluster.Nodes)
         {
-            await Eventually.IsTrueAsync($"{expected} on {node}", async () => await Cluster.ReadAsync(node, key) == expected);
+            await Eventually.IsTrueAsync(
+                $"{expected} on {node}", async () => await Cluster.ReadAsync(node, key) == expected);
         }
     }
 }

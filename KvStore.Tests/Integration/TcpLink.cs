@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// The network between the leader and one follower: a TCP proxy that can be cut and healed. What a cut holds up arrives when
-/// the link is healed, also when its sender has given up or is dead by then, as late packets do.
+/// The network between the leader and one follower: a TCP proxy that can be cut and healed. What a cut holds up arrives
+/// when the link is healed, also when its sender has given up or is dead by then, as late packets do.
 /// </summary>
 internal sealed class TcpLink : IAsyncDisposable
 {
@@ -20,7 +20,9 @@ internal sealed class TcpLink : IAsyncDisposable
     private bool _isReset;
 
     /// <summary>Starts a link that is whole.</summary>
-    /// <param name="follower">Where the follower really is, asked for each connection: it is not known before the cluster runs.</param>
+    /// <param name="follower">
+    /// Where the follower really is, asked for each connection: it is not known before the cluster runs.
+    /// </param>
     public TcpLink(Func<Uri> follower)
     {
         _follower = follower;

@@ -3,8 +3,8 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// One connection through a <see cref="TcpLink"/>. The end of a stream and a reset travel like bytes: past a closed valve
-/// the other side hears of neither.
+/// One connection through a <see cref="TcpLink"/>. The end of a stream and a reset travel like bytes: past a closed
+/// valve the other side hears of neither.
 /// </summary>
 internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, AsyncGate answers) : IDisposable
 {
@@ -21,7 +21,8 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
             if (await TryConnectAsync(follower, cancellationToken))
             {
                 await Task.WhenAll(
-                    PassAsync(leader, _follower, requests, cancellationToken), PassAsync(_follower, leader, answers, cancellationToken));
+                    PassAsync(leader, _follower, requests, cancellationToken),
+                    PassAsync(_follower, leader, answers, cancellationToken));
             }
             else
             {
@@ -87,13 +88,15 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
 
             if (!await TrySendAsync(to, buffer.AsMemory(0, count.Value), cancellationToken))
             {
-                return; // Whoever is gone there is seen by the other direction, whose valve decides when it is heard of here.
+                // Whoever is gone there is seen by the other direction, whose valve decides when it is heard of here.
+                return;
             }
         }
     }
 
     // Null when the connection was reset.
-    private static async Task<int?> TryReceiveAsync(Socket from, Memory<byte> buffer, CancellationToken cancellationToken)
+    private static async Task<int?> TryReceiveAsync(
+        Socket from, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         try
         {
@@ -105,7 +108,8 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
         }
     }
 
-    private static async Task<bool> TrySendAsync(Socket to, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+    private static async Task<bool> TrySendAsync(
+        Socket to, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         try
         {

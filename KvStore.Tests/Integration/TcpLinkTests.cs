@@ -120,7 +120,8 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
         await AssertResetAsync(ConnectAndReceiveAsync);
     }
 
-    private async Task<(Socket Leader, Socket Follower)> ConnectAsync() => (await ConnectLeaderAsync(), await AcceptAsync());
+    private async Task<(Socket Leader, Socket Follower)> ConnectAsync() =>
+        (await ConnectLeaderAsync(), await AcceptAsync());
 
     private async Task<Socket> ConnectLeaderAsync()
     {
@@ -140,7 +141,8 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
         return socket;
     }
 
-    private static async Task SendAsync(Socket socket, string text) => await socket.SendAsync(Encoding.UTF8.GetBytes(text));
+    private static async Task SendAsync(Socket socket, string text) =>
+        await socket.SendAsync(Encoding.UTF8.GetBytes(text));
 
     private static async Task<string> ReceiveAsync(Socket socket)
     {

@@ -10,7 +10,8 @@ public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output)
     public async Task The_trace_of_a_write_is_one_tree_over_six_processes()
     {
         await Cluster.SetLagAsync(20, 120);
-        var (traceId, clientSpan) = (ActivityTraceId.CreateRandom().ToHexString(), ActivitySpanId.CreateRandom().ToHexString());
+        var traceId = ActivityTraceId.CreateRandom().ToHexString();
+        var clientSpan = ActivitySpanId.CreateRandom().ToHexString();
         var write = await Cluster.WriteAsync("traced", "value", traceParent: $"00-{traceId}-{clientSpan}-01");
         Assert.True(write.IsAcknowledged, write.Detail);
 
@@ -25,7 +26,8 @@ public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output)
         var server = Assert.Single(spans, span => span.ParentSpanId == clientSpan);
         Assert.Equal((ActivityKind.Server, Cluster.Leader), (server.Kind, server.ServiceName));
         Assert.Equal(server.SpanId, Assert.Single(spans, span => span.Name == "commit").ParentSpanId);
-        Assert.Equal(server.SpanId, Assert.Single(spans, span => span.Name == "wait for 3 of 5 followers").ParentSpanId);
+        Assert.Equal(
+            server.SpanId, Assert.Single(spans, span => span.Name == "wait for 3 of 5 followers").ParentSpanId);
         foreach (var follower in Cluster.Followers)
         {
             var replicate = Assert.Single(spans, span => span.Name == $"replicate {follower}");

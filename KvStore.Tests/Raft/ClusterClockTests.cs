@@ -40,20 +40,23 @@ public sealed class ClusterClockTests
     [Fact]
     public void When_nobody_knows_the_time_it_is_where_most_clocks_are_and_never_behind_the_log()
     {
-        Assert.False(_clock.InitializeAsLeader(Walls(Floor + 10, Floor + 20, Floor + Hour, Floor - Hour, Floor + 15), Seconds(1)));
+        Assert.False(_clock.InitializeAsLeader(
+            Walls(Floor + 10, Floor + 20, Floor + Hour, Floor - Hour, Floor + 15), Seconds(1)));
         Assert.Equal(Floor + 15, _clock.GetTimeMs(Seconds(1)));
 
         _clock.InitializeAsLeader(Walls(Floor - Hour, Floor - Hour, Floor - Hour, Floor + 5), Seconds(1));
         Assert.Equal(Floor, _clock.GetTimeMs(Seconds(1)));
 
-        static IEnumerable<ClockReading> Walls(params long[] clocks) => clocks.Select(ms => new ClockReading(ms, false));
+        static IEnumerable<ClockReading> Walls(params long[] clocks) =>
+            clocks.Select(ms => new ClockReading(ms, false));
     }
 
     [Theory]
     [InlineData(Hour, 101_000)]
     [InlineData(-Hour, 99_000)]
     [InlineData(300, 100_300)]
-    public void No_lifetime_is_off_by_more_than_a_hundredth_while_it_goes_to_where_most_clocks_are(long awayMs, long after100Seconds)
+    public void No_lifetime_is_off_by_more_than_a_hundredth_while_it_goes_to_where_most_clocks_are(
+        long awayMs, long after100Seconds)
     {
         _clock.InitializeAsLeader([new(Floor, false)], Seconds(0));
         for (var second = 1; second <= 100; second++)

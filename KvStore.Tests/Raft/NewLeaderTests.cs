@@ -10,10 +10,16 @@ public sealed class NewLeaderTests
 
     public NewLeaderTests()
     {
-        var config = new ClusterConfig("c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
-        var saved = new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
+        var config = new ClusterConfig(
+            "c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
+        var saved =
+            new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
         _node = new RaftNode(
-            new RaftOptions { NodeId = "b", Nodes = Nodes }, "disk b", saved, new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
+            new RaftOptions { NodeId = "b", Nodes = Nodes },
+            "disk b",
+            saved,
+            new LogBounds(1, 1, 1, 0, [(1, 100)]),
+            new Random(1));
         _node.Tick(TimeSpan.Zero, 0);
         Array.ForEach([.. Nodes.Where(other => other != "b")], other => _node.SetConnected(other, true));
 
@@ -33,7 +39,9 @@ public sealed class NewLeaderTests
         _node.SetConnected("c", false);
         _node.SetConnected("c", true);
 
-        var said = Step(TimeSpan.FromMilliseconds(100)).Select(message => (message as Probe)?.HasMajority).OfType<bool>();
+        var said = Step(TimeSpan.FromMilliseconds(100))
+            .Select(message => (message as Probe)?.HasMajority)
+            .OfType<bool>();
 
         Assert.NotEmpty(said);
         Assert.DoesNotContain(false, said); // Or the others elect another one at once.
@@ -51,7 +59,10 @@ public sealed class NewLeaderTests
 
     private void Hear(string from, Message message)
     {
-        (message.ClusterId, message.Term, message.StoreId, message.CommitIndex) = ("c", _term, $"disk {from}", 1);
+        message.ClusterId = "c";
+        message.Term = _term;
+        message.StoreId = $"disk {from}";
+        message.CommitIndex = 1;
         _node.Step(from, message);
     }
 

@@ -2,7 +2,8 @@ namespace KvStore.Tests.Raft;
 
 public sealed class RaftLogTests
 {
-    private readonly RaftLog _log = new(new HardState(), new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, Batches: []));
+    private readonly RaftLog _log =
+        new(new HardState(), new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, Batches: []));
 
     public RaftLogTests()
     {

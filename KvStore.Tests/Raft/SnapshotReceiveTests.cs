@@ -24,7 +24,8 @@ public sealed class SnapshotReceiveTests
     public void The_next_snapshot_does_not_begin_in_the_step_that_puts_one_in_place()
     {
         Hear("b", new Probe([new(1, 1)], LastIndex: 30, Number: 1, HasMajority: true, Config));
-        var (whole, next) = (Part(index: 10, id: 1, number: 0) with { IsLast = true }, Part(index: 20, id: 2, number: 0));
+        var whole = Part(index: 10, id: 1, number: 0) with { IsLast = true };
+        var next = Part(index: 20, id: 2, number: 0);
 
         Hear("b", whole);
         Hear("b", next);
@@ -58,19 +59,26 @@ public sealed class SnapshotReceiveTests
         Assert.True(FetchesAt(second: 11));
     }
 
-    private static InstallSnapshot Part(long index, long id, int number) => new(index, number, [new(1, 1)], Config) { SnapshotId = id };
+    private static InstallSnapshot Part(long index, long id, int number) =>
+        new(index, number, [new(1, 1)], Config) { SnapshotId = id };
 
     private bool FetchesAt(int second)
     {
         _node.Tick(TimeSpan.FromSeconds(second), 0);
         var asked = Step().Sent.OfType<PreVote>().First();
-        Hear("b", new PreVoteResponse(IsGranted: false, HasNewerLog: true, new(1, 10), BelongsToCluster: true, asked.RequestId, default));
+        Hear(
+            "b",
+            new PreVoteResponse(
+                IsGranted: false, HasNewerLog: true, new(1, 10), BelongsToCluster: true, asked.RequestId, default));
         return Step().Sent.OfType<FetchRequest>().Any();
     }
 
     private void Hear(string from, Message message)
     {
-        (message.ClusterId, message.Term, message.StoreId, message.CommitIndex) = ("c", 1, $"disk {from}", 1);
+        message.ClusterId = "c";
+        message.Term = 1;
+        message.StoreId = $"disk {from}";
+        message.CommitIndex = 1;
         _node.Step(from, message);
     }
 

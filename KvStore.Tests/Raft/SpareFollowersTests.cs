@@ -1,6 +1,8 @@
 namespace KvStore.Tests.Raft;
 
-/// <summary>Entries gather for followers that no write waits for, or that have many to write. One that falls behind is replaced.</summary>
+/// <summary>
+/// Entries gather for followers that no write waits for, or that have many to write. One that falls behind is replaced.
+/// </summary>
 public sealed class SpareFollowersTests
 {
     private static readonly string[] Nodes = ["a", "b", "c", "d", "e", "f"];
@@ -14,7 +16,8 @@ public sealed class SpareFollowersTests
         foreach (var node in _nodes.Values)
         {
             node.Tick(_now, 0);
-            Array.ForEach([.. Nodes.Where(other => other != node.Options.NodeId)], other => node.SetConnected(other, true));
+            Array.ForEach(
+                [.. Nodes.Where(other => other != node.Options.NodeId)], other => node.SetConnected(other, true));
         }
 
         while (_nodes["a"].Followers?.All(follower => follower.MatchIndex == _nodes["a"].LastIndex) != true)
@@ -69,8 +72,10 @@ public sealed class SpareFollowersTests
 
     private static RaftNode Make(string id)
     {
-        var config = new ClusterConfig("c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
-        var saved = new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
+        var config = new ClusterConfig(
+            "c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
+        var saved =
+            new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
         var options = new RaftOptions { NodeId = id, Nodes = Nodes };
         return new RaftNode(options, $"disk {id}", saved, new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
     }
@@ -98,7 +103,8 @@ public sealed class SpareFollowersTests
                 var ready = node.Ready();
                 var sent = ready.Messages.Concat(ready.MessagesAfterSync).ToList();
                 node.Advance(TimeSpan.Zero, durableIndex: 1);
-                foreach (var (to, message) in sent.Where(message => !_silent.Contains(id) && !_silent.Contains(message.To)))
+                foreach (var (to, message) in sent.Where(message =>
+                    !_silent.Contains(id) && !_silent.Contains(message.To)))
                 {
                     _nodes[to].Step(id, message);
                     isMore = true;

@@ -7,7 +7,8 @@ namespace KvStore.Tests.Rdb;
 /// <summary>Values of other servers.</summary>
 public sealed class PayloadTests
 {
-    public static TheoryData<string> Known => [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
+    public static TheoryData<string> Known =>
+        [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
 
     [Theory]
     [MemberData(nameof(Known))]
@@ -30,7 +31,8 @@ public sealed class PayloadTests
     {
         using var store = new CommandHarness();
 
-        Assert.Equal($"-ERR {fault}", Restore(store, "a", SamplePayload.All.Single(payload => payload.Name == name).Bytes));
+        Assert.Equal(
+            $"-ERR {fault}", Restore(store, "a", SamplePayload.All.Single(payload => payload.Name == name).Bytes));
     }
 
     [Fact]
@@ -46,7 +48,9 @@ public sealed class PayloadTests
                 var value = payload.Bytes[1..^10];
                 for (var changes = random.Next(1, 4); changes > 0; changes--)
                 {
-                    value[random.Next(value.Length)] = random.Next(3) > 0 ? (byte)random.Next(256) : (byte)(0xFF << random.Next(9));
+                    value[random.Next(value.Length)] = random.Next(3) > 0
+                        ? (byte)random.Next(256)
+                        : (byte)(0xFF << random.Next(9));
                 }
 
                 var before = GC.GetAllocatedBytesForCurrentThread();
@@ -54,7 +58,9 @@ public sealed class PayloadTests
 
                 var spent = GC.GetAllocatedBytesForCurrentThread() - before;
                 Assert.True(spent < BytesMax, $"{payload.Name}, seed {seed}: {spent} bytes");
-                Assert.True(reply == "+OK" || reply.StartsWith("-ERR ", StringComparison.Ordinal), $"{payload.Name}, seed {seed}: {reply}");
+                Assert.True(
+                    reply == "+OK" || reply.StartsWith("-ERR ", StringComparison.Ordinal),
+                    $"{payload.Name}, seed {seed}: {reply}");
                 Assert.True(reply == "+OK" || store.Run("EXISTS", "a") == ":0", $"{payload.Name}, seed {seed}");
                 Assert.True(store.Execute("DUMP", "a").Kind != ReplyKind.Error, $"{payload.Name}, seed {seed}");
                 store.Run("DEL", "a");
@@ -74,7 +80,8 @@ public sealed class PayloadTests
     {
         using var store = new CommandHarness();
 
-        Assert.StartsWith("-ERR ", Restore(store, "a", RdbPayload.Wrap(type, Convert.FromHexString(value), version: 9)));
+        Assert.StartsWith(
+            "-ERR ", Restore(store, "a", RdbPayload.Wrap(type, Convert.FromHexString(value), version: 9)));
         Assert.Equal(":0", store.Run("EXISTS", "a"));
     }
 
@@ -88,16 +95,22 @@ public sealed class PayloadTests
 
         Assert.Equal("+OK", Restore(store, "a", RdbPayload.Wrap(1, [1, .. text], version: 9)));
         Assert.Equal("-ERR The value is too large",
-            Restore(store, "a", RdbPayload.Wrap(1, [50, .. Enumerable.Repeat(text, 50).SelectMany(bytes => bytes)], version: 9)));
+            Restore(
+                store,
+                "a",
+                RdbPayload.Wrap(1, [50, .. Enumerable.Repeat(text, 50).SelectMany(bytes => bytes)], version: 9)));
 
         static IEnumerable<byte> BigEndian(int number) => BitConverter.GetBytes(number).Reverse();
     }
 
     private static void Holds(CommandHarness store, SamplePayload payload) => Assert.All(payload.Replies, pair =>
-        Assert.Equal($"{pair.Command} → {pair.Reply}", $"{pair.Command} → {store.Run(RedisClient.SplitArguments(pair.Command))}"));
+        Assert.Equal(
+            $"{pair.Command} → {pair.Reply}",
+            $"{pair.Command} → {store.Run(RedisClient.SplitArguments(pair.Command))}"));
 
     private static string Restore(CommandHarness store, string key, byte[] payload) => Encoding.UTF8.GetString(
-        store.Execute("RESTORE"u8.ToArray(), Encoding.UTF8.GetBytes(key), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()) switch
+        store.Execute(
+            "RESTORE"u8.ToArray(), Encoding.UTF8.GetBytes(key), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()) switch
         {
             { Kind: ReplyKind.Error } error => [.. "-"u8, .. error.Text.Span],
             var reply => [.. "+"u8, .. reply.Text.Span],

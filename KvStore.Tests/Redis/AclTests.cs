@@ -139,7 +139,8 @@ public sealed class AclTests(FlushableCluster cluster)
 
             Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER ion resetchannels &other"));
             Assert.Equal(":1", await admin.ExecuteAsync("ACL DELUSER ana"));
-            Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER ana on >pw ~* &* +@all")); // She is somebody else.
+            // She is somebody else.
+            Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER ana on >pw ~* &* +@all"));
 
             Assert.Null(await idle.ReadReplyAsync());
             Assert.Null(await listener.ReadReplyAsync());
@@ -176,18 +177,26 @@ public sealed class AclTests(FlushableCluster cluster)
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("ACL SETUSER ana on >pw +@all");
-        string[] commands = [.. Enumerable.Repeat((string[])["MULTI", "INCR count", "EXEC"], 50).SelectMany(words => words), "AUTH ana pw"];
-        await client.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray()); // Each changes what the next has read.
+        string[] commands =
+        [
+            .. Enumerable.Repeat((string[])["MULTI", "INCR count", "EXEC"], 50).SelectMany(words => words),
+            "AUTH ana pw"
+        ];
+        // Each changes what the next has read.
+        await client.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray());
 
         for (var i = 1; i <= 50; i++)
         {
-            Assert.Equal(("+OK", "+QUEUED", $"*1 :{i}"), (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
+            Assert.Equal(
+                ("+OK", "+QUEUED", $"*1 :{i}"),
+                (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
         }
 
         Assert.Equal("+OK", await client.ReadReplyAsync());
         Assert.Equal("-NOPERM No permissions to access a key", await client.ExecuteAsync("INCR count"));
         using var admin = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        Assert.Equal((":1", ":1"), (await admin.ExecuteAsync("DEL count"), await admin.ExecuteAsync("ACL DELUSER ana")));
+        Assert.Equal(
+            (":1", ":1"), (await admin.ExecuteAsync("DEL count"), await admin.ExecuteAsync("ACL DELUSER ana")));
     }
 
     [Fact]
@@ -195,8 +204,10 @@ public sealed class AclTests(FlushableCluster cluster)
     {
         byte[] password = [0xff, 0xfe];
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await client.SendAsync((byte[])[.. "*4\r\n$3\r\nACL\r\n$7\r\nSETUSER\r\n$3\r\nana\r\n$3\r\n>"u8, .. password, .. "\r\n"u8]);
-        Assert.StartsWith("-ERR Names and rules of users are text in UTF-8", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        await client.SendAsync(
+            (byte[])[.. "*4\r\n$3\r\nACL\r\n$7\r\nSETUSER\r\n$3\r\nana\r\n$3\r\n>"u8, .. password, .. "\r\n"u8]);
+        Assert.StartsWith(
+            "-ERR Names and rules of users are text in UTF-8", await client.ReadReplyAsync(), StringComparison.Ordinal);
 
         var hash = Convert.ToHexStringLower(SHA256.HashData(password));
         Assert.Equal("+OK", await client.ExecuteAsync($"ACL SETUSER ana on #{hash} +@all"));
@@ -224,7 +235,8 @@ public sealed class AclTests(FlushableCluster cluster)
     [Fact]
     public async Task A_new_leader_and_a_wiped_node_know_the_users()
     {
-        await using var nodes = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
+        await using var nodes =
+            await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
         using (var admin = await RedisClient.ConnectAsync(nodes.GetRedisPort("leader")))
         using (var nobody = await RedisClient.ConnectAsync(nodes.GetRedisPort("follower1")))
         {
@@ -263,7 +275,8 @@ public sealed class AclTests(FlushableCluster cluster)
         await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
         var options = ConfigurationOptions.Parse(
             string.Join(',', cluster.Nodes.Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node.Id)}")));
-        (options.User, options.Password) = ("shop", "pw");
+        options.User = "shop";
+        options.Password = "pw";
         using (var client = await ConnectionMultiplexer.ConnectAsync(options))
         {
             var database = client.GetDatabase();
@@ -279,7 +292,8 @@ public sealed class AclTests(FlushableCluster cluster)
     private async Task<RedisClient> LogInAsync(string node, string user)
     {
         var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
-        await Eventually.IsTrueAsync($"{node} knows {user}", async () => await client.ExecuteAsync($"AUTH {user} pw") == "+OK");
+        await Eventually.IsTrueAsync(
+            $"{node} knows {user}", async () => await client.ExecuteAsync($"AUTH {user} pw") == "+OK");
         return client;
     }
 }

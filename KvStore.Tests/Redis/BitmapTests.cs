@@ -132,7 +132,8 @@ public sealed class BitmapTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void A_bit_that_is_as_it_should_be_is_not_written()

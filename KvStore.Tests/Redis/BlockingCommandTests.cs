@@ -69,7 +69,8 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     {
         var client = await WaitAsync("BLPOP l 0");
 
-        string[] commands = ["MULTI", "RPUSH l a", "DEL l", "SET l text", "EXEC", "DEL l", "RPUSH other b", "RENAME other l"];
+        string[] commands =
+            ["MULTI", "RPUSH l a", "DEL l", "SET l text", "EXEC", "DEL l", "RPUSH other b", "RENAME other l"];
         foreach (var command in commands)
         {
             await _other.ExecuteAsync(command);
@@ -100,7 +101,8 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     public async Task Who_is_gone_takes_nothing_and_nothing_behind_it_is_done()
     {
         var client = await ConnectAsync();
-        await client.SendAsync(((string[])["BLPOP l 0", "SET n 1", "BLPOP l 0"]).SelectMany(RedisClient.Encode).ToArray());
+        await client.SendAsync(
+            ((string[])["BLPOP l 0", "SET n 1", "BLPOP l 0"]).SelectMany(RedisClient.Encode).ToArray());
         await WaitingAreAsync(1);
 
         client.Dispose();
@@ -135,7 +137,8 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
         const int Elements = 1_000;
         var workers = Enumerable.Range(0, 8).Select(async _ =>
         {
-            var (client, taken) = (await ConnectAsync(), new List<string>());
+            var client = await ConnectAsync();
+            var taken = new List<string>();
             while ((await client.ExecuteAsync("BLPOP jobs 0")).Split(' ')[^1] is var element and not "end")
             {
                 taken.Add(element);
@@ -149,7 +152,8 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
             await _other.SendAsync(RedisClient.Encode($"RPUSH jobs {i}"));
         }
 
-        await _other.SendAsync(RedisClient.Encode($"RPUSH jobs{string.Concat(Enumerable.Repeat(" end", workers.Count))}"));
+        await _other.SendAsync(
+            RedisClient.Encode($"RPUSH jobs{string.Concat(Enumerable.Repeat(" end", workers.Count))}"));
         var all = (await Task.WhenAll(workers)).SelectMany(taken => taken).Select(int.Parse).Order();
 
         Assert.Equal(Enumerable.Range(0, Elements), all);
@@ -188,6 +192,7 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await Eventually.IsTrueAsync(
             $"{count} clients wait",
-            async () => (await client.ExecuteAsync("INFO clients")).Contains($"blocked_clients:{count}\r\n", StringComparison.Ordinal));
+            async () => (await client.ExecuteAsync("INFO clients"))
+                .Contains($"blocked_clients:{count}\r\n", StringComparison.Ordinal));
     }
 }

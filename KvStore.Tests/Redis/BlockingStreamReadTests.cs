@@ -59,7 +59,9 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
 
         await _other.ExecuteAsync("DEL s");
 
-        Assert.Equal("-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option", await _client.ReadReplyAsync());
+        Assert.Equal(
+            "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",
+            await _client.ReadReplyAsync());
     }
 
     [Theory]
@@ -78,5 +80,6 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
 
     private async Task WaitingAreAsync(int count) => await Eventually.IsTrueAsync(
         $"{count} wait",
-        async () => (await _other.ExecuteAsync("INFO clients")).Contains($"blocked_clients:{count}\r", StringComparison.Ordinal));
+        async () => (await _other.ExecuteAsync("INFO clients"))
+            .Contains($"blocked_clients:{count}\r", StringComparison.Ordinal));
 }

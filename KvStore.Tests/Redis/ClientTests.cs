@@ -8,7 +8,9 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Redis' .NET client on six processes, with the connection string that the AppHost gives to other projects.</summary>
+/// <summary>
+/// Redis' .NET client on six processes, with the connection string that the AppHost gives to other projects.
+/// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
 {
@@ -20,7 +22,8 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         using var client = await ConnectionMultiplexer.ConnectAsync(options);
         var database = client.GetDatabase();
         Assert.True(await database.StringSetAsync("city", "Iaşi"));
-        var (channel, subscriber) = (RedisChannel.Literal("cities"), client.GetSubscriber());
+        var channel = RedisChannel.Literal("cities");
+        var subscriber = client.GetSubscriber();
         var messages = await subscriber.SubscribeAsync(channel);
         var dead = Cluster.Leader;
 

@@ -10,7 +10,9 @@ using Command = KvStore.Node.Redis.Metadata.Command;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Redis commands on a store of their own, as a leader's loop carries them out, and without a cluster.</summary>
+/// <summary>
+/// Redis commands on a store of their own, as a leader's loop carries them out, and without a cluster.
+/// </summary>
 internal sealed class CommandHarness : IDisposable
 {
     private readonly NodeStore _store;
@@ -34,7 +36,9 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>How many rows of collections the last command has gone through.</summary>
     public long Steps { get; private set; }
 
-    /// <summary>Looks whether commands have the replies that a table has for them, one after another on an empty store.</summary>
+    /// <summary>
+    /// Looks whether commands have the replies that a table has for them, one after another on an empty store.
+    /// </summary>
     public static void AssertReplies(string subject, string table)
     {
         for (var seed = 1; seed <= 3; seed++)
@@ -42,7 +46,9 @@ internal sealed class CommandHarness : IDisposable
             using var store = new CommandHarness(seed);
             foreach (var (command, reply) in CommandTests.ParseTable(table))
             {
-                Assert.Equal($"{subject}: {command} → {reply}", $"{subject}: {command} → {store.Run(RedisClient.SplitArguments(command))}");
+                Assert.Equal(
+                    $"{subject}: {command} → {reply}",
+                    $"{subject}: {command} → {store.Run(RedisClient.SplitArguments(command))}");
             }
         }
     }
@@ -70,7 +76,8 @@ internal sealed class CommandHarness : IDisposable
     /// <returns>The reply to <c>EXEC</c>.</returns>
     public Reply ExecuteTransaction(IEnumerable<string[]> requests)
     {
-        var (multi, fault) = (new MultiState(), "");
+        var multi = new MultiState();
+        var fault = "";
         foreach (var words in requests)
         {
             try
@@ -83,7 +90,9 @@ internal sealed class CommandHarness : IDisposable
             }
         }
 
-        return multi.HasErrors ? Reply.Error($"EXECABORT {fault}") : Execute(_ => (keys, _) => multi.Run(keys), default);
+        return multi.HasErrors
+            ? Reply.Error($"EXECABORT {fault}")
+            : Execute(_ => (keys, _) => multi.Run(keys), default);
     }
 
     /// <summary>Deletes what has ended, as the leader does now and then.</summary>
@@ -133,7 +142,8 @@ internal sealed class CommandHarness : IDisposable
             reply = e.Reply;
         }
 
-        (Changes, Steps) = ([.. keys.Writes], keys.Steps);
+        Changes = [.. keys.Writes];
+        Steps = keys.Steps;
         if (Changes.Count > 0)
         {
             Log(keys);
@@ -144,7 +154,8 @@ internal sealed class CommandHarness : IDisposable
 
     private void Log(Transaction keys)
     {
-        var entry = new Entry { Index = _store.LastIndex + 1, Term = 1, DroppedCollectionIds = { keys.DroppedCollectionIds } };
+        var entry =
+            new Entry { Index = _store.LastIndex + 1, Term = 1, DroppedCollectionIds = { keys.DroppedCollectionIds } };
         if (_random.Next(3) == 0)
         {
             entry.PackedRows = RowBlock.Pack(keys.Writes); // As if they were many.
@@ -156,7 +167,8 @@ internal sealed class CommandHarness : IDisposable
 
         foreach (var part in entry.Mutations)
         {
-            (part.Index, part.Term) = (entry.Index, entry.Term);
+            part.Index = entry.Index;
+            part.Term = entry.Term;
         }
 
         _store.Add(entry);

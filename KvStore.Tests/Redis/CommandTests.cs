@@ -1,6 +1,9 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Every command, with the reply of Redis: the table is held against a real one too, where there is <c>redis-server</c>.</summary>
+/// <summary>
+/// Every command, with the reply of Redis: the table is held against a real one too, where there is
+/// <c>redis-server</c>.
+/// </summary>
 [Collection(FlushableCluster.Name)]
 public sealed class CommandTests(FlushableCluster cluster)
 {
@@ -421,8 +424,11 @@ public sealed class CommandTests(FlushableCluster cluster)
         await AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 
     /// <summary>The commands of a table, with their replies.</summary>
-    internal static IEnumerable<(string Command, string Reply)> ParseTable(string table) => table.Split('\n').Select(line =>
-        line.Split(" → ") is [var command, var reply] ? (command, reply) : throw new InvalidOperationException($"'{line}' is no pair."));
+    internal static IEnumerable<(string Command, string Reply)> ParseTable(string table) =>
+        table.Split('\n').Select(line =>
+            line.Split(" → ") is [var command, var reply]
+                ? (command, reply)
+                : throw new InvalidOperationException($"'{line}' is no pair."));
 
     /// <summary>Looks whether the server at a port gives the replies of a table.</summary>
     internal static async Task AssertRepliesAsync(int port, string subject, string table)
@@ -433,7 +439,8 @@ public sealed class CommandTests(FlushableCluster cluster)
         foreach (var (command, reply) in ParseTable(table))
         {
             var got = (await client.ExecuteAsync(command)).TrimEnd();
-            var isOlder = command.Split(' ')[0] is "TTL" or "HTTL" && IsOlder(got.Split(' '), reply.Split(' '), age.Elapsed);
+            var isOlder =
+                command.Split(' ')[0] is "TTL" or "HTTL" && IsOlder(got.Split(' '), reply.Split(' '), age.Elapsed);
             Assert.Equal($"{command} → {reply}", $"{command} → {(isOlder ? reply : got)}");
         }
     }
@@ -441,7 +448,9 @@ public sealed class CommandTests(FlushableCluster cluster)
     // A table has the lifetimes as if no time passed.
     private static bool IsOlder(string[] got, string[] expected, TimeSpan age) =>
         got.Length == expected.Length && got.Zip(expected).All(word => word.First == word.Second
-            || (SecondsOf(word.Second) - SecondsOf(word.First) is > 0 and var less && less <= Math.Round(age.TotalSeconds + 0.1)));
+            || (SecondsOf(word.Second) - SecondsOf(word.First) is > 0 and var less
+                && less <= Math.Round(age.TotalSeconds + 0.1)));
 
-    private static long? SecondsOf(string word) => word is [':', not '-', ..] ? long.Parse(word[1..], CultureInfo.InvariantCulture) : null;
+    private static long? SecondsOf(string word) =>
+        word is [':', not '-', ..] ? long.Parse(word[1..], CultureInfo.InvariantCulture) : null;
 }

@@ -47,9 +47,13 @@ public sealed class ConnectionTests(FlushableCluster cluster)
 
         for (var i = 1; i <= 300; i++)
         {
-            await writer.SendAsync(((string[])["MULTI", "INCR x", "INCR y", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
+            await writer.SendAsync(
+                ((string[])["MULTI", "INCR x", "INCR y", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
             Assert.Equal(("+OK", "+QUEUED", "+QUEUED", $"*2 :{i} :{i}"),
-                (await writer.ReadReplyAsync(), await writer.ReadReplyAsync(), await writer.ReadReplyAsync(), await writer.ReadReplyAsync()));
+                (await writer.ReadReplyAsync(),
+                    await writer.ReadReplyAsync(),
+                    await writer.ReadReplyAsync(),
+                    await writer.ReadReplyAsync()));
         }
 
         Volatile.Write(ref isOver, true);
@@ -65,13 +69,19 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
         Assert.Equal("$5 Iaşi", await follower.ExecuteAsync("GET city"));
-        Assert.Equal($"-READONLY You can't write against a read only replica. The leader is 127.0.0.1:{cluster.GetRedisPort("leader")}.",
+        Assert.Equal(
+            $"-READONLY You can't write against a read only replica. The leader is 127.0.0.1:{cluster.GetRedisPort("leader")}.",
             await follower.ExecuteAsync("SET city Orhei"));
         await follower.SendAsync(
-            ((string[])["SET city Orhei", "GET city", "MULTI", "GET city", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
+            ((string[])["SET city Orhei", "GET city", "MULTI", "GET city", "EXEC"])
+                .SelectMany(RedisClient.Encode)
+                .ToArray());
         Assert.StartsWith("-READONLY", await follower.ReadReplyAsync(), StringComparison.Ordinal);
         Assert.Equal(("$5 Iaşi", "+OK", "+QUEUED", "*1 $5 Iaşi"),
-            (await follower.ReadReplyAsync(), await follower.ReadReplyAsync(), await follower.ReadReplyAsync(), await follower.ReadReplyAsync()));
+            (await follower.ReadReplyAsync(),
+                await follower.ReadReplyAsync(),
+                await follower.ReadReplyAsync(),
+                await follower.ReadReplyAsync()));
     }
 
     [Fact]
@@ -82,12 +92,18 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         var port = cluster.GetRedisPort("leader");
 
         var info = await leader.ExecuteAsync("INFO replication");
-        Assert.Contains("role:master\r\nconnected_slaves:5\r\nslave0:ip=127.0.0.1,port=", info, StringComparison.Ordinal);
+        Assert.Contains(
+            "role:master\r\nconnected_slaves:5\r\nslave0:ip=127.0.0.1,port=", info, StringComparison.Ordinal);
         Assert.StartsWith("*3 $6 master :", await leader.ExecuteAsync("ROLE"), StringComparison.Ordinal);
         info = await follower.ExecuteAsync("INFO");
         Assert.Contains(
-            $"role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:{port}\r\nmaster_link_status:up\r\n", info, StringComparison.Ordinal);
-        Assert.StartsWith($"*5 $5 slave $9 127.0.0.1 :{port} $9 connected :", await follower.ExecuteAsync("ROLE"), StringComparison.Ordinal);
+            $"role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:{port}\r\nmaster_link_status:up\r\n",
+            info,
+            StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"*5 $5 slave $9 127.0.0.1 :{port} $9 connected :",
+            await follower.ExecuteAsync("ROLE"),
+            StringComparison.Ordinal);
     }
 
     [Theory]
@@ -103,31 +119,43 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         Assert.Equal("*-1", await client.ExecuteAsync("SENTINEL get-master-addr-by-name other"));
         var master = await client.ExecuteAsync("SENTINEL master mymaster");
         Assert.StartsWith(
-            $"*40 $4 name $8 mymaster $2 ip $9 127.0.0.1 $4 port ${port.Length} {port} $5 runid $32 ", master, StringComparison.Ordinal);
+            $"*40 $4 name $8 mymaster $2 ip $9 127.0.0.1 $4 port ${port.Length} {port} $5 runid $32 ",
+            master,
+            StringComparison.Ordinal);
         Assert.Contains(" $5 flags $6 master ", master, StringComparison.Ordinal);
-        Assert.StartsWith("*1 *40 $4 name $8 mymaster ", await client.ExecuteAsync("SENTINEL masters"), StringComparison.Ordinal);
-        Assert.StartsWith("+OK 6 usable Sentinels.", await client.ExecuteAsync("SENTINEL ckquorum mymaster"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "*1 *40 $4 name $8 mymaster ", await client.ExecuteAsync("SENTINEL masters"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "+OK 6 usable Sentinels.",
+            await client.ExecuteAsync("SENTINEL ckquorum mymaster"),
+            StringComparison.Ordinal);
         Assert.Equal("-ERR No such master with that name", await client.ExecuteAsync("SENTINEL master other"));
 
         var replicas = await client.ExecuteAsync("SENTINEL replicas mymaster");
-        Assert.Equal((5, false), (replicas.Split("flags $5 slave").Length - 1, replicas.Contains($" $4 port ${port.Length} {port} ", StringComparison.Ordinal)));
+        Assert.Equal(
+            (5, false),
+            (replicas.Split("flags $5 slave").Length - 1,
+                replicas.Contains($" $4 port ${port.Length} {port} ", StringComparison.Ordinal)));
         var sentinels = await client.ExecuteAsync("SENTINEL sentinels mymaster");
         Assert.Equal((5, false), (
-            sentinels.Split("flags $8 sentinel").Length - 1, sentinels.Contains($" {cluster.GetRedisPort(node)} ", StringComparison.Ordinal)));
+            sentinels.Split("flags $8 sentinel").Length - 1,
+            sentinels.Contains($" {cluster.GetRedisPort(node)} ", StringComparison.Ordinal)));
     }
 
     [Fact]
     public async Task The_third_version_of_the_protocol_has_maps_and_nulls()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await client.SendAsync(((string[])["GETDEL none", "HELLO 3", "GET none", "HELLO 2"]).SelectMany(RedisClient.Encode).ToArray());
+        await client.SendAsync(
+            ((string[])["GETDEL none", "HELLO 3", "GET none", "HELLO 2"]).SelectMany(RedisClient.Encode).ToArray());
         Assert.Equal("$-1", await client.ReadReplyAsync());
         Assert.StartsWith("%7", await client.ReadReplyAsync(), StringComparison.Ordinal);
         Assert.Equal("_", await client.ReadReplyAsync());
         Assert.StartsWith("*14", await client.ReadReplyAsync(), StringComparison.Ordinal);
 
         Assert.StartsWith("*14 $6 server $5 redis", await client.ExecuteAsync("HELLO"), StringComparison.Ordinal);
-        Assert.StartsWith("%7 $6 server $5 redis", await client.ExecuteAsync("HELLO 3 SETNAME me"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "%7 $6 server $5 redis", await client.ExecuteAsync("HELLO 3 SETNAME me"), StringComparison.Ordinal);
         Assert.Equal("_", await client.ExecuteAsync("GET none"));
         Assert.Equal("%1 $9 databases $1 1", await client.ExecuteAsync("CONFIG GET databases"));
         Assert.Contains("txt:# Server", await client.ExecuteAsync("INFO server"), StringComparison.Ordinal);
@@ -143,7 +171,8 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         await client.ExecuteAsync($"MSET {string.Join(' ', Enumerable.Range(0, Keys).Select(i => $"key:{i} {i}"))}");
         Assert.Equal($":{Keys}", await client.ExecuteAsync("DBSIZE"));
 
-        var (found, cursor) = (new List<string>(), "0");
+        var found = new List<string>();
+        var cursor = "0";
         do
         {
             var page = (await client.ExecuteAsync($"SCAN {cursor} COUNT 1000 MATCH *[0-8]")).Split(' ');
@@ -162,10 +191,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     {
         const int Requests = 12_000; // More than the system holds on the way, both of them and of their replies.
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        var (key, value) = (new string('k', 1_000), new string('v', 5_000));
+        var key = new string('k', 1_000);
+        var value = new string('v', 5_000);
         await client.ExecuteAsync($"SET {key} {value}");
 
-        await client.SendAsync(Enumerable.Repeat(RedisClient.Encode($"GET {key}"), Requests).SelectMany(request => request).ToArray());
+        await client.SendAsync(
+            Enumerable.Repeat(RedisClient.Encode($"GET {key}"), Requests).SelectMany(request => request).ToArray());
 
         for (var i = 0; i < Requests; i++)
         {
@@ -181,21 +212,33 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         await client.ExecuteAsync("DEL b");
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
 
-        Assert.StartsWith("-ERR the reply would have more than 67108864 bytes",
-            await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR the reply would have more than 67108864 bytes",
+            await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"),
+            StringComparison.Ordinal);
         foreach (var command in (string[])["MULTI", "SET b 1", .. Enumerable.Repeat("GET a", Reads)])
         {
             await client.ExecuteAsync(command);
         }
 
-        Assert.StartsWith("-ERR the reply would have more than 67108864 bytes", await client.ExecuteAsync("EXEC"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR the reply would have more than 67108864 bytes",
+            await client.ExecuteAsync("EXEC"),
+            StringComparison.Ordinal);
 
         // Nor may anybody have the leader read for seconds.
         var many = string.Concat(Enumerable.Repeat(" a", 99_000));
-        Assert.StartsWith("-ERR the keys hold more than 134217728 bytes", await client.ExecuteAsync($"EXISTS{many}"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR the keys hold more than 134217728 bytes",
+            await client.ExecuteAsync($"EXISTS{many}"),
+            StringComparison.Ordinal);
         Assert.StartsWith("-ERR the keys hold more than 134217728 bytes",
             await client.ExecuteAsync($"WATCH{string.Concat(Enumerable.Repeat(" a", 200))}"), StringComparison.Ordinal);
-        foreach (var (command, reply) in ((string, string)[])[("MULTI", "+OK"), ("SET a 1", "+QUEUED"), ("EXEC", "*1 +OK")])
+        foreach (var (command, reply) in ((string, string)[])[
+            ("MULTI", "+OK"),
+            ("SET a 1", "+QUEUED"),
+            ("EXEC", "*1 +OK")
+        ])
         {
             Assert.Equal(reply, await client.ExecuteAsync(command)); // Nothing is watched.
         }
@@ -214,7 +257,8 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             await client.ExecuteAsync(command);
         }
 
-        Assert.Equal("-ERR a transaction writes at most 33554432 bytes of keys and values", await client.ExecuteAsync("EXEC"));
+        Assert.Equal(
+            "-ERR a transaction writes at most 33554432 bytes of keys and values", await client.ExecuteAsync("EXEC"));
         Assert.Equal("$-1", await client.ExecuteAsync("GET copy0"));
     }
 
@@ -262,12 +306,14 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         Assert.Equal($":{1 << 20}", await client.ExecuteAsync("STRLEN a"));
         foreach (var command in (string[])[$"SET a {longest}x", "APPEND a x"])
         {
-            Assert.Equal("-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.ExecuteAsync(command));
+            Assert.Equal(
+                "-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.ExecuteAsync(command));
         }
 
         foreach (var command in (string[])["GET \"\"", "GET \0", $"SET {new string('k', 1025)} 1"])
         {
-            Assert.Equal("-ERR a key is text in UTF-8 without U+0000, of 1 to 1024 bytes", await client.ExecuteAsync(command));
+            Assert.Equal(
+                "-ERR a key is text in UTF-8 without U+0000, of 1 to 1024 bytes", await client.ExecuteAsync(command));
         }
     }
 }

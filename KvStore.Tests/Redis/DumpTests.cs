@@ -4,7 +4,8 @@ namespace KvStore.Tests.Redis;
 public sealed class DumpTests
 {
     // A dump is no text, so it stays in a script.
-    private const string Copy = "return redis.call('RESTORE', KEYS[2], ARGV[1], redis.call('DUMP', KEYS[1]), unpack(ARGV, 2))";
+    private const string Copy =
+        "return redis.call('RESTORE', KEYS[2], ARGV[1], redis.call('DUMP', KEYS[1]), unpack(ARGV, 2))";
 
     /// <inheritdoc cref="CommandTests.ReplyTables"/>
     public static TheoryData<string, string> ReplyTables { get; } = new()
@@ -36,7 +37,8 @@ public sealed class DumpTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 
     [Theory]
     [InlineData("SET {0} text", "GET {0}", "APPEND {0} !")]
@@ -63,7 +65,8 @@ public sealed class DumpTests
         store.Run("DEL", "a", "b");
         Assert.Equal(2, store.CountRows()); // Those of the script.
 
-        string Run(string command, string key) => store.Run(RedisClient.SplitArguments(command.Replace("{0}", key, StringComparison.Ordinal)));
+        string Run(string command, string key) =>
+            store.Run(RedisClient.SplitArguments(command.Replace("{0}", key, StringComparison.Ordinal)));
     }
 
     [Fact]

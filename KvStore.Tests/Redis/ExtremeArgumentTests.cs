@@ -6,14 +6,17 @@ using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Whatever a node accepts can be read, in every way there is: of each argument of each command the extremes are sent.</summary>
+/// <summary>
+/// Whatever a node accepts can be read, in every way there is: of each argument of each command the extremes are sent.
+/// </summary>
 public sealed class ExtremeArgumentTests
 {
     private const string LastCharacter = "\U0010FFFF";
 
     private static readonly string[] Words =
     [
-        "", "0", "-1", "1", "-9223372036854775808", "9223372036854775807", "9223372036854775", "1760000000000", "65535", "1e999", "0.1",
+        "", "0", "-1", "1", "-9223372036854775808", "9223372036854775807", "9223372036854775", "1760000000000", "65535",
+        "1e999", "0.1",
         "\u0001", LastCharacter, "NX", "KEEPTTL", "PERSIST", "EX", "PXAT", "EXAT",
     ];
 
@@ -25,13 +28,15 @@ public sealed class ExtremeArgumentTests
     ];
 
     // What a key holds before a command comes: each kind in turn.
-    private static readonly string[] Values = ["SET {0} 7", "HSET {0} 0 1", "RPUSH {0} 0 1", "SADD {0} 0", "ZADD {0} 0 0", "XADD {0} 1-1 0 1"];
+    private static readonly string[] Values =
+        ["SET {0} 7", "HSET {0} 0 1", "RPUSH {0} 0 1", "SADD {0} 0", "ZADD {0} 0 0", "XADD {0} 1-1 0 1"];
 
     [Fact]
     public async Task Whatever_is_accepted_can_be_read()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
-        foreach (var name in Command.All.Where(command => command is DataCommand { LastKey: not 0 }).Select(command => command.Name))
+        foreach (var name in Command.All.Where(command => command is DataCommand { LastKey: not 0 })
+            .Select(command => command.Name))
         {
             for (var tries = 3; !await IsAnsweredAsync(cluster, name); tries--)
             {
@@ -42,7 +47,8 @@ public sealed class ExtremeArgumentTests
 
         foreach (var (key, ttl) in new[] { ("a", 1e9), (new string('\u0001', 1024), 1e9), (LastCharacter, 0.9e9) })
         {
-            (await cluster.Client.PostAsync("/keys", new { key, value = LastCharacter, ttl_seconds = ttl })).AssertJson(HttpStatusCode.OK);
+            (await cluster.Client.PostAsync("/keys", new { key, value = LastCharacter, ttl_seconds = ttl }))
+                .AssertJson(HttpStatusCode.OK);
         }
 
         await cluster.WaitUntilVisibleEverywhereAsync();
@@ -54,7 +60,8 @@ public sealed class ExtremeArgumentTests
         var file = Path.Combine(cluster.GetDataDirectory("saved"), "snapshot");
         Directory.CreateDirectory(cluster.GetDataDirectory("saved"));
         Assert.Equal(0, await SnapshotCommand.RunAsync(["save", "--node", cluster.Leader.Url, file]));
-        Assert.Equal(0, await SnapshotCommand.RunAsync(["restore", file, "--data", cluster.GetDataDirectory("restored")]));
+        Assert.Equal(
+            0, await SnapshotCommand.RunAsync(["restore", file, "--data", cluster.GetDataDirectory("restored")]));
     }
 
     /// <returns>False when the connection has ended.</returns>
@@ -87,12 +94,18 @@ public sealed class ExtremeArgumentTests
 
     private static async Task ReadAllAsync(TestNode node)
     {
-        var keys = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK).GetProperty("store").EnumerateObject().ToList();
+        var keys = (await node.Client.FetchAsync("/state"))
+            .AssertJson(HttpStatusCode.OK)
+            .GetProperty("store")
+            .EnumerateObject()
+            .ToList();
         Assert.NotEmpty(keys);
         foreach (var key in keys)
         {
             var path = string.Concat(Encoding.UTF8.GetBytes(key.Name).Select(b => $"%{b:X2}"));
-            Assert.Equal(key.Name, (await node.Client.FetchAsync($"/keys/{path}")).AssertJson(HttpStatusCode.OK).GetString("key"));
+            Assert.Equal(
+                key.Name,
+                (await node.Client.FetchAsync($"/keys/{path}")).AssertJson(HttpStatusCode.OK).GetString("key"));
         }
 
         // Every change, up to the last one.

@@ -22,7 +22,10 @@ public sealed class FieldExpiryTests
         Assert.Equal("*2 $1 0 *2 $1 b $1 2", store.Run("HSCAN", "h", "0"));
         Assert.Equal("*1 $1 b", store.Run("HRANDFIELD", "h", "5"));
         Assert.Equal("*3 :1 $-1 *2 $1 b $1 2", store.Run(
-            "EVAL", "return { redis.call('HLEN', KEYS[1]), redis.call('HGET', KEYS[1], 'a'), redis.call('HGETALL', KEYS[1]) }", "1", "h"));
+            "EVAL",
+            "return { redis.call('HLEN', KEYS[1]), redis.call('HGET', KEYS[1], 'a'), redis.call('HGETALL', KEYS[1]) }",
+            "1",
+            "h"));
         Assert.Equal(":0", store.Run("HDEL", "h", "a"));
         Assert.Equal(":1", store.Run("HSETEX", "h", "KEEPTTL", "FNX", "FIELDS", "1", "a", "3"));
         Assert.Equal("*1 :-1", store.Run("HTTL", "h", "FIELDS", "1", "a"));
@@ -78,7 +81,16 @@ public sealed class FieldExpiryTests
         {
             using var store = new CommandHarness();
             store.Run("SET", "other", "v");
-            store.Run(["HSETEX", "h", "EX", "10", "FIELDS", $"{fields}", .. Enumerable.Range(0, fields).SelectMany(i => new[] { $"{i}", "v" })]);
+            store.Run(
+                [
+                    "HSETEX",
+                    "h",
+                    "EX",
+                    "10",
+                    "FIELDS",
+                    $"{fields}",
+                    .. Enumerable.Range(0, fields).SelectMany(i => new[] { $"{i}", "v" })
+                ]);
 
             store.Run(command);
 
@@ -110,7 +122,10 @@ public sealed class FieldExpiryTests
         store.SweepExpired();
         store.Run("HSET", "g", "a", "1", "b", "2");
 
-        Assert.Equal(ReplyKind.Status, store.Execute("RESTORE"u8.ToArray(), "g"u8.ToArray(), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()).Kind);
+        Assert.Equal(
+            ReplyKind.Status,
+            store.Execute(
+                "RESTORE"u8.ToArray(), "g"u8.ToArray(), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()).Kind);
 
         Assert.Equal(":0", store.Run("EXISTS", "g"));
         Assert.Equal(0, store.CountRows());
@@ -122,10 +137,12 @@ public sealed class FieldExpiryTests
         for (var seed = 1; seed <= 30; seed++)
         {
             using var store = new CommandHarness(seed);
-            var (random, expected) = (new Random(seed), new SortedDictionary<string, long>(StringComparer.Ordinal)); // When each ends.
+            var random = new Random(seed);
+            var expected = new SortedDictionary<string, long>(StringComparer.Ordinal); // When each ends.
             for (var i = 0; i < 200; i++)
             {
-                var (field, endsAtMs) = ($"f{random.Next(8)}", store.NowMs + random.Next(1, 500));
+                var field = $"f{random.Next(8)}";
+                var endsAtMs = store.NowMs + random.Next(1, 500);
                 switch (random.Next(8))
                 {
                     case 0:
@@ -162,7 +179,9 @@ public sealed class FieldExpiryTests
 
                 expected.Where(end => end.Value <= store.NowMs).ToList().ForEach(end => expected.Remove(end.Key));
                 var found = store.Execute("HKEYS", "h").Items!.Select(TextOf);
-                Assert.Equal($"seed {seed}, step {i}: {string.Join(' ', expected.Keys)}", $"seed {seed}, step {i}: {string.Join(' ', found)}");
+                Assert.Equal(
+                    $"seed {seed}, step {i}: {string.Join(' ', expected.Keys)}",
+                    $"seed {seed}, step {i}: {string.Join(' ', found)}");
                 Assert.Equal($":{expected.Count}", store.Run("HLEN", "h"));
 
                 void Change(long toMs)

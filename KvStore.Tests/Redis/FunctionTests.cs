@@ -5,9 +5,10 @@ namespace KvStore.Tests.Redis;
 /// <summary>Functions, with the replies of Redis. In the table ⏎ stands for the end of a line.</summary>
 public sealed class FunctionTests
 {
-    private const string Shop = "#!lua name=shop⏎redis.register_function('price', function(keys, args) return {#keys, args[1]} end) "
-        + "redis.register_function{function_name='look', callback=function(keys) return redis.call('GET', keys[1]) end, "
-        + "description='Looks', flags={'no-writes'}}";
+    private const string Shop =
+        "#!lua name=shop⏎redis.register_function('price', function(keys, args) return {#keys, args[1]} end) "
+            + "redis.register_function{function_name='look', callback=function(keys) return redis.call('GET', keys[1]) end, "
+            + "description='Looks', flags={'no-writes'}}";
 
     private const string Replies = $$"""
         FUNCTION LOAD "{{Shop}}" → $4 shop
@@ -54,7 +55,9 @@ public sealed class FunctionTests
         using var store = new CommandHarness();
         foreach (var (command, reply) in Table.Where(row => row.Command != "FLUSHALL"))
         {
-            Assert.Equal($"{command} → {reply.ReplaceLineEndings(" ")}", $"{command} → {store.Run(RedisClient.SplitArguments(command))}");
+            Assert.Equal(
+                $"{command} → {reply.ReplaceLineEndings(" ")}",
+                $"{command} → {store.Run(RedisClient.SplitArguments(command))}");
         }
     }
 
@@ -85,7 +88,10 @@ public sealed class FunctionTests
     public void Library_state_does_not_survive_between_calls()
     {
         using var store = new CommandHarness();
-        store.Run("FUNCTION", "LOAD", "#!lua name=x\nlocal n = 0 server.register_function('count', function() n = n + 1 return n end)");
+        store.Run(
+            "FUNCTION",
+            "LOAD",
+            "#!lua name=x\nlocal n = 0 server.register_function('count', function() n = n + 1 return n end)");
 
         Assert.Equal((":1", ":1"), (store.Run("FCALL", "count", "0"), store.Run("FCALL", "count", "0")));
     }
@@ -105,11 +111,13 @@ public sealed class FunctionTests
         Assert.Equal(":1", store.Run("FCALL", "one", "0"));
         store.Run("FUNCTION", "LOAD", "#!lua name=c\nredis.register_function('three', function() return 3 end)");
         Assert.Equal("OK", Restore("FLUSH"));
-        Assert.Equal((":2", "-ERR Function not found"), (store.Run("FCALL", "two", "0"), store.Run("FCALL", "three", "0")));
+        Assert.Equal(
+            (":2", "-ERR Function not found"), (store.Run("FCALL", "two", "0"), store.Run("FCALL", "three", "0")));
 
         string Restore(string policy) =>
             Encoding.UTF8.GetString(
-                store.Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump, Encoding.ASCII.GetBytes(policy)).Text.Span);
+                store.Execute(
+                    "FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump, Encoding.ASCII.GetBytes(policy)).Text.Span);
     }
 
     [Fact]
@@ -119,6 +127,7 @@ public sealed class FunctionTests
         var dump = store.Execute("FUNCTION", "DUMP").Text.ToArray();
 
         Assert.Equal(Reply.Ok.Text, store.Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump).Text);
-        Assert.Equal(ReplyKind.Error, store.Execute("RESTORE"u8.ToArray(), "a"u8.ToArray(), "0"u8.ToArray(), dump).Kind);
+        Assert.Equal(
+            ReplyKind.Error, store.Execute("RESTORE"u8.ToArray(), "a"u8.ToArray(), "0"u8.ToArray(), dump).Kind);
     }
 }

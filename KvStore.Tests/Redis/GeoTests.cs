@@ -63,15 +63,23 @@ public sealed class GeoTests
         using var store = new CommandHarness();
         var points = Enumerable.Range(0, 1_000)
             .Select(_ => new GeoPoint((random.NextDouble() * 360) - 180, (random.NextDouble() * 170) - 85)).ToList();
-        store.Run(["GEOADD", "g", .. points.SelectMany((point, i) => new[] { Text(point.Longitude), Text(point.Latitude), $"{i}" })]);
+        store.Run(
+            [
+                "GEOADD",
+                "g",
+                .. points.SelectMany((point, i) => new[] { Text(point.Longitude), Text(point.Latitude), $"{i}" })
+            ]);
         var stored = points.ConvertAll(point => GeoPoint.FromScore(point.Score));
         for (var i = 0; i < 300; i++)
         {
-            var (center, size, isRound) = (points[i], Math.Pow(10, 3 + (random.NextDouble() * 4.5)), i % 2 == 0);
+            var center = points[i];
+            var size = Math.Pow(10, 3 + (random.NextDouble() * 4.5));
+            var isRound = i % 2 == 0;
             var area = new GeoArea(center, size, isRound ? size : size / 3, isRound);
             string[] shape = isRound ? ["BYRADIUS", Text(size / 2), "m"] : ["BYBOX", Text(size), Text(size / 3), "m"];
 
-            var found = store.Execute(["GEOSEARCH", "g", "FROMLONLAT", Text(center.Longitude), Text(center.Latitude), .. shape]);
+            var found = store.Execute(
+                ["GEOSEARCH", "g", "FROMLONLAT", Text(center.Longitude), Text(center.Latitude), .. shape]);
 
             var expected = Enumerable.Range(0, points.Count).Where(j => area.Contains(stored[j])).Select(j => $"{j}");
             Assert.Equal(expected.Order(), found.Items!.Select(HashTests.TextOf).Order());

@@ -21,10 +21,14 @@ public sealed class GlobTests
         var random = new Random(1);
         for (var i = 0; i < 20_000; i++)
         {
-            var (pattern, text) = (Make("ab*?", 8), Make("ab", 10));
-            var expected = Regex.IsMatch(text, $"^{pattern.Replace("*", ".*", StringComparison.Ordinal).Replace('?', '.')}$");
+            var pattern = Make("ab*?", 8);
+            var text = Make("ab", 10);
+            var expected =
+                Regex.IsMatch(text, $"^{pattern.Replace("*", ".*", StringComparison.Ordinal).Replace('?', '.')}$");
 
-            Assert.True(expected == Glob.IsMatch(Encoding.UTF8.GetBytes(pattern), Encoding.UTF8.GetBytes(text)), $"{pattern} and '{text}'");
+            Assert.True(
+                expected == Glob.IsMatch(Encoding.UTF8.GetBytes(pattern), Encoding.UTF8.GetBytes(text)),
+                $"{pattern} and '{text}'");
         }
 
         string Make(string signs, int lengthMax) => new(random.GetItems<char>(signs, random.Next(lengthMax + 1)));

@@ -111,7 +111,8 @@ public sealed class HashTests
         using var store = new CommandHarness();
         var fields = Enumerable.Range(0, 100).Select(i => $"f{i:00}").ToList();
         fields.ForEach(field => store.Run("HSET", "h", field, "v"));
-        var (found, cursor) = (new List<string>(), "0");
+        var found = new List<string>();
+        var cursor = "0";
         do
         {
             var reply = store.Execute("HSCAN", "h", cursor, "COUNT", "7");

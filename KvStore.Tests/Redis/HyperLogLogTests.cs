@@ -40,12 +40,15 @@ public sealed class HyperLogLogTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void An_estimate_is_near_at_any_number_of_elements_also_when_stored()
     {
-        var (all, stored, added) = (new HyperLogLog(), Array.Empty<byte>(), 0);
+        var all = new HyperLogLog();
+        var stored = Array.Empty<byte>();
+        var added = 0;
         foreach (var count in (int[])[10, 100, 1_000, 5_000, 20_000, 50_000, 100_000, 1_000_000])
         {
             for (; added < count; added++)
@@ -97,7 +100,8 @@ public sealed class HyperLogLogTests
             all.Add(BitConverter.GetBytes(count));
             if (count is 10 or 100_000)
             {
-                var (stored, again) = (all.ToBytes(), new HyperLogLog());
+                var stored = all.ToBytes();
+                var again = new HyperLogLog();
                 Assert.True(LegacyHyperLogLog.Matches(stored));
                 Assert.True(again.TryMerge(stored));
                 Assert.Equal(all.Estimate(), again.Estimate());

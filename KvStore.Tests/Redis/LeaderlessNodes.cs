@@ -8,7 +8,8 @@ public sealed class LeaderlessNodes : IAsyncLifetime
     private static readonly string[] Ids = ["leader", "follower1", "follower2", "follower3"];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-channel-tests-");
-    private readonly Dictionary<string, string> _urls = Ids.ToDictionary(id => id, _ => $"http://127.0.0.1:{FreePort.Next()}");
+    private readonly Dictionary<string, string> _urls =
+        Ids.ToDictionary(id => id, _ => $"http://127.0.0.1:{FreePort.Next()}");
     private readonly List<TestNode> _nodes = [];
 
     /// <summary>Where the two serve Redis clients.</summary>
@@ -21,7 +22,11 @@ public sealed class LeaderlessNodes : IAsyncLifetime
         foreach (var (id, port) in Ids.Zip(Ports))
         {
             _nodes.Add(await TestNode.StartAsync(
-                id, _urls[id], new("NODES", all), new("DATA_DIR", Path.Combine(_folder.FullName, id)), new("REDIS_PORT", $"{port}")));
+                id,
+                _urls[id],
+                new("NODES", all),
+                new("DATA_DIR", Path.Combine(_folder.FullName, id)),
+                new("REDIS_PORT", $"{port}")));
         }
 
         using var publisher = await RedisClient.ConnectAsync(Ports[0]);

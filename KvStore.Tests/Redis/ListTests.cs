@@ -45,10 +45,13 @@ public sealed class ListTests
     public void Whatever_is_done_to_it_a_list_is_what_a_plain_one_would_be()
     {
         using var store = new CommandHarness();
-        var (random, plain) = (new Random(7), new List<string>());
+        var random = new Random(7);
+        var plain = new List<string>();
         for (var round = 0; round < 3_000; round++)
         {
-            var (value, other, index) = ($"{random.Next(9)}", $"{random.Next(9)}", random.Next(plain.Count + 1));
+            var value = $"{random.Next(9)}";
+            var other = $"{random.Next(9)}";
+            var index = random.Next(plain.Count + 1);
             switch (random.Next(12))
             {
                 case < 3:
@@ -86,7 +89,8 @@ public sealed class ListTests
                     break;
                 case 11 when plain.Count > 0:
                     var count = random.Next(1, 5);
-                    Assert.Equal(Encode(plain.AsEnumerable().Reverse().Take(count)), store.Run("RPOP", "l", Text(count)));
+                    Assert.Equal(
+                        Encode(plain.AsEnumerable().Reverse().Take(count)), store.Run("RPOP", "l", Text(count)));
                     plain = [.. plain.SkipLast(count)];
                     break;
             }

@@ -17,7 +17,10 @@ public sealed class MixedVersionTests
         store.Run("XADD", "s", "1-1", "a", "1");
         var rows = store.CountRows();
 
-        Assert.StartsWith("-ERR Some nodes run an older version", store.Run(RedisClient.SplitArguments(command)), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR Some nodes run an older version",
+            store.Run(RedisClient.SplitArguments(command)),
+            StringComparison.Ordinal);
 
         Assert.Empty(store.Changes);
         Assert.Equal(rows, store.CountRows());

@@ -15,18 +15,23 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         foreach (var command in (string[])[
-            "FLUSHALL", "CONFIG RESETSTAT", "SET a 1", "SET b 1 EX 1000", "GET a", "GET a", "GET none", "INCR a x", "LPUSH a 1"])
+            "FLUSHALL", "CONFIG RESETSTAT", "SET a 1", "SET b 1 EX 1000", "GET a", "GET a", "GET none", "INCR a x",
+            "LPUSH a 1"])
         {
             await client.ExecuteAsync(command);
         }
 
-        var info = (await client.ExecuteAsync("INFO all")).Split("\r\n").Where(line => line.Contains(':', StringComparison.Ordinal))
+        var info = (await client.ExecuteAsync("INFO all"))
+            .Split("\r\n")
+            .Where(line => line.Contains(':', StringComparison.Ordinal))
             .Select(line => line.Split(':', 2)).ToDictionary(line => line[0], line => line[1]);
 
         Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000|99[0-9]{4})$", info["db0"]);
         Assert.Equal(("2", "1"), (info["keyspace_hits"], info["keyspace_misses"]));
         Assert.StartsWith("calls=3,usec=", info["cmdstat_get"], StringComparison.Ordinal);
-        Assert.Equal(("count=1", "count=1", "2"), (info["errorstat_ERR"], info["errorstat_WRONGTYPE"], info["total_error_replies"]));
+        Assert.Equal(
+            ("count=1", "count=1", "2"),
+            (info["errorstat_ERR"], info["errorstat_WRONGTYPE"], info["total_error_replies"]));
         Assert.True(long.Parse(info["total_net_input_bytes"]) > 100 && long.Parse(info["total_net_output_bytes"]) > 50);
         Assert.Equal("standalone", info["redis_mode"]);
     }
@@ -65,7 +70,11 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         using var store = new CommandHarness();
 
         Assert.Equal(
-            ":1", store.Run("EVAL", "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1", "0"));
+            ":1",
+            store.Run(
+                "EVAL",
+                "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1",
+                "0"));
     }
 
     [Fact]
@@ -78,7 +87,9 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         await client.ExecuteAsync("AUTH default secret");
         await client.ExecuteAsync("SET a \"two words\"");
 
-        Assert.Matches("^\\+[0-9]+\\.[0-9]{6} \\[0 127\\.0\\.0\\.1:[0-9]+\\] \"SET\" \"a\" \"two words\"$", await monitor.ReadReplyAsync());
+        Assert.Matches(
+            "^\\+[0-9]+\\.[0-9]{6} \\[0 127\\.0\\.0\\.1:[0-9]+\\] \"SET\" \"a\" \"two words\"$",
+            await monitor.ReadReplyAsync());
     }
 
     [Fact]
@@ -90,7 +101,8 @@ public sealed class MonitoringTests(FlushableCluster cluster)
         await client.ExecuteAsync("GET slow");
         await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than -1");
 
-        Assert.Matches("\\*2 \\$3 GET \\$4 slow \\$[0-9]+ 127\\.0\\.0\\.1:[0-9]+ \\$0", await client.ExecuteAsync("SLOWLOG GET"));
+        Assert.Matches(
+            "\\*2 \\$3 GET \\$4 slow \\$[0-9]+ 127\\.0\\.0\\.1:[0-9]+ \\$0", await client.ExecuteAsync("SLOWLOG GET"));
         await client.ExecuteAsync("SLOWLOG RESET");
         await client.ExecuteAsync("GET slow");
         Assert.Equal(":0", await client.ExecuteAsync("SLOWLOG LEN"));

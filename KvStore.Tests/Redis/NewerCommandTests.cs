@@ -403,5 +403,6 @@ public sealed class NewerCommandTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 }

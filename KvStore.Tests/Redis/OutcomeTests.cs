@@ -13,21 +13,28 @@ public sealed class OutcomeTests
     {
         using var folder = new TemporaryFolder();
         var port = FreePort.Next();
-        await using var node = await StartAloneAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
+        await using var node =
+            await StartAloneAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
         using var client = await RedisClient.ConnectAsync(port);
 
         Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
         using (var greedy = await RedisClient.ConnectAsync(port))
         {
-            Assert.Equal("-ERR Protocol error: unauthenticated bulk length", await greedy.ExecuteAsync($"SET a {new string('x', 20_000)}"));
+            Assert.Equal(
+                "-ERR Protocol error: unauthenticated bulk length",
+                await greedy.ExecuteAsync($"SET a {new string('x', 20_000)}"));
         }
 
-        Assert.StartsWith("-NOAUTH HELLO must be called", await client.ExecuteAsync("HELLO 3"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-NOAUTH HELLO must be called", await client.ExecuteAsync("HELLO 3"), StringComparison.Ordinal);
         Assert.StartsWith("-WRONGPASS", await client.ExecuteAsync("AUTH wrong"), StringComparison.Ordinal);
         Assert.StartsWith("%7", await client.ExecuteAsync("HELLO 3 AUTH default secret"), StringComparison.Ordinal);
         Assert.Equal("_", await client.ExecuteAsync("GET a"));
         Assert.StartsWith("-LOADING Nobody leads", await client.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
-        Assert.StartsWith("-ERR FLUSHALL deletes every key on every node", await client.ExecuteAsync("FLUSHALL"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR FLUSHALL deletes every key on every node",
+            await client.ExecuteAsync("FLUSHALL"),
+            StringComparison.Ordinal);
         Assert.Equal("+RESET", await client.ExecuteAsync("RESET"));
         Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
         Assert.Equal("+OK", await client.ExecuteAsync("AUTH secret"));
@@ -43,7 +50,8 @@ public sealed class OutcomeTests
 
         var refusal = await Assert.ThrowsAsync<IOException>(() => StartAloneAsync(folder, port));
 
-        Assert.StartsWith($"REDIS_PORT is {port}, and the node cannot listen there.", refusal.Message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"REDIS_PORT is {port}, and the node cannot listen there.", refusal.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -85,7 +93,9 @@ public sealed class OutcomeTests
         using var waiting = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await waiting.SendAsync(RedisClient.Encode("BLPOP l 0"));
         await Eventually.IsTrueAsync(
-            "it waits", async () => (await leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+            "it waits",
+            async () =>
+                (await leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         await leader.SendAsync(RedisClient.Encode("INCR a"));
         await Eventually.IsTrueAsync("the write is under way", async () => await cluster.GetLastIndexAsync() > 2);
         await cluster.StopNodeAsync("leader");
@@ -99,7 +109,8 @@ public sealed class OutcomeTests
         using var next = await RedisClient.ConnectAsync(cluster.GetRedisPort(acting.Id));
         Assert.Equal(":3", await next.ExecuteAsync("INCR a"));
         await next.ExecuteAsync("PUBLISH a 3");
-        Assert.Equal("*3 $7 message $1 a $1 3", await subscriber.ReadReplyAsync()); // To who only listens, all nodes are equal.
+        // To who only listens, all nodes are equal.
+        Assert.Equal("*3 $7 message $1 a $1 3", await subscriber.ReadReplyAsync());
 
         await cluster.StartNodeAsync("leader");
         Assert.Null(await next.ReadReplyAsync());
@@ -110,26 +121,34 @@ public sealed class OutcomeTests
     public async Task A_new_leader_keeps_the_clients_whom_it_has_told_that_it_leads()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        var (leader, told) = (cluster.Leader, 0);
+        var leader = cluster.Leader;
+        var told = 0;
 
         // Whether somebody is told before the node ends its connections is up to the moment.
         for (var round = 0; told == 0; round++)
         {
             var next = cluster.Followers[round % 2];
             await Eventually.IsTrueAsync("it knows who leads", async () =>
-                (await next.Client.FetchAsync("/replication")).Json is var says && says.HasProperty("leader") && says.GetString("leader") == leader.Id);
-            var clients = await Task.WhenAll(Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.GetRedisPort(next.Id))));
+                (await next.Client.FetchAsync("/replication")).Json is var says
+                && says.HasProperty("leader")
+                && says.GetString("leader") == leader.Id);
+            var clients = await Task.WhenAll(
+                Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.GetRedisPort(next.Id))));
             Assert.All(await Task.WhenAll(clients.Select(client => client.ExecuteAsync("PING"))), Pong);
-            var (silent, curious) = (clients[0], clients[1..]);
-            var learning = Task.WhenAll(curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
+            var silent = clients[0];
+            var curious = clients[1..];
+            var learning = Task.WhenAll(
+                curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
 
             (await leader.Client.PostAdminAsync($"/admin/handover/{next.Id}")).AssertJson(HttpStatusCode.OK);
 
             Assert.Null(await silent.ReadReplyAsync());
-            var replies = await Task.WhenAll(curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.ExecuteAsync("PING")));
+            var replies = await Task.WhenAll(
+                curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.ExecuteAsync("PING")));
             Assert.All(replies, Pong);
             Array.ForEach(clients, client => client.Dispose());
-            (leader, told) = (next, replies.Length);
+            leader = next;
+            told = replies.Length;
             Assert.True(told > 0 || round < 20, "Nobody is ever told.");
         }
 
@@ -142,7 +161,8 @@ public sealed class OutcomeTests
             {
                 reply = await client.ExecuteAsync(question);
             }
-            while (reply.Contains("slave_read_only", StringComparison.Ordinal) || reply.StartsWith("*5 $5 slave", StringComparison.Ordinal));
+            while (reply.Contains("slave_read_only", StringComparison.Ordinal)
+                || reply.StartsWith("*5 $5 slave", StringComparison.Ordinal));
 
             return reply.Contains("master", StringComparison.Ordinal);
         }

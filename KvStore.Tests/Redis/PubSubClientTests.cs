@@ -6,7 +6,8 @@ namespace KvStore.Tests.Redis;
 [Collection(FlushableCluster.Name)]
 public sealed class PubSubClientTests(FlushableCluster cluster)
 {
-    private static readonly string[] Nodes = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+    private static readonly string[] Nodes =
+        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     [Fact]
     public async Task Who_hears_of_a_write_finds_it()
@@ -68,7 +69,12 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
 
         foreach (var subscriber in subscribers)
         {
-            foreach (var (key, name) in ((string, string)[])[("1", "set"), ("1", "del"), ("2", "set"), ("2", "expired")])
+            foreach (var (key, name) in ((string, string)[])[
+                ("1", "set"),
+                ("1", "del"),
+                ("2", "set"),
+                ("2", "expired")
+            ])
             {
                 Assert.EndsWith($" __keyspace@0__:noticed:{key} ${name.Length} {name}", await ReadOwnAsync(subscriber));
                 Assert.EndsWith($" __keyevent@0__:{name} $9 noticed:{key}", await ReadOwnAsync(subscriber));
@@ -84,14 +90,17 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
         static async Task<string?> ReadOwnAsync(RedisClient subscriber)
         {
             var message = await subscriber.ReadReplyAsync();
-            return message?.Contains("noticed:", StringComparison.Ordinal) == false ? await ReadOwnAsync(subscriber) : message;
+            return message?.Contains("noticed:", StringComparison.Ordinal) == false
+                ? await ReadOwnAsync(subscriber)
+                : message;
         }
     }
 
     [Fact]
     public async Task The_client_of_NET_finds_the_leader_as_it_does_with_Redis_Sentinel()
     {
-        using var client = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("follower1")},serviceName=mymaster");
+        using var client = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{cluster.GetRedisPort("follower1")},serviceName=mymaster");
 
         Assert.True(await client.GetDatabase().StringSetAsync("found by", "sentinel"));
     }
@@ -103,7 +112,8 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     {
         var all = string.Join(',', Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node)}"));
         using var client = await ConnectionMultiplexer.ConnectAsync($"{all},protocol={protocol}");
-        using var other = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("follower4")},protocol={protocol}");
+        using var other = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{cluster.GetRedisPort("follower4")},protocol={protocol}");
         var messages = await client.GetSubscriber().SubscribeAsync(RedisChannel.Literal("orders"));
         var matching = await client.GetSubscriber().SubscribeAsync(RedisChannel.Pattern("ord*"));
 

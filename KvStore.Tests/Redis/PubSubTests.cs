@@ -15,7 +15,8 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
             Assert.Equal("*3 $9 subscribe $4 news :1", await subscribers[^1].ExecuteAsync("SUBSCRIBE news"));
         }
 
-        await publisher.SendAsync(Enumerable.Range(1, Messages).SelectMany(i => RedisClient.Encode($"PUBLISH news {i}")).ToArray());
+        await publisher.SendAsync(
+            Enumerable.Range(1, Messages).SelectMany(i => RedisClient.Encode($"PUBLISH news {i}")).ToArray());
 
         for (var i = 1; i <= Messages; i++)
         {
@@ -27,14 +28,16 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
         }
 
         subscribers.ForEach(subscriber => subscriber.Dispose());
-        await Eventually.IsTrueAsync("they are gone", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
+        await Eventually.IsTrueAsync(
+            "they are gone", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
     }
 
     [Fact]
     public async Task A_subscriber_is_answered_as_by_Redis()
     {
         using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        const string Refusal = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        const string Refusal =
+            "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
         (string Command, string[] Replies)[] talk =
         [
             ("SUBSCRIBE a b a", ["*3 $9 subscribe $1 a :1", "*3 $9 subscribe $1 b :2", "*3 $9 subscribe $1 a :2"]),
@@ -118,8 +121,13 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
         }
 
         foreach (var (command, reply) in ((string, string)[])[
-            ("CHANNELS city*", "*1 $6 city:1"), ("CHANNELS none*", "*0"), ("SHARDCHANNELS", "*1 $6 city:1"), ("NUMPAT", ":1"),
-            ("NUMSUB city:1 city:2", "*4 $6 city:1 :2 $6 city:2 :0"), ("SHARDNUMSUB city:1", "*2 $6 city:1 :2"), ("NUMSUB", "*0"),
+            ("CHANNELS city*", "*1 $6 city:1"),
+            ("CHANNELS none*", "*0"),
+            ("SHARDCHANNELS", "*1 $6 city:1"),
+            ("NUMPAT", ":1"),
+            ("NUMSUB city:1 city:2", "*4 $6 city:1 :2 $6 city:2 :0"),
+            ("SHARDNUMSUB city:1", "*2 $6 city:1 :2"),
+            ("NUMSUB", "*0"),
             ("none", "-ERR unknown subcommand 'none'. Try PUBSUB HELP.")])
         {
             Assert.Equal(reply, await publisher.ExecuteAsync($"PUBSUB {command}"));

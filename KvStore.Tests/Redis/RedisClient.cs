@@ -17,10 +17,12 @@ internal sealed class RedisClient : IDisposable
 
     private BufferedStream Stream => field ??= new BufferedStream(Connection);
 
-    // Asked for once: after a reset GetStream throws an InvalidOperationException, where the stream itself throws an IOException.
+    // Asked for once: after a reset GetStream throws an InvalidOperationException, where the stream itself throws an
+    // IOException.
     private Stream Connection => (Stream?)_secure ?? (field ??= _client.GetStream());
 
-    public static async Task<RedisClient> ConnectAsync(int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null)
+    public static async Task<RedisClient> ConnectAsync(
+        int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null)
     {
         var client = new RedisClient();
         await client._client.ConnectAsync(address ?? IPAddress.Loopback, port);
@@ -79,7 +81,10 @@ internal sealed class RedisClient : IDisposable
 
     /// <summary>The words of a command, which spaces separate and quotes hold together.</summary>
     public static string[] SplitArguments(string command) =>
-        [.. command.Split('"').SelectMany((part, i) => i % 2 == 1 ? [part] : part.Split(' ', StringSplitOptions.RemoveEmptyEntries))];
+        [
+            .. command.Split('"')
+                .SelectMany((part, i) => i % 2 == 1 ? [part] : part.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+        ];
 
     /// <summary>A command as an array of bulk strings.</summary>
     public static byte[] Encode(string command)

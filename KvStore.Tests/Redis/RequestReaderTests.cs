@@ -12,8 +12,37 @@ public sealed class RequestReaderTests
 
     private static readonly string[] Words =
     [
-        "get", "set", "a", "b", "", " ", "0", "-1", "1", "007", "9223372036854775807", "-9223372036854775808", "1.5", "nx", "xx", "gt",
-        "get", "ex", "px", "exat", "pxat", "keepttl", "persist", "\r\n", "\0", "é", "*", "[a-", "\\", "*3\r\n$3\r\nset", "\"",
+        "get",
+        "set",
+        "a",
+        "b",
+        "",
+        " ",
+        "0",
+        "-1",
+        "1",
+        "007",
+        "9223372036854775807",
+        "-9223372036854775808",
+        "1.5",
+        "nx",
+        "xx",
+        "gt",
+        "get",
+        "ex",
+        "px",
+        "exat",
+        "pxat",
+        "keepttl",
+        "persist",
+        "\r\n",
+        "\0",
+        "é",
+        "*",
+        "[a-",
+        "\\",
+        "*3\r\n$3\r\nset",
+        "\"",
         "a long word that takes more room than the others do",
     ];
 
@@ -49,11 +78,13 @@ public sealed class RequestReaderTests
             var sent = Enumerable.Range(0, random.Next(1, 4)).SelectMany(_ => Request(random)).ToArray();
             for (var mutations = random.Next(3); mutations > 0 && sent.Length > 0; mutations--)
             {
-                sent[random.Next(sent.Length)] = (byte)(random.Next(2) == 0 ? random.Next(256) : "*$-1\r\n \""[random.Next(8)]);
+                sent[random.Next(sent.Length)] =
+                    (byte)(random.Next(2) == 0 ? random.Next(256) : "*$-1\r\n \""[random.Next(8)]);
             }
 
             var cuts = Enumerable.Range(0, random.Next(6)).Select(_ => random.Next(sent.Length + 1)).Order().ToArray();
-            var (whole, cut) = (Read(sent, []), Read(sent, cuts));
+            var whole = Read(sent, []);
+            var cut = Read(sent, cuts);
             Assert.True(whole.SequenceEqual(cut),
                 $"Seed {seed}, round {round}: cut at {string.Join(", ", cuts)}, {Convert.ToHexString(sent)} is read as "
                     + $"{string.Join(" / ", cut)} and not as {string.Join(" / ", whole)}.");
@@ -86,7 +117,8 @@ public sealed class RequestReaderTests
 
     private static byte[] Request(Random random) => random.Next(4) == 0
         ? Encoding.UTF8.GetBytes(
-            string.Join(' ', Enumerable.Range(0, random.Next(4)).Select(_ => Words[random.Next(Words.Length)])) + "\r\n")
+            string.Join(
+                ' ', Enumerable.Range(0, random.Next(4)).Select(_ => Words[random.Next(Words.Length)])) + "\r\n")
         : Encode([.. Enumerable.Range(0, random.Next(4)).Select(_ => Words[random.Next(Words.Length)])]);
 
     public static byte[] Encode(string[] words) => Encode([.. words.Select(Encoding.UTF8.GetBytes)]);
@@ -97,10 +129,13 @@ public sealed class RequestReaderTests
         .. words.SelectMany(word => (byte[])[.. Encoding.UTF8.GetBytes($"${word.Length}\r\n"), .. word, .. "\r\n"u8]),
     ];
 
-    // The requests, and what is wrong at the end. After each cut the rest comes, as from a pipe: what was not taken, and more.
+    // The requests, and what is wrong at the end. After each cut the rest comes, as from a pipe: what was not taken,
+    // and more.
     private static List<string> Read(byte[] sent, int[] cuts)
     {
-        var (reader, requests, taken) = (new RequestReader(), new List<string>(), 0L);
+        var reader = new RequestReader();
+        var requests = new List<string>();
+        var taken = 0L;
         foreach (var end in cuts.Append(sent.Length))
         {
             var input = Cut(sent, cuts).Slice(taken, end - taken);

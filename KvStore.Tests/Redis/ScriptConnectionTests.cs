@@ -17,7 +17,10 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
             .SelectMany(RedisClient.Encode).ToArray());
 
         Assert.Equal(("+OK", ":2", ":3", "$3 123"),
-            (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
+            (await client.ReadReplyAsync(),
+                await client.ReadReplyAsync(),
+                await client.ReadReplyAsync(),
+                await client.ReadReplyAsync()));
     }
 
     [Fact]
@@ -47,7 +50,9 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
 
         Assert.Equal("*1 :1", await follower.ExecuteAsync($"SCRIPT EXISTS {name}"));
         Assert.Equal("$6 Soroca", await follower.ExecuteAsync($"EVALSHA_RO {name} 1 city"));
-        Assert.Equal(":2000000", await follower.ExecuteAsync("EVAL_RO \"local n = 0 for i = 1, 2000000 do n = n + 1 end return n\" 0"));
+        Assert.Equal(
+            ":2000000",
+            await follower.ExecuteAsync("EVAL_RO \"local n = 0 for i = 1, 2000000 do n = n + 1 end return n\" 0"));
         Assert.StartsWith("-READONLY", await follower.ExecuteAsync($"EVALSHA {name} 1 city"), StringComparison.Ordinal);
     }
 
@@ -64,7 +69,8 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
         Assert.Equal("$6 Soroca", await follower.ExecuteAsync("FCALL_RO town 1 city"));
-        Assert.StartsWith("*1 *6 $12 library_name $5 towns", await follower.ExecuteAsync("FUNCTION LIST"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "*1 *6 $12 library_name $5 towns", await follower.ExecuteAsync("FUNCTION LIST"), StringComparison.Ordinal);
         Assert.StartsWith("-READONLY", await follower.ExecuteAsync("FUNCTION FLUSH"), StringComparison.Ordinal);
     }
 
@@ -79,7 +85,10 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
             .SelectMany(RedisClient.Encode).ToArray());
 
         Assert.Equal(("+OK", "+QUEUED", "+QUEUED", "*2 :1 :6"),
-            (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
+            (await client.ReadReplyAsync(),
+                await client.ReadReplyAsync(),
+                await client.ReadReplyAsync(),
+                await client.ReadReplyAsync()));
     }
 
     [Fact]
@@ -89,7 +98,8 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await subscriber.ExecuteAsync("SUBSCRIBE said");
-        const string Script = "EVAL \"redis.call('publish', 'said', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 said";
+        const string Script =
+            "EVAL \"redis.call('publish', 'said', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 said";
 
         await writer.SendAsync(
             ((string[])[$"{Script} 1", "MULTI", $"{Script} 2", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
@@ -109,7 +119,9 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
 
         for (var i = 0; i < 3; i++)
         {
-            Assert.Equal("OK", (string?)await database.ScriptEvaluateAsync(script, new { key = (RedisKey)"city", value = $"{i}" }));
+            Assert.Equal(
+                "OK",
+                (string?)await database.ScriptEvaluateAsync(script, new { key = (RedisKey)"city", value = $"{i}" }));
             Assert.Equal($"{i}", (string?)await database.StringGetAsync("city"));
             Assert.Equal("+OK", await client.ExecuteAsync("SCRIPT FLUSH"));
         }

@@ -3,7 +3,8 @@ namespace KvStore.Tests.Redis;
 /// <summary>Scripts do what they do in Redis, as far as one may let them.</summary>
 public sealed class ScriptTests
 {
-    private const string Release = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
+    private const string Release =
+        "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
     // A lock lives on if it is still its owner's, and has an end.
     private const string Extend = """
@@ -41,7 +42,9 @@ public sealed class ScriptTests
         return { ARGV[1], cjson.encode(data.tags), data.attempts }
         """;
 
-    /// <summary>By script: the reply, with the keys <c>k1</c> and <c>k2</c>, and the arguments <c>a</c> and <c>2</c>.</summary>
+    /// <summary>
+    /// By script: the reply, with the keys <c>k1</c> and <c>k2</c>, and the arguments <c>a</c> and <c>2</c>.
+    /// </summary>
     public static TheoryData<string, string> Replies { get; } = new()
     {
         // What Lua returns.
@@ -71,8 +74,10 @@ public sealed class ScriptTests
         { "return cjson.encode({['1'] = 'x'})", "$9 {\"1\":\"x\"}" },
 
         // What is built of many parts takes as long as it is.
-        { "local t = {} for i = 1, 20000 do t[i] = ('x'):rep(20) end return {#table.concat(t), #cjson.encode(t), #cmsgpack.pack(t)}",
-            "*3 :400000 :460001 :420003" },
+        {
+            "local t = {} for i = 1, 20000 do t[i] = ('x'):rep(20) end return {#table.concat(t), #cjson.encode(t), #cmsgpack.pack(t)}",
+            "*3 :400000 :460001 :420003"
+        },
 
         // Numbers are those of Lua 5.1.
         { "return {tostring(10 / 2), 0.1 + 0.2 .. '', 1e15 .. '', 1 / 3 .. '', 7 % -3 .. ''}",
@@ -85,9 +90,15 @@ public sealed class ScriptTests
         { "return {('a b c'):gsub('%s', '_'), (('f(a(b))c'):gsub('%b()', ''))}", "*2 $5 a_b_c $2 fc" },
         { "return {('abc'):find('b', 1, true), (('x=1,y=2'):gsub('(%w)=(%w)', '%2%1'))}", "*2 :2 $5 1x,2y" },
         { "return string.format('%05d|%-4s|%.2f|%x', 42, 'a', 1 / 3, 255)", "$18 00042|a   |0.33|ff" },
-        { "local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return table.concat(t, ',')", "$5 3,2,1" },
+        {
+            "local t = {3, 1, 2} table.sort(t, function(a, b) return a > b end) return table.concat(t, ',')",
+            "$5 3,2,1"
+        },
         { "return cjson.encode({1, {a = cjson.null}, 'x/\"', {}})", "$25 [1,{\"a\":null},\"x\\/\\\"\",{}]" },
-        { "local t = cjson.decode('{\"a\":[1,null,\"\\\\u00e9\"]}') return {t.a[1], t.a[2] == cjson.null, t.a[3]}", "*3 :1 :1 $2 é" },
+        {
+            "local t = cjson.decode('{\"a\":[1,null,\"\\\\u00e9\"]}') return {t.a[1], t.a[2] == cjson.null, t.a[3]}",
+            "*3 :1 :1 $2 é"
+        },
         { "return {cmsgpack.unpack(cmsgpack.pack(-300, 'x', {1, 2}, 1.5 * 2))}", "*4 :-300 $1 x *2 :1 :2 :3" },
         { "return {struct.unpack('>I2c0', struct.pack('>I2c0', 3, 'abc'))}", "*2 $3 abc :6" },
         { "return {struct.size('bi'), struct.size('!4bi'), struct.size('c3h')}", "*3 :5 :8 :5" },
@@ -96,7 +107,10 @@ public sealed class ScriptTests
 
         // Errors that are caught.
         { "return redis.pcall('get')", "-ERR Wrong number of args calling Redis command from script" },
-        { "return {pcall(redis.call, 'get')}", "*2 $-1 $58 ERR Wrong number of args calling Redis command from script" },
+        {
+            "return {pcall(redis.call, 'get')}",
+            "*2 $-1 $58 ERR Wrong number of args calling Redis command from script"
+        },
         { "return type(select(2, pcall(assert, false, {})))", "$6 string" },
         { "return {pcall(function() assert(false, 'why') end)}", "*2 $-1 $18 user_script:1: why" },
         { "return {pcall(function() error('why') end)}", "*2 $-1 $18 user_script:1: why" },
@@ -111,12 +125,21 @@ public sealed class ScriptTests
         { "foo = 1", "ERR user_script:1: Attempt to modify a readonly table" },
         { "setmetatable(_G, {})", "ERR user_script:1: Attempt to modify a readonly table" },
         { "getmetatable(_G).__index = {}", "ERR user_script:1: Attempt to modify a readonly table" },
-        { "setmetatable(setmetatable({}, {__metatable = 1}), {})", "ERR user_script:1: cannot change a protected metatable" },
-        { "cjson.encode_max_depth(1) return cjson.encode({{}})", "ERR user_script:1: Cannot serialise, excessive depth (2)" },
+        {
+            "setmetatable(setmetatable({}, {__metatable = 1}), {})",
+            "ERR user_script:1: cannot change a protected metatable"
+        },
+        {
+            "cjson.encode_max_depth(1) return cjson.encode({{}})",
+            "ERR user_script:1: Cannot serialise, excessive depth (2)"
+        },
         { "#!js", "ERR Unexpected engine in script shebang: js" },
         { "#!lua x=1", "ERR Unknown lua shebang option: x=1" },
         { "#!lua flags=allow-oom,x", "ERR Unexpected flag in script shebang: x" },
-        { "#!lua flags=no-writes\nredis.call('set', 'x', 1)", "ERR Write commands are not allowed from read-only scripts." },
+        {
+            "#!lua flags=no-writes\nredis.call('set', 'x', 1)",
+            "ERR Write commands are not allowed from read-only scripts."
+        },
         { "redis.call = 1", "ERR user_script:1: Attempt to modify a readonly table" },
         { "rawset(string, 'x', 1)", "ERR user_script:1: Attempt to modify a readonly table" },
         { "return 'a' .. nil", "ERR user_script:1: attempt to concatenate a nil value" },
@@ -126,7 +149,10 @@ public sealed class ScriptTests
         { "return redis.call('nosuch')", "ERR Unknown Redis command called from script" },
         { "return redis.call('multi')", "ERR This Redis command is not allowed from script" },
         { "return redis.call('eval', 'return 1', 0)", "ERR This Redis command is not allowed from script" },
-        { "redis.call('set', 's', 'x') return redis.call('incr', 's')", "ERR value is not an integer or out of range script: " },
+        {
+            "redis.call('set', 's', 'x') return redis.call('incr', 's')",
+            "ERR value is not an integer or out of range script: "
+        },
         { "redis.call('set', 's', 'x') return redis.call('hget', 's', 'f')", "WRONGTYPE " },
     };
 
@@ -177,7 +203,9 @@ public sealed class ScriptTests
         Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);
         Assert.Contains(error, reply, StringComparison.Ordinal);
         // What is within bounds stays before an error, and what is not has never been.
-        Assert.Equal(reply.Contains("Nothing was changed", StringComparison.Ordinal) ? "$-1" : "$1 1", store.Run("GET", "before"));
+        Assert.Equal(
+            reply.Contains("Nothing was changed", StringComparison.Ordinal) ? "$-1" : "$1 1",
+            store.Run("GET", "before"));
         Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
     }
 
@@ -219,7 +247,8 @@ public sealed class ScriptTests
         Assert.Equal(4, store.Changes.Count); // Both fields, and both hashes.
         Assert.Equal(":0", store.Run("HLEN", "waiting"));
         Assert.Equal("-NOJOB 7", store.Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
-        Assert.Equal(":2", store.Run("EVAL", "return cmsgpack.unpack(redis.call('hget', KEYS[1], 7)).keys", "1", "active"));
+        Assert.Equal(
+            ":2", store.Run("EVAL", "return cmsgpack.unpack(redis.call('hget', KEYS[1], 7)).keys", "1", "active"));
     }
 
     [Fact]
@@ -240,7 +269,8 @@ public sealed class ScriptTests
 
         Assert.Equal("$6 loaded", store.Run("EVALSHA", name.ToUpperInvariant(), "0"));
         Assert.Equal(":1", store.Run("EVALSHA_RO", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "0"));
-        Assert.Equal("*3 :1 :1 :0", store.Run("SCRIPT", "EXISTS", name, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
+        Assert.Equal(
+            "*3 :1 :1 :0", store.Run("SCRIPT", "EXISTS", name, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
         store.Run("EVAL", "return 1", "0");
         Assert.Empty(store.Changes); // It is known.
         Assert.Equal("+OK", store.Run("SCRIPT", "FLUSH"));
@@ -267,7 +297,8 @@ public sealed class ScriptTests
     {
         using var store = new CommandHarness();
         var reply = store.Run("EVAL_RO", "redis.call('set', 'x', 1)", "0");
-        Assert.StartsWith("-ERR Write commands are not allowed from read-only scripts.", reply, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR Write commands are not allowed from read-only scripts.", reply, StringComparison.Ordinal);
         Assert.Equal("$-1", store.Run("EVAL_RO", "return redis.call('get', 'x')", "0"));
         Assert.Empty(store.Changes);
     }
@@ -276,11 +307,14 @@ public sealed class ScriptTests
     public void No_state_leaks_into_the_next_script()
     {
         using var store = new CommandHarness();
-        store.Run("EVAL", "KEYS = {'x'} cjson.encode_sparse_array(true) math.randomseed(5) redis.setresp(3) return 1", "0");
+        store.Run(
+            "EVAL", "KEYS = {'x'} cjson.encode_sparse_array(true) math.randomseed(5) redis.setresp(3) return 1", "0");
 
         Assert.Equal("*0", store.Run("EVAL", "return KEYS", "0"));
-        Assert.StartsWith("-ERR", store.Run("EVAL", "return cjson.encode({[1000] = 1})", "0"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR", store.Run("EVAL", "return cjson.encode({[1000] = 1})", "0"), StringComparison.Ordinal);
         Assert.Equal(":1", store.Run("EVAL", "return redis.call('get', 'none') == false", "0"));
-        Assert.NotEqual(store.Run("EVAL", "return math.random(1e9)", "0"), store.Run("EVAL", "return math.random(1e9)", "0"));
+        Assert.NotEqual(
+            store.Run("EVAL", "return math.random(1e9)", "0"), store.Run("EVAL", "return math.random(1e9)", "0"));
     }
 }

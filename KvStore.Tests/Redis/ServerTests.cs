@@ -8,8 +8,12 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("CONFIG GET maxmemory SAVE none", "*4 $9 maxmemory $1 0 $4 save $0")]
     [InlineData("CONFIG GET", "-ERR wrong number of arguments for 'config|get' command")]
     [InlineData("CONFIG SET maxmemory 0 save \"\"", "+OK")]
-    [InlineData("CONFIG SET maxmemory 100mb", "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config")]
-    [InlineData("CONFIG SET hz x", "-ERR CONFIG SET failed (possibly related to argument 'hz') - argument couldn't be parsed into an integer")]
+    [InlineData(
+        "CONFIG SET maxmemory 100mb",
+        "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config")]
+    [InlineData(
+        "CONFIG SET hz x",
+        "-ERR CONFIG SET failed (possibly related to argument 'hz') - argument couldn't be parsed into an integer")]
     [InlineData("CONFIG GET notify*", "*2 $22 notify-keyspace-events $3 AKE")]
     [InlineData("CONFIG SET notify-keyspace-events AKE", "+OK")]
     [InlineData("CONFIG SET notify-keyspace-events q",
@@ -38,7 +42,8 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("CLIENT KILL ID 0", "-ERR client-id should be greater than 0")]
     [InlineData("CLIENT KILL FOO x", "-ERR syntax error")]
     [InlineData("COMMAND GETKEYS MSET a 1 b 2", "*2 $1 a $1 b")]
-    [InlineData("COMMAND GETKEYSANDFLAGS LMOVE a b LEFT LEFT", "*2 *2 $1 a *3 +RW +access +update *2 $1 b *2 +OW +update")]
+    [InlineData(
+        "COMMAND GETKEYSANDFLAGS LMOVE a b LEFT LEFT", "*2 *2 $1 a *3 +RW +access +update *2 $1 b *2 +OW +update")]
     [InlineData("SLOWLOG HELP", "*4 +SLOWLOG <subcommand> [<arg> ...]. Subcommands are: +GET [<count>] +LEN +RESET")]
     [InlineData("COMMAND GETKEYS MSETEX 2 a 1 b 2 EX 9", "*2 $1 a $1 b")]
     [InlineData("WAITAOF 1 0 0", "*2 :1 :0")]
@@ -63,10 +68,22 @@ public sealed class ServerTests(FlushableCluster cluster)
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
         await client.SendAsync(
-            ((string[])["CLIENT REPLY SKIP", "SET silent 1", "INCR silent", "CLIENT REPLY OFF", "INCR silent", "PING", "GET silent", "FOO",
-                "CLIENT REPLY ON", "GET silent"]).SelectMany(RedisClient.Encode).ToArray());
+            ((string[])[
+                "CLIENT REPLY SKIP",
+                "SET silent 1",
+                "INCR silent",
+                "CLIENT REPLY OFF",
+                "INCR silent",
+                "PING",
+                "GET silent",
+                "FOO",
+                "CLIENT REPLY ON",
+                "GET silent"
+            ]).SelectMany(RedisClient.Encode).ToArray());
 
-        Assert.Equal((":2", "+OK", "$1 3"), (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
+        Assert.Equal(
+            (":2", "+OK", "$1 3"),
+            (await client.ReadReplyAsync(), await client.ReadReplyAsync(), await client.ReadReplyAsync()));
     }
 
     [Fact]
@@ -75,7 +92,9 @@ public sealed class ServerTests(FlushableCluster cluster)
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
         Assert.Equal("+OK", await client.ExecuteAsync("CONFIG SET hash-max-listpack-entries 7 activedefrag yes"));
-        Assert.Equal("*4 $12 activedefrag $3 yes $25 hash-max-listpack-entries $1 7", await client.ExecuteAsync("CONFIG GET activedefrag HASH-max-listpack-e*"));
+        Assert.Equal(
+            "*4 $12 activedefrag $3 yes $25 hash-max-listpack-entries $1 7",
+            await client.ExecuteAsync("CONFIG GET activedefrag HASH-max-listpack-e*"));
     }
 
     [Fact]

@@ -98,9 +98,11 @@ public sealed class SetTests
 
         var taken = HashTests.TextOf(store.Execute("SPOP", "s"));
 
-        Assert.InRange(store.Changes.Count, 1, 5); // Its rows, those of the one that takes its number, and what stands under the key.
+        // Its rows, those of the one that takes its number, and what stands under the key.
+        Assert.InRange(store.Changes.Count, 1, 5);
         Assert.Contains(
-            store.Changes, change => change.IsDelete && change.Key.ToStringUtf8().EndsWith($"\0{taken}", StringComparison.Ordinal));
+            store.Changes,
+            change => change.IsDelete && change.Key.ToStringUtf8().EndsWith($"\0{taken}", StringComparison.Ordinal));
         Assert.Equal(":0", store.Run("SISMEMBER", "s", taken));
         Assert.Equal(":999", store.Run("SCARD", "s"));
     }
@@ -109,14 +111,18 @@ public sealed class SetTests
     public void Whatever_happens_it_has_the_members_that_it_should_have()
     {
         using var store = new CommandHarness();
-        var (random, expected) = (new Random(1), new HashSet<string>());
+        var random = new Random(1);
+        var expected = new HashSet<string>();
         for (var i = 0; i < 2_000; i++)
         {
             var member = $"{random.Next(50)}";
             switch (random.Next(5))
             {
                 case 0:
-                    var popped = store.Execute("SPOP", "s", $"{random.Next(4)}").Items!.Select(HashTests.TextOf).ToList();
+                    var popped = store
+                        .Execute("SPOP", "s", $"{random.Next(4)}")
+                        .Items!.Select(HashTests.TextOf)
+                        .ToList();
                     Assert.All(popped, one => Assert.True(expected.Remove(one)));
                     break;
                 case 1:
@@ -127,7 +133,9 @@ public sealed class SetTests
                     break;
             }
 
-            Assert.Equal(expected.Order(), store.Execute("SRANDMEMBER", "s", $"{expected.Count}").Items!.Select(HashTests.TextOf).Order());
+            Assert.Equal(
+                expected.Order(),
+                store.Execute("SRANDMEMBER", "s", $"{expected.Count}").Items!.Select(HashTests.TextOf).Order());
         }
 
         store.Run("SPOP", "s", "1000");

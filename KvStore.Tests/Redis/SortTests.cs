@@ -75,7 +75,8 @@ public sealed class SortTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void A_large_value_takes_up_more_memory()
@@ -83,7 +84,8 @@ public sealed class SortTests
         using var store = new CommandHarness();
         store.Run("SET", "short", "v");
         store.Run("SET", "long", new string('v', 10_000));
-        store.Run(["HSET", "hash", .. Enumerable.Range(0, 100).SelectMany(i => new[] { $"f{i}", new string('v', 1_000) })]);
+        store.Run(
+            ["HSET", "hash", .. Enumerable.Range(0, 100).SelectMany(i => new[] { $"f{i}", new string('v', 1_000) })]);
 
         Assert.InRange(store.Execute("MEMORY", "USAGE", "short").Number, 1, 200);
         Assert.InRange(store.Execute("MEMORY", "USAGE", "long").Number, 10_000, 11_000);

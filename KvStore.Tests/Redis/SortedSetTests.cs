@@ -224,7 +224,8 @@ public sealed class SortedSetTests
     {
         double[] scores =
         [
-            double.NegativeInfinity, double.MinValue, -1e20, -1.5, -double.Epsilon, 0, double.Epsilon, 0.1, 1, 1e15 + 0.5, 1e17,
+            double.NegativeInfinity, double.MinValue, -1e20, -1.5, -double.Epsilon, 0, double.Epsilon, 0.1, 1,
+            1e15 + 0.5, 1e17,
             double.MaxValue, double.PositiveInfinity,
         ];
 
@@ -249,10 +250,14 @@ public sealed class SortedSetTests
             store.Run("ZADD", "queue", $"{i * step}", new string('m', i));
             store.Run(pop, "queue");
 
-            var head = CollectionMetadata.Parser.ParseFrom(store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
-            var deleted = store.Changes.Where(change => change.IsDelete).Select(change => ElementRow.GetElement(change.Key.Memory).ToArray());
+            var head = CollectionMetadata.Parser.ParseFrom(
+                store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
+            var deleted = store.Changes.Where(change => change.IsDelete)
+                .Select(change => ElementRow.GetElement(change.Key.Memory).ToArray());
             var byScore = Assert.Single(deleted, row => row[0] != 0);
-            Assert.False(byScore.AsSpan().SequenceCompareTo(head.ScoreLowerBound.Span) >= 0 && byScore.AsSpan().SequenceCompareTo(head.ScoreUpperBound.Span) < 0);
+            Assert.False(
+                byScore.AsSpan().SequenceCompareTo(head.ScoreLowerBound.Span) >= 0
+                    && byScore.AsSpan().SequenceCompareTo(head.ScoreUpperBound.Span) < 0);
         }
     }
 
@@ -260,10 +265,12 @@ public sealed class SortedSetTests
     public void Whatever_happens_its_members_are_there_and_in_their_order()
     {
         using var store = new CommandHarness();
-        var (random, expected) = (new Random(1), new Dictionary<string, int>());
+        var random = new Random(1);
+        var expected = new Dictionary<string, int>();
         for (var i = 0; i < 3_000; i++)
         {
-            var (member, score) = (new string((char)('a' + random.Next(4)), 1 + (random.Next(10) * 15)), random.Next(-5, 5));
+            var member = new string((char)('a' + random.Next(4)), 1 + (random.Next(10) * 15));
+            var score = random.Next(-5, 5);
             var sorted = Sort(expected);
             switch (random.Next(6))
             {
@@ -279,18 +286,23 @@ public sealed class SortedSetTests
                     Assert.Equal(expected.Remove(member) ? ":1" : ":0", store.Run("ZREM", "z", member));
                     break;
                 default:
-                    Assert.Equal(expected.ContainsKey(member) ? ":0" : ":1", store.Run("ZADD", "z", Text(score), member));
+                    Assert.Equal(
+                        expected.ContainsKey(member) ? ":0" : ":1", store.Run("ZADD", "z", Text(score), member));
                     expected[member] = score;
                     break;
             }
 
             sorted = Sort(expected);
             Assert.Equal(sorted, Members(store, "ZRANGE", "z", "0", "-1"));
-            Assert.Equal(sorted.Where(one => expected[one] is >= -2 and < 3), Members(store, "ZRANGEBYSCORE", "z", "-2", "(3"));
-            var (first, count) = (random.Next(10), random.Next(10));
-            Assert.Equal(sorted.Skip(first).Take(count + 1), Members(store, "ZRANGE", "z", $"{first}", $"{first + count}"));
             Assert.Equal(
-                sorted.AsEnumerable().Reverse().Skip(first).Take(count + 1), Members(store, "ZREVRANGE", "z", $"{first}", $"{first + count}"));
+                sorted.Where(one => expected[one] is >= -2 and < 3), Members(store, "ZRANGEBYSCORE", "z", "-2", "(3"));
+            var first = random.Next(10);
+            var count = random.Next(10);
+            Assert.Equal(
+                sorted.Skip(first).Take(count + 1), Members(store, "ZRANGE", "z", $"{first}", $"{first + count}"));
+            Assert.Equal(
+                sorted.AsEnumerable().Reverse().Skip(first).Take(count + 1),
+                Members(store, "ZREVRANGE", "z", $"{first}", $"{first + count}"));
             Assert.All(sorted.Take(1), one => Assert.Equal(":0", store.Run("ZRANK", "z", one)));
             Assert.All(sorted.TakeLast(1), one => Assert.Equal($":{sorted.Count - 1}", store.Run("ZRANK", "z", one)));
         }
@@ -300,7 +312,12 @@ public sealed class SortedSetTests
     }
 
     private static List<string> Sort(Dictionary<string, int> members) =>
-        [.. members.OrderBy(member => member.Value).ThenBy(member => member.Key, StringComparer.Ordinal).Select(member => member.Key)];
+        [
+            .. members
+                .OrderBy(member => member.Value)
+                .ThenBy(member => member.Key, StringComparer.Ordinal)
+                .Select(member => member.Key)
+        ];
 
     private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
 

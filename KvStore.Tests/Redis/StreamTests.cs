@@ -158,7 +158,8 @@ public sealed class StreamTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) => CommandHarness.AssertReplies(subject, table);
+    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+        CommandHarness.AssertReplies(subject, table);
 
     [Fact]
     public void The_cluster_time_makes_ids_that_never_go_back()
@@ -236,7 +237,9 @@ public sealed class StreamTests
 
         Assert.Equal("*1 *4 $3 1-0 $1 c :300 :1", store.Run("XPENDING", "s", "g", "IDLE", "300", "-", "+", "10"));
         Assert.Equal("*0", store.Run("XPENDING", "s", "g", "IDLE", "301", "-", "+", "10"));
-        Assert.Equal("*1 *8 $4 name $1 c $7 pending :1 $4 idle :300 $8 inactive :300", store.Run("XINFO", "CONSUMERS", "s", "g"));
+        Assert.Equal(
+            "*1 *8 $4 name $1 c $7 pending :1 $4 idle :300 $8 inactive :300",
+            store.Run("XINFO", "CONSUMERS", "s", "g"));
         Assert.EndsWith(
             "$7 entries *1 *2 $3 1-0 *2 $1 a $1 1 $6 groups *1 *14 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :0 "
             + "$9 pel-count :1 $7 pending *1 *4 $3 1-0 $1 c :1000000000 :1 "

@@ -143,7 +143,8 @@ public sealed class TrackingTests(FlushableCluster cluster)
 
     [Theory]
     [MemberData(nameof(Scenarios))]
-    public async Task A_client_is_told_as_by_Redis(string subject, string talk) => await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, talk);
+    public async Task A_client_is_told_as_by_Redis(string subject, string talk) =>
+        await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, talk);
 
     // Redis tells a client while it waits; here it keeps nothing then.
     [Fact]
@@ -165,7 +166,8 @@ public sealed class TrackingTests(FlushableCluster cluster)
     public async Task Nobody_keeps_a_value_that_is_older_than_what_the_node_shows(string node, int seed)
     {
         const int Keys = 5;
-        var (random, kept) = (new Random(seed), new Dictionary<string, string>());
+        var random = new Random(seed);
+        var kept = new Dictionary<string, string>();
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
         Assert.Equal("+OK", await writer.ExecuteAsync("FLUSHALL"));
@@ -178,7 +180,8 @@ public sealed class TrackingTests(FlushableCluster cluster)
         {
             for (var i = 0; i < 300; i++)
             {
-                await writer.ExecuteAsync($"MSET{string.Concat(Enumerable.Range(0, Keys).Select(key => $" k{key} {i}"))}");
+                await writer.ExecuteAsync(
+                    $"MSET{string.Concat(Enumerable.Range(0, Keys).Select(key => $" k{key} {i}"))}");
             }
         });
         while (!writing.IsCompleted)
@@ -188,7 +191,8 @@ public sealed class TrackingTests(FlushableCluster cluster)
             {
                 // On the leader the read has to wait for the write before it, and its reply too.
                 var hasWrite = random.Next(2) == 0 && node == "leader";
-                await client.SendAsync((byte[])[.. hasWrite ? RedisClient.Encode("SET own 1") : [], .. RedisClient.Encode($"GET {key}")]);
+                await client.SendAsync(
+                    (byte[])[.. hasWrite ? RedisClient.Encode("SET own 1") : [], .. RedisClient.Encode($"GET {key}")]);
                 Assert.True(!hasWrite || await NextAsync() == "+OK");
                 kept[key] = await NextAsync();
             }
@@ -240,11 +244,14 @@ public sealed class TrackingTests(FlushableCluster cluster)
         {
             var client = words[0] == 'a' ? a : b;
             var reply = words[2..] == "<" ? await client.ReadReplyAsync() : await client.ExecuteAsync(words[2..]);
-            Assert.Equal($"{subject}: {words} → {expected}", $"{subject}: {words} → {(expected == "*" ? "*" : reply?.TrimEnd())}");
+            Assert.Equal(
+                $"{subject}: {words} → {expected}",
+                $"{subject}: {words} → {(expected == "*" ? "*" : reply?.TrimEnd())}");
         }
 
-        static (string Words, string Expected) Parse(string line) => line.Split(" → ") is [var command, var reply] ? (command, reply)
-            : line.Split(" < ") is [var client, var message] ? ($"{client} <", message)
-            : throw new InvalidOperationException($"'{line}' says nothing.");
+        static (string Words, string Expected) Parse(string line) =>
+            line.Split(" → ") is [var command, var reply] ? (command, reply)
+                : line.Split(" < ") is [var client, var message] ? ($"{client} <", message)
+                : throw new InvalidOperationException($"'{line}' says nothing.");
     }
 }

@@ -36,7 +36,8 @@ public sealed class BlockedCommandsTests
     [Fact]
     public void Nobody_looks_after_what_is_gone_again_and_nobody_who_waits_no_longer()
     {
-        var (first, second) = (Wait(DataType.List), Wait(DataType.List));
+        var first = Wait(DataType.List);
+        var second = Wait(DataType.List);
         Write(DataType.List);
         Assert.True(_waits.Remove(first));
         Assert.False(_waits.Remove(first));
@@ -64,7 +65,11 @@ public sealed class BlockedCommandsTests
 
     private PendingCommand Wait(DataType? kind)
     {
-        var command = new PendingCommand([], arrivedAt: 1) { BlockingKeys = [Key, Key, ByteString.CopyFromUtf8("other")], BlockingType = kind };
+        var command = new PendingCommand([], arrivedAt: 1)
+        {
+            BlockingKeys = [Key, Key, ByteString.CopyFromUtf8("other")],
+            BlockingType = kind
+        };
         _waits.Add(command);
         return command;
     }

@@ -14,7 +14,8 @@ public sealed class LoopOutputTests
 
         using var own = await Task.Factory.StartNew(
             output.TryAcquireDiskReadPermit, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
-        var places = await Task.Run(() => Enumerable.Range(0, 100).Select(_ => output.TryAcquireDiskReadPermit()).ToList());
+        var places =
+            await Task.Run(() => Enumerable.Range(0, 100).Select(_ => output.TryAcquireDiskReadPermit()).ToList());
         places.ForEach(place => place.Dispose());
         using var next = await Task.Run(output.TryAcquireDiskReadPermit);
 

@@ -18,7 +18,9 @@ public sealed class LoopSignalTests
     [InlineData(true)]
     public async Task No_wake_up_is_missed(bool readsSockets)
     {
-        var (signal, items, left) = (Create(readsSockets), new ConcurrentQueue<int>(), Threads * Items);
+        var signal = Create(readsSockets);
+        var items = new ConcurrentQueue<int>();
+        var left = Threads * Items;
         var loop = Task.Factory.StartNew(
             () =>
             {
@@ -59,8 +61,10 @@ public sealed class LoopSignalTests
         signal.Wake();
 
         // A thread that has waited for sockets counts as theirs for good, so it must be none of the pool.
-        await Task.Factory.StartNew(() => signal.Wait(Patience), TaskCreationOptions.LongRunning).WaitAsync(TimeSpan.FromSeconds(60));
+        await Task.Factory.StartNew(() => signal.Wait(Patience), TaskCreationOptions.LongRunning)
+            .WaitAsync(TimeSpan.FromSeconds(60));
     }
 
-    private static LoopSignal Create(bool readsSockets) => new(readsSockets && OperatingSystem.IsLinux() ? new Poller() : null);
+    private static LoopSignal Create(bool readsSockets) =>
+        new(readsSockets && OperatingSystem.IsLinux() ? new Poller() : null);
 }

@@ -63,7 +63,8 @@ public sealed class ReplicationLoopReadTests : IDisposable
                 isLatest: isLatest);
             isCaller.Value = false; // The pool may have this thread now.
             var (outcome, value) = await reading;
-            Assert.Equal((isLatest ? ReadOutcome.NotLeader : ReadOutcome.Ready, "value"), (outcome, value)); // It is alone.
+            // It is alone.
+            Assert.Equal((isLatest ? ReadOutcome.NotLeader : ReadOutcome.Ready, "value"), (outcome, value));
             return reader;
         }
     }
@@ -96,7 +97,11 @@ public sealed class ReplicationLoopReadTests : IDisposable
         {
             NodeId = "node",
             Nodes = ["node", "other"],
-            Addresses = [new NodeAddress("node", new Uri("http://localhost:1")), new NodeAddress("other", new Uri("http://localhost:2"))],
+            Addresses =
+            [
+                new NodeAddress("node", new Uri("http://localhost:1")),
+                new NodeAddress("other", new Uri("http://localhost:2"))
+            ],
             DataDirectory = _folder.Path,
             UsesRuntimeSockets = !OperatingSystem.IsLinux(),
         };

@@ -14,7 +14,9 @@ public sealed class WatchdogTests
     [Fact]
     public async Task A_disk_that_hangs_while_a_client_reads_on_the_loop_is_a_problem_until_it_answers()
     {
-        var (disk, time, signal) = (new MemoryDisk(), new FakeTimeProvider(), new LoopSignal());
+        var disk = new MemoryDisk();
+        var time = new FakeTimeProvider();
+        var signal = new LoopSignal();
         using var store = NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1));
         using var threads = new SocketThreads(isEnabled: false);
         using var output = new LoopOutput([], signal, threads);
@@ -22,8 +24,10 @@ public sealed class WatchdogTests
         var replica = new Replica(options, store, output, time, new Random(1), NullLogger.Instance);
         using var answer = new ManualResetEventSlim();
         using var loop = new LoopThread("leader", replica, signal, [], time);
-        const TaskCreationOptions Elsewhere = TaskCreationOptions.RunContinuationsAsynchronously; // The loop cannot wait for its own end.
-        var (asked, goesOn) = (new TaskCompletionSource(Elsewhere), new TaskCompletionSource(Elsewhere));
+        // The loop cannot wait for its own end.
+        const TaskCreationOptions Elsewhere = TaskCreationOptions.RunContinuationsAsynchronously;
+        var asked = new TaskCompletionSource(Elsewhere);
+        var goesOn = new TaskCompletionSource(Elsewhere);
         disk.OnRead = () =>
         {
             asked.TrySetResult();

@@ -11,7 +11,8 @@ public sealed class AbsentReceiverTests
 {
     private const int Requests = 200;
 
-    // Far beyond what stopping takes, and far below what it would take if each of the signals waited for the receiver in turn for long.
+    // Far beyond what stopping takes, and far below what it would take if each of the signals waited for the receiver
+    // in turn for long.
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     [Fact]
@@ -76,7 +77,11 @@ public sealed class AbsentReceiverTests
             public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
 
             public void Log<TState>(
-                LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+                LogLevel logLevel,
+                EventId eventId,
+                TState state,
+                Exception? exception,
+                Func<TState, Exception?, string> formatter)
             {
                 if (IsEnabled(logLevel))
                 {

@@ -3,7 +3,9 @@ using System.Net.Sockets;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>An address that refuses connections for as long as it is held: the port is taken, and nobody listens.</summary>
+/// <summary>
+/// An address that refuses connections for as long as it is held: the port is taken, and nobody listens.
+/// </summary>
 internal sealed class DeadAddress : IDisposable
 {
     private readonly Socket _socket = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);

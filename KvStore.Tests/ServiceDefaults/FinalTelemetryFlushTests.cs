@@ -6,7 +6,9 @@ using OpenTelemetry.Trace;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>A service that ends sends what telemetry is left, and does not wait long for a receiver that is not there.</summary>
+/// <summary>
+/// A service that ends sends what telemetry is left, and does not wait long for a receiver that is not there.
+/// </summary>
 public sealed class FinalTelemetryFlushTests
 {
     [Fact]
@@ -19,8 +21,10 @@ public sealed class FinalTelemetryFlushTests
             builder =>
             {
                 var services = builder.Services;
-                services.ConfigureOpenTelemetryTracerProvider(traces => traces.AddProcessor(new Ending<Activity>("traces", limits)));
-                services.ConfigureOpenTelemetryLoggerProvider(logs => logs.AddProcessor(new Ending<LogRecord>("logs", limits)));
+                services.ConfigureOpenTelemetryTracerProvider(traces =>
+                    traces.AddProcessor(new Ending<Activity>("traces", limits)));
+                services.ConfigureOpenTelemetryLoggerProvider(logs =>
+                    logs.AddProcessor(new Ending<LogRecord>("logs", limits)));
                 services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddReader(new EndingReader(limits)));
             },
             _ => { });

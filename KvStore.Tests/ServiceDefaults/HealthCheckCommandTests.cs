@@ -20,12 +20,17 @@ public sealed class HealthCheckCommandTests
         var variables = environment.Select(text => text.Split('=', 2)).ToDictionary(pair => pair[0], pair => pair[1]);
 
         Assert.Equal((port, false), HealthCheckCommand.FindPort(variables.GetValueOrDefault, defaultPort: 8000));
-        Assert.Equal((7000, true), HealthCheckCommand.FindPort(name => name == "URLS" ? "https://+:7000" : null, defaultPort: 8000));
+        Assert.Equal(
+            (7000, true),
+            HealthCheckCommand.FindPort(name => name == "URLS" ? "https://+:7000" : null, defaultPort: 8000));
     }
 
     [Theory]
     [InlineData("HTTP/1.1 200 OK\r\n\r\n{}", 0, "")]
-    [InlineData("HTTP/1.1 503 Service Unavailable\r\n\r\n{\"status\":\"bad\"}", 1, "503 Service Unavailable  {\"status\":\"bad\"}")]
+    [InlineData(
+        "HTTP/1.1 503 Service Unavailable\r\n\r\n{\"status\":\"bad\"}",
+        1,
+        "503 Service Unavailable  {\"status\":\"bad\"}")]
     [InlineData("SSH-2.0-server", 1, "answers SSH-2.0-server")]
     [InlineData("", 1, "answers")]
     public async Task The_exit_code_is_0_for_an_answer_with_200_alone(string answer, int exitCode, string message)
@@ -39,7 +44,8 @@ public sealed class HealthCheckCommandTests
         {
             var buffer = new byte[1000];
             var count = await client.GetStream().ReadAsync(buffer);
-            Assert.StartsWith("GET /health HTTP/1.1", Encoding.ASCII.GetString(buffer, 0, count), StringComparison.Ordinal);
+            Assert.StartsWith(
+                "GET /health HTTP/1.1", Encoding.ASCII.GetString(buffer, 0, count), StringComparison.Ordinal);
             await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(answer));
         }
 

@@ -11,7 +11,8 @@ public sealed class HttpClientTests
 {
     private const string LaneClient = "replication";
 
-    // The header names of every request to the busy service, which answers the first two with 503 and the third with 200.
+    // The header names of every request to the busy service, which answers the first two with 503 and the third with
+    // 200.
     private readonly ConcurrentQueue<ICollection<string>> _requests = new();
 
     [Fact]
@@ -46,7 +47,8 @@ public sealed class HttpClientTests
         await using var busy = await StartBusyAsync();
         await using var caller = await StartCallerAsync(busy);
 
-        var response = await Client(caller, LaneClient).SendAsync(new(new HttpMethod(method), "http://follower1/replicate"));
+        var response =
+            await Client(caller, LaneClient).SendAsync(new(new HttpMethod(method), "http://follower1/replicate"));
 
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
         var request = Assert.Single(_requests);
@@ -70,9 +72,11 @@ public sealed class HttpClientTests
             .WithoutResilience()
             .RemoveAllLoggers());
 
-    private Task<TestService> StartBusyAsync() => TestService.StartAsync(map: app => app.Map("{**path}", (HttpRequest request) =>
-    {
-        _requests.Enqueue([.. request.Headers.Keys]);
-        return Results.StatusCode(_requests.Count < 3 ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status200OK);
-    }));
+    private Task<TestService> StartBusyAsync() =>
+        TestService.StartAsync(map: app => app.Map("{**path}", (HttpRequest request) =>
+        {
+            _requests.Enqueue([.. request.Headers.Keys]);
+            return Results.StatusCode(
+                _requests.Count < 3 ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status200OK);
+        }));
 }

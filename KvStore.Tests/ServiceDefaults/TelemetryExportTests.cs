@@ -13,7 +13,8 @@ public sealed class TelemetryExportTests
     [Theory]
     [InlineData(null, "follower1")]
     [InlineData("leader", "leader")]
-    public async Task Traces_logs_and_metrics_go_to_the_standard_endpoint_under_the_name_of_the_node(string? serviceName, string expected)
+    public async Task Traces_logs_and_metrics_go_to_the_standard_endpoint_under_the_name_of_the_node(
+        string? serviceName, string expected)
     {
         await using var receiver = await OtlpReceiver.StartAsync();
         var variables = To(receiver);
@@ -24,10 +25,12 @@ public sealed class TelemetryExportTests
         }
 
         // All was flushed when the service stopped.
-        var span = Assert.Single(receiver.Spans, span => Equals(span.Attributes.GetValueOrDefault("url.path"), "/hello"));
+        var span = Assert.Single(
+            receiver.Spans, span => Equals(span.Attributes.GetValueOrDefault("url.path"), "/hello"));
         var log = Assert.Single(receiver.Logs, log => log.Body == "Said hello");
         Assert.Equal((expected, expected, span.TraceId), (span.ServiceName, log.ServiceName, log.TraceId));
-        Assert.Contains(receiver.Metrics, metric => metric.Name == "http.server.request.duration" && metric.ServiceName == expected);
+        Assert.Contains(receiver.Metrics, metric =>
+            metric.Name == "http.server.request.duration" && metric.ServiceName == expected);
     }
 
     [Fact]
@@ -38,7 +41,8 @@ public sealed class TelemetryExportTests
         await using (var service = await StartAsync(To(receiver)))
         {
             port = service.Port;
-            foreach (var path in new[] { "/health", "/alive", "/metrics", "/replicate", "/replicate/greeting", "/fan-out", "/hello" })
+            foreach (var path in
+                new[] { "/health", "/alive", "/metrics", "/replicate", "/replicate/greeting", "/fan-out", "/hello" })
             {
                 await GetAsync(service, path);
             }
@@ -51,7 +55,9 @@ public sealed class TelemetryExportTests
             receiver.Spans.Where(span => Equals(span.Attributes.GetValueOrDefault("server.port"), (long)port));
         var paths = Spans().Select(span =>
             $"{span.Kind} {span.Attributes.GetValueOrDefault("url.path") ?? new Uri((string)span.Attributes["url.full"]!).AbsolutePath}");
-        Assert.Equal(["Client /hello", "Server /fan-out", "Server /hello", "Server /hello"], paths.Order(StringComparer.Ordinal));
+        Assert.Equal(
+            ["Client /hello", "Server /fan-out", "Server /hello", "Server /hello"],
+            paths.Order(StringComparer.Ordinal));
     }
 
     [Fact]
@@ -70,7 +76,8 @@ public sealed class TelemetryExportTests
 
         var error = Assert.Throws<OptionsValidationException>(builder.AddServiceDefaults);
 
-        Assert.Contains("OTEL_EXPORTER_OTLP_ENDPOINT is 'dashboard:4317', allowed is an absolute address", error.Message);
+        Assert.Contains(
+            "OTEL_EXPORTER_OTLP_ENDPOINT is 'dashboard:4317', allowed is an absolute address", error.Message);
         Assert.Contains("OTEL_TRACES_SAMPLER_ARG is 'many', allowed is a number from", error.Message);
     }
 
@@ -81,23 +88,25 @@ public sealed class TelemetryExportTests
         ["OTEL_TRACES_SAMPLER"] = "parentbased_traceidratio",
     };
 
-    private static Task<TestService> StartAsync(Dictionary<string, string?> variables) => TestService.StartAsync(variables, map: app =>
-    {
-        // No other test has this path: the services of all of them are in one process, and each hears the spans of all.
-        app.MapGet("/hello", (ILoggerFactory loggers) =>
+    private static Task<TestService> StartAsync(Dictionary<string, string?> variables) =>
+        TestService.StartAsync(variables, map: app =>
         {
-            SaidHello(loggers.CreateLogger("KvStore.Tests"));
-            return "hello";
+            // No other test has this path: the services of all of them are in one process, and each hears the spans of
+            // all.
+            app.MapGet("/hello", (ILoggerFactory loggers) =>
+            {
+                SaidHello(loggers.CreateLogger("KvStore.Tests"));
+                return "hello";
+            });
+            app.MapGet("/replicate/{**rest}", () => "replicated");
+            app.MapGet("/fan-out", async (IHttpClientFactory clients) =>
+            {
+                using var client = clients.CreateClient();
+                await client.GetStringAsync(app.Urls.First() + "/health");
+                await client.GetStringAsync(app.Urls.First() + "/replicate");
+                return await client.GetStringAsync(app.Urls.First() + "/hello");
+            });
         });
-        app.MapGet("/replicate/{**rest}", () => "replicated");
-        app.MapGet("/fan-out", async (IHttpClientFactory clients) =>
-        {
-            using var client = clients.CreateClient();
-            await client.GetStringAsync(app.Urls.First() + "/health");
-            await client.GetStringAsync(app.Urls.First() + "/replicate");
-            return await client.GetStringAsync(app.Urls.First() + "/hello");
-        });
-    });
 
     private static void SaidHello(ILogger logger) =>
         logger.Log(LogLevel.Information, new EventId(1), "Said hello", exception: null, static (text, _) => text);

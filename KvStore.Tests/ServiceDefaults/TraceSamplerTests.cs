@@ -21,7 +21,8 @@ public sealed class TraceSamplerTests
     [InlineData("always_off", false)]
     public void Who_asks_for_every_trace_gets_the_limit_and_the_others_are_the_SDKs(string? name, bool isLimited)
     {
-        var configuration = new ConfigurationBuilder().AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", name)]).Build();
+        var configuration =
+            new ConfigurationBuilder().AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", name)]).Build();
 
         Assert.Equal(isLimited, TraceSampler.FromEnvironment(new SettingsReader(configuration)) is not null);
     }

@@ -3,7 +3,9 @@ using KvStore.Node.Peers;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Elections cost the same, however many there were: else an idle cluster that flaps gets slower and slower.</summary>
+/// <summary>
+/// Elections cost the same, however many there were: else an idle cluster that flaps gets slower and slower.
+/// </summary>
 public sealed class ElectionCostTests
 {
     private long _bytesSent;
@@ -34,9 +36,12 @@ public sealed class ElectionCostTests
         for (var election = 1; election <= 200; election++)
         {
             var term = it.World.Leader!.Replica!.Raft.Term;
-            (_bytesSent, _bytesStored) = (0, 0);
+            _bytesSent = 0;
+            _bytesStored = 0;
             it.World.Leader.Post(replica => replica.Raft.TransferLeadership());
-            while (it.World.Leader?.Replica!.Raft is not { } raft || raft.Term == term || raft.CommitIndex < raft.LastIndex)
+            while (it.World.Leader?.Replica!.Raft is not { } raft
+                || raft.Term == term
+                || raft.CommitIndex < raft.LastIndex)
             {
                 it.Wait(0.1);
             }
@@ -44,7 +49,8 @@ public sealed class ElectionCostTests
             costs.Add((_bytesSent, _bytesStored));
         }
 
-        var (early, late) = (MedianOf(costs[5..15]), MedianOf(costs[^10..]));
+        var early = MedianOf(costs[5..15]);
+        var late = MedianOf(costs[^10..]);
         Assert.InRange(late.Sent, 0, early.Sent * 2);
         Assert.InRange(late.Stored, 0, early.Stored * 2);
     }
@@ -52,6 +58,8 @@ public sealed class ElectionCostTests
     private static (long Sent, long Stored) MedianOf(List<(long Sent, long Stored)> costs)
     {
         var middle = costs.Count / 2;
-        return (costs.Select(cost => cost.Sent).Order().ElementAt(middle), costs.Select(cost => cost.Stored).Order().ElementAt(middle));
+        return (
+            costs.Select(cost => cost.Sent).Order().ElementAt(middle),
+            costs.Select(cost => cost.Stored).Order().ElementAt(middle));
     }
 }

@@ -20,10 +20,14 @@ internal sealed class FaultInjector(World world)
         }
     });
 
-    /// <summary>Also does harm just when a part of a snapshot leaves, to its sender or its receiver: by chance that is rare.</summary>
+    /// <summary>
+    /// Also does harm just when a part of a snapshot leaves, to its sender or its receiver: by chance that is rare.
+    /// </summary>
     public void TargetSnapshotTransfers() => world.Network.Filter = (from, to, message) =>
     {
-        if (!world.IsStopping && message is InstallSnapshot part && world.Random.Next(part.ChunkNumber == 0 ? 4 : 40) == 0)
+        if (!world.IsStopping
+            && message is InstallSnapshot part
+            && world.Random.Next(part.ChunkNumber == 0 ? 4 : 40) == 0)
         {
             var victim = world.GetMachine(world.Pick(from, to, to));
             world.Count("harm in a snapshot");
@@ -46,7 +50,8 @@ internal sealed class FaultInjector(World world)
                 world.Machines.ForEach(CrashForAWhile);
                 break;
             case 4 or 5:
-                var outcome = world.Pick(SyncOutcome.CrashesBeforeSync, SyncOutcome.CrashesAfterSync, SyncOutcome.Fails);
+                var outcome =
+                    world.Pick(SyncOutcome.CrashesBeforeSync, SyncOutcome.CrashesAfterSync, SyncOutcome.Fails);
                 victim.Disk.NextSync = () =>
                 {
                     victim.Disk.NextSync = () => SyncOutcome.Succeeds;
@@ -86,7 +91,8 @@ internal sealed class FaultInjector(World world)
                 Later(() => OnLeader(replica => replica.Raft.SetReplicationPaused(follower, false), follower));
                 break;
             case 16 or 17:
-                var (quorum, lag) = (world.Random.Next(1, 6), world.Pick(0, 300, 1_000));
+                var quorum = world.Random.Next(1, 6);
+                var lag = world.Pick(0, 300, 1_000);
                 world.Count("settings changed");
                 Configure(settings => settings with { WriteQuorum = quorum, MaxDelayMs = lag });
                 break;
@@ -94,7 +100,8 @@ internal sealed class FaultInjector(World world)
                 world.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.Zero);
                 _clocksRightSince = world.Time.Now;
                 break;
-            case 18 or 19 when world.Time.Now - _clocksRightSince > TimeSpan.FromSeconds(10): // What the last one said is forgotten.
+            // What the last one said is forgotten.
+            case 18 or 19 when world.Time.Now - _clocksRightSince > TimeSpan.FromSeconds(10):
                 victim.WallClockSkew = TimeSpan.FromSeconds(world.Pick(0, 0, 10, -10, 3_600, -3_600));
                 world.Count("clock jumps");
                 break;
@@ -146,7 +153,9 @@ internal sealed class FaultInjector(World world)
     {
         if (world.Leader is { } leader && leader.Name != except)
         {
-            leader.Propose(new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true }, world.Oracle.OnSettingsResult);
+            leader.Propose(
+                new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
+                world.Oracle.OnSettingsResult);
         }
     }
 

@@ -64,12 +64,14 @@ public sealed class FormatTests
         }
 
         var syncs = disk.SyncCount;
-        var fault = Assert.Throws<StorageException>(() => NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1)));
+        var fault =
+            Assert.Throws<StorageException>(() => NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1)));
         Assert.Contains("a newer version has written it", fault.Message, StringComparison.Ordinal);
         Assert.Equal(syncs, disk.SyncCount);
 
         using var empty = NodeStore.Open(new MemoryEngine(new MemoryDisk()), nodeId: null, new Random(1));
-        Assert.Throws<StorageException>(() => empty.Restore([new SnapshotChunk { Format = FormatVersions.Latest + 1, IsLast = true }]));
+        Assert.Throws<StorageException>(() =>
+            empty.Restore([new SnapshotChunk { Format = FormatVersions.Latest + 1, IsLast = true }]));
         Assert.Equal(0, empty.AppliedIndex);
     }
 }

@@ -3,7 +3,9 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Each mistake that one could make in the protocol breaks a promise in a short story, which ends well without it.</summary>
+/// <summary>
+/// Each mistake that one could make in the protocol breaks a promise in a short story, which ends well without it.
+/// </summary>
 public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private static readonly Dictionary<InjectedBug, Action<Scenario>> Stories = new()
@@ -31,8 +33,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
         [InjectedBug.ProbeDropsUncommitted] = it =>
         {
-            // follower1 and follower2 have a committed entry and do not know that it is. One of them is elected, has the other drop
-            // it, and dies.
+            // follower1 and follower2 have a committed entry and do not know that it is. One of them is elected, has
+            // the other drop it, and dies.
             it.Partition("leader follower1 follower2 | follower3 follower4 follower5");
             it.World.Network.Filter = (_, _, message) => message is not AppendEntries { Count: 0 };
             it.Write("leader");
@@ -73,8 +75,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
         [InjectedBug.LagOutlivesEntry] = it =>
         {
-            // An entry is cut from follower1 while its lag runs. The next leader has another one at that index, which does not reach
-            // follower1 before the old lag ends.
+            // An entry is cut from follower1 while its lag runs. The next leader has another one at that index, which
+            // does not reach follower1 before the old lag ends.
             it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
             it.Write("leader", count: 2);
             it.Wait(10);
@@ -120,19 +122,26 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
             // The leader hears follower1 alone, without whose vote follower3 cannot lead.
             it.KeepOnlyLinks(
                 isSilent: false,
-                ("leader", "follower1"), ("follower3", "follower1"), ("follower3", "follower2"), ("follower3", "follower4"));
+                ("leader", "follower1"),
+                ("follower3", "follower1"),
+                ("follower3", "follower2"),
+                ("follower3", "follower4"));
             it.AssertWritesResume();
         },
 
         [InjectedBug.NoLogFetch] = it =>
         {
             // follower3 alone hears a majority, and lacks what follower1 and follower2 have.
-            it.World.Network.Filter = (_, to, message) => to is "follower1" or "follower2" || message is not EntriesMessage { Count: > 0 };
+            it.World.Network.Filter =
+                (_, to, message) => to is "follower1" or "follower2" || message is not EntriesMessage { Count: > 0 };
             it.Write("leader");
             it.World.Network.Filter = (_, _, _) => true;
             it.KeepOnlyLinks(
                 isSilent: false,
-                ("follower3", "follower1"), ("follower3", "follower2"), ("follower3", "follower4"), ("follower3", "follower5"));
+                ("follower3", "follower1"),
+                ("follower3", "follower2"),
+                ("follower3", "follower4"),
+                ("follower3", "follower5"));
             it.AssertWritesResume();
         },
 
@@ -155,7 +164,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
         [InjectedBug.ReadIndexWithoutQuorum] = it =>
         {
-            // The old leader has one follower left, and neither has heard that the others have elected another leader, who takes writes.
+            // The old leader has one follower left, and neither has heard that the others have elected another leader,
+            // who takes writes.
             it.Write("leader");
             it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
             it.Wait(10);
@@ -190,7 +200,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         },
     };
 
-    public static TheoryData<string> Mistakes => [.. Enum.GetNames<InjectedBug>().Where(name => name != nameof(InjectedBug.None))];
+    public static TheoryData<string> Mistakes =>
+        [.. Enum.GetNames<InjectedBug>().Where(name => name != nameof(InjectedBug.None))];
 
     [Theory]
     [MemberData(nameof(Mistakes))]
@@ -203,7 +214,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         output.WriteLine(string.Join(Environment.NewLine, script?.World.TraceLines ?? []));
 
         Assert.True(fault is not null, $"{mistake} was not noticed.");
-        Assert.Matches("^(ONE LEADER|SAME LOG|COMMITTED STAYS|DURABLE|QUORUM|HONEST|LATEST|ISOLATED|SAME END|TIME|AVAILABLE)", fault);
+        Assert.Matches(
+            "^(ONE LEADER|SAME LOG|COMMITTED STAYS|DURABLE|QUORUM|HONEST|LATEST|ISOLATED|SAME END|TIME|AVAILABLE)",
+            fault);
     }
 
     [Theory]
@@ -230,8 +243,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 
     private static void NewDiskHearsAnOldLeader(Scenario it)
     {
-        // The leader and follower1 have an entry that the others, who elect another leader, lack. One of those loses its disk, and
-        // hears the old leader first: with it that one would have two followers again.
+        // The leader and follower1 have an entry that the others, who elect another leader, lack. One of those loses
+        // its disk, and hears the old leader first: with it that one would have two followers again.
         it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
         it.Write("leader");
         it.Wait(10);

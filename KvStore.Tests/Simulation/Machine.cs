@@ -4,7 +4,9 @@ using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>One node's machine: its disk, and its process when it runs. The turns are those of a node's loop, in virtual time.</summary>
+/// <summary>
+/// One node's machine: its disk, and its process when it runs. The turns are those of a node's loop, in virtual time.
+/// </summary>
 internal sealed class Machine(World world, string name) : IReplicaOutput, ILogger
 {
     private readonly List<(PendingCommand Command, Action<WriteResult> Complete)> _clients = [];
@@ -54,7 +56,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         }
 
         Incarnation++;
-        (_wakeAt, _busyUntil) = (null, world.Time.Now);
+        _wakeAt = null;
+        _busyUntil = world.Time.Now;
         Disk.OnBatchDurable = batch =>
         {
             _time.SyncDelay = _syncTime;
@@ -85,7 +88,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     {
         world.Trace($"{Name} crashes");
         world.Count("crash");
-        (Replica, _time.SyncDelay) = (null, TimeSpan.Zero);
+        Replica = null;
+        _time.SyncDelay = TimeSpan.Zero;
         _clients.Clear();
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
@@ -108,7 +112,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         world.Trace($"{Name} gets an empty disk, as {string.Join(", ", others)} had");
         world.Count("wipe");
         world.Oracle.OnWiped(this);
-        (Disk, HasNewDisk) = (new MemoryDisk(), true);
+        Disk = new MemoryDisk();
+        HasNewDisk = true;
     }
 
     /// <summary>The process stands still, as a stopped machine does; what comes waits.</summary>
@@ -145,7 +150,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     public Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
         world.Count(isLongRunning ? "decided elsewhere" : "read from disk");
-        var (life, done) = (Incarnation, new TaskCompletionSource());
+        var life = Incarnation;
+        var done = new TaskCompletionSource();
         world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxBackgroundWorkMs)), () =>
         {
             if (life == Incarnation && IsRunning)
@@ -186,7 +192,11 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
 
     /// <inheritdoc />
     public void Log<TState>(
-        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter)
     {
         world.Count(eventId.Name!);
         if (eventId.Name == "CommittedLost")
@@ -196,7 +206,8 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
 
         if (eventId.Name == "Founded")
         {
-            // Who lost its disk at once founds another cluster, and the others belong to that one when they have heard of it.
+            // Who lost its disk at once founds another cluster, and the others belong to that one when they have heard
+            // of it.
             world.ClusterId = Replica!.Raft.ClusterId;
             world.Machines.ForEach(machine => machine.HasNewDisk = true);
         }
@@ -261,14 +272,16 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
             return;
         }
 
-        (_syncTime, _syncsBefore) = (SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs), Disk.SyncCount);
+        _syncTime = SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs);
+        _syncsBefore = Disk.SyncCount;
         try
         {
             var pause = replica.RunIteration();
             _time.SyncDelay = TimeSpan.Zero;
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
-            HasNewDisk &= !replica.Raft.IsVoter || replica.Raft.IsHardStateDirty || replica.Raft.ClusterId != world.ClusterId;
+            HasNewDisk &=
+                !replica.Raft.IsVoter || replica.Raft.IsHardStateDirty || replica.Raft.ClusterId != world.ClusterId;
             _busyUntil = world.Time.Now + (Disk.SyncCount > _syncsBefore ? _syncTime : TimeSpan.Zero);
             WakeAt(world.Time.Now + pause);
         }

@@ -37,8 +37,8 @@ internal enum DiskChangeKind
 internal readonly record struct DiskChange(DiskChangeKind Kind, ColumnFamily Family, byte[] Key, byte[] Value);
 
 /// <summary>
-/// A disk that forgets what was not synced: at a crash some of the batches since the last fsync are lost, always from the
-/// newest backwards.
+/// A disk that forgets what was not synced: at a crash some of the batches since the last fsync are lost, always from
+/// the newest backwards.
 /// </summary>
 internal sealed class MemoryDisk
 {
@@ -127,7 +127,8 @@ internal sealed class MemoryDisk
 /// <summary>Rows in the order of their keys.</summary>
 internal sealed class SortedRows
 {
-    private static readonly IComparer<DiskRow> ByKey = Comparer<DiskRow>.Create((a, b) => a.Key.AsSpan().SequenceCompareTo(b.Key));
+    private static readonly IComparer<DiskRow> ByKey =
+        Comparer<DiskRow>.Create((a, b) => a.Key.AsSpan().SequenceCompareTo(b.Key));
 
     private readonly List<DiskRow> _rows = [];
 
@@ -169,7 +170,9 @@ internal sealed class SortedRows
     {
         var at = LowerBound(change.Key);
         var isThere = at < Count && change.Key.AsSpan().SequenceEqual(_rows[at].Key);
-        var end = change.Kind == DiskChangeKind.DeleteRange ? Math.Max(at, LowerBound(change.Value)) : isThere ? at + 1 : at;
+        var end = change.Kind == DiskChangeKind.DeleteRange ? Math.Max(at, LowerBound(change.Value))
+            : isThere ? at + 1
+            : at;
         var before = _rows.GetRange(at, end - at);
         _rows.RemoveRange(at, end - at);
         if (change.Kind == DiskChangeKind.Put)

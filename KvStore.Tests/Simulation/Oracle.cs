@@ -13,8 +13,8 @@ internal sealed class GuaranteeViolationException(string message) : Exception(me
 internal sealed record ClientKnowledge(long HighestIndex, IReadOnlyDictionary<string, long> HighestIndexByKey);
 
 /// <summary>
-/// Sees all disks, messages and answers at once, which no node does, and holds what happens against the invariants after
-/// every step.
+/// Sees all disks, messages and answers at once, which no node does, and holds what happens against the invariants
+/// after every step.
 /// </summary>
 internal sealed class Oracle(World world)
 {
@@ -40,7 +40,9 @@ internal sealed class Oracle(World world)
     /// <summary>The highest committed version that a client was told of.</summary>
     public long NewestSuccess { get; private set; }
 
-    /// <summary>What clients know when something about these keys begins: whatever is answered to it must not be older.</summary>
+    /// <summary>
+    /// What clients know when something about these keys begins: whatever is answered to it must not be older.
+    /// </summary>
     public ClientKnowledge CaptureClientKnowledge(params IEnumerable<string> keys) =>
         new(NewestSuccess, keys.ToDictionary(key => key, key => _newestOf.GetValueOrDefault(key)));
 
@@ -66,7 +68,9 @@ internal sealed class Oracle(World world)
         return state;
     }
 
-    /// <summary>A machine begins on a restored snapshot, which ends at an index: that is where this cluster begins.</summary>
+    /// <summary>
+    /// A machine begins on a restored snapshot, which ends at an index: that is where this cluster begins.
+    /// </summary>
     public void OnRestored(Machine machine, long index, LogTerms terms, IEnumerable<StateRow> state)
     {
         for (var at = 1L; at <= index; at++)
@@ -115,7 +119,8 @@ internal sealed class Oracle(World world)
                     terms.Add(entry.Term);
                 }
             }
-            else if (change is { Family: ColumnFamily.Meta, Kind: DiskChangeKind.Put } && change.Key.AsSpan().SequenceEqual("applied"u8))
+            else if (change is { Family: ColumnFamily.Meta, Kind: DiskChangeKind.Put }
+                && change.Key.AsSpan().SequenceEqual("applied"u8))
             {
                 // With a snapshot come entries that the log never had here.
                 for (var index = terms.Count; index <= BinaryPrimitives.ReadInt64BigEndian(change.Value); index++)
@@ -133,7 +138,8 @@ internal sealed class Oracle(World world)
         var said = (message as AppendResponse)?.MatchIndex ?? 0;
         if (said >= TermsOf(machine).Count)
         {
-            Fail($"DURABLE: {machine.Name} says that it has entry {said}, and its disk ends at {TermsOf(machine).Count - 1}.");
+            Fail(
+                $"DURABLE: {machine.Name} says that it has entry {said}, and its disk ends at {TermsOf(machine).Count - 1}.");
         }
     }
 
@@ -151,7 +157,8 @@ internal sealed class Oracle(World world)
             world.Count("election");
             for (var index = 1; index < _committed.Count; index++)
             {
-                if (_committedIn[index] < core.Term) // The last vote may have come so late that a newer term has begun, which commits more.
+                // The last vote may have come so late that a newer term has begun, which commits more.
+                if (_committedIn[index] < core.Term)
                 {
                     CheckHas(core.Term, index, _committed[index]);
                 }
@@ -173,7 +180,8 @@ internal sealed class Oracle(World world)
             var term = core.Terms.TermAt(index);
             if (index < _committed.Count && _committed[(int)index] != term)
             {
-                Fail($"COMMITTED STAYS: entry {index} is committed with term {_committed[(int)index]}, and on {me} with term {term}.");
+                Fail(
+                    $"COMMITTED STAYS: entry {index} is committed with term {_committed[(int)index]}, and on {me} with term {term}.");
             }
 
             if (index == _committed.Count)
@@ -214,28 +222,32 @@ internal sealed class Oracle(World world)
         if (result is WriteResult.Success success
             && (success.Version >= _committed.Count || _committed[(int)success.Version] != success.Term))
         {
-            Fail($"HONEST: new settings are said to be in force, and entry {success.Version} of term {success.Term} is not committed.");
+            Fail(
+                $"HONEST: new settings are said to be in force, and entry {success.Version} of term {success.Term} is not committed.");
         }
     });
 
-    /// <summary>LATEST: together with the writes, these reads are linearizable. The log has them in their order.</summary>
+    /// <summary>
+    /// LATEST: together with the writes, these reads are linearizable. The log has them in their order.
+    /// </summary>
     /// <param name="before">What clients knew when the read began.</param>
     /// <param name="key">What was read.</param>
     /// <param name="atMs">When, in the cluster's time.</param>
     /// <param name="outcome">Whether it was answered.</param>
     /// <param name="read">The answer.</param>
-    public void OnLatestRead(ClientKnowledge before, string key, long atMs, ReadOutcome outcome, ReadResult read) => _answers.Enqueue(() =>
-    {
-        world.Count($"latest read {outcome}");
-        if (outcome == ReadOutcome.Ready)
+    public void OnLatestRead(ClientKnowledge before, string key, long atMs, ReadOutcome outcome, ReadResult read) =>
+        _answers.Enqueue(() =>
         {
-            CheckLatest(before, key, atMs, read, read.Position);
-        }
-    });
+            world.Count($"latest read {outcome}");
+            if (outcome == ReadOutcome.Ready)
+            {
+                CheckLatest(before, key, atMs, read, read.Position);
+            }
+        });
 
     /// <summary>
-    /// SESSION: an answer is what the log holds up to its token, and there is all that the session has seen before. So it reads its own
-    /// writes, never goes back in time, and sees nothing without what came before it.
+    /// SESSION: an answer is what the log holds up to its token, and there is all that the session has seen before. So
+    /// it reads its own writes, never goes back in time, and sees nothing without what came before it.
     /// </summary>
     /// <param name="after">The token of the session's last answer.</param>
     /// <param name="key">What was read.</param>
@@ -264,8 +276,8 @@ internal sealed class Oracle(World world)
         }
     }
 
-    // TIME: one wall clock at most is wrong at a time, so whoever knows the cluster's time knows the true one. A follower may have heard of
-    // it late, and is behind until the leader speaks again.
+    // TIME: one wall clock at most is wrong at a time, so whoever knows the cluster's time knows the true one. A
+    // follower may have heard of it late, and is behind until the leader speaks again.
     private void CheckClock(Machine machine)
     {
         var errorMs = machine.Replica!.NowMs - world.Time.NowMs;
@@ -286,7 +298,8 @@ internal sealed class Oracle(World world)
         var version = CheckValue(key, at, atMs, read, "LATEST");
         if (version < before.HighestIndexByKey[key])
         {
-            Fail($"LATEST: {key} has version {version} in a read that began when version {before.HighestIndexByKey[key]} was known.");
+            Fail(
+                $"LATEST: {key} has version {version} in a read that began when version {before.HighestIndexByKey[key]} was known.");
         }
 
         Learn(key, version);
@@ -298,7 +311,8 @@ internal sealed class Oracle(World world)
         Entry? newest = null;
         for (; newest is null && at.Index > 0; at = Previous(at))
         {
-            newest = WritesOf(_entries[(at.Index, at.Term)].Entry).FirstOrDefault(write => write.Key.ToStringUtf8() == key);
+            newest = WritesOf(_entries[(at.Index, at.Term)].Entry)
+                .FirstOrDefault(write => write.Key.ToStringUtf8() == key);
         }
 
         var hasEnded = newest?.ExpiresAtMs is > 0 and var endsAtMs && endsAtMs <= atMs;
@@ -309,7 +323,9 @@ internal sealed class Oracle(World world)
 
         var isRight = newest is null or { IsDelete: true } || hasEnded
             ? read.Value is null
-            : read.Value is { } value && newest.Index == read.Position.Index && newest.Value.Span.SequenceEqual(value.Span);
+            : read.Value is { } value
+                && newest.Index == read.Position.Index
+                && newest.Value.Span.SequenceEqual(value.Span);
         if (!isRight)
         {
             Fail($"{promise}: {key} was read as {read}, and up to there the log has {newest}.");
@@ -339,7 +355,8 @@ internal sealed class Oracle(World world)
     private void CheckAnswer(Machine leader, SimulatedCommand command, ClientKnowledge before, WriteResult result)
     {
         world.Count($"write {result.GetType().Name}");
-        var (id, mayRepeat) = (command.Id, command.IsIdempotent);
+        var id = command.Id;
+        var mayRepeat = command.IsIdempotent;
         if (result is WriteResult.Unchanged unchanged)
         {
             foreach (var (key, read) in command.Reads!)
@@ -348,8 +365,9 @@ internal sealed class Oracle(World world)
             }
         }
 
-        if (result is WriteResult.Rejected or WriteResult.NotLeader or WriteResult.Unchanged or WriteResult.IdempotencyConflict
-            or WriteResult.SessionLost && !mayRepeat)
+        if (result
+            is WriteResult.Rejected or WriteResult.NotLeader or WriteResult.Unchanged or WriteResult.IdempotencyConflict
+                or WriteResult.SessionLost && !mayRepeat)
         {
             _rejected.Add(id);
             if (_logged.Contains(id))
@@ -383,20 +401,23 @@ internal sealed class Oracle(World world)
             Fail($"HONEST: {success} for {id}, and that entry is {_entries[(success.Version, success.Term)].Entry}.");
         }
 
-        // ISOLATED: nothing came between what a command read and what it wrote. A repetition is answered without being decided.
+        // ISOLATED: nothing came between what a command read and what it wrote. A repetition is answered without being
+        // decided.
         if (!success.IsDuplicate && command.Reads is { } reads)
         {
             var (entry, termBefore) = _entries[(success.Version, success.Term)];
             foreach (var (key, read) in reads)
             {
-                CheckValue(key, new LogPosition(termBefore, success.Version - 1), command.ExecutedAtMs, read, "ISOLATED");
+                CheckValue(
+                    key, new LogPosition(termBefore, success.Version - 1), command.ExecutedAtMs, read, "ISOLATED");
             }
 
             var written = WritesOf(entry).ToDictionary(
                 write => write.Key.ToStringUtf8(), write => write.IsDelete ? null : write.Value.ToStringUtf8());
             if (!written.ToHashSet().SetEquals(command.Changes))
             {
-                Fail($"ISOLATED: {command} was decided to change {string.Join(", ", command.Changes)}, and the entry is {entry}.");
+                Fail(
+                    $"ISOLATED: {command} was decided to change {string.Join(", ", command.Changes)}, and the entry is {entry}.");
             }
         }
 
@@ -418,7 +439,8 @@ internal sealed class Oracle(World world)
 
         if (!mayRepeat && success.Version <= before.HighestIndex)
         {
-            Fail($"COMMITTED STAYS: {success} for a write that began when version {before.HighestIndex} was already answered.");
+            Fail(
+                $"COMMITTED STAYS: {success} for a write that began when version {before.HighestIndex} was already answered.");
         }
 
         foreach (var write in WritesOf(_entries[(success.Version, success.Term)].Entry))
@@ -447,8 +469,9 @@ internal sealed class Oracle(World world)
         }
         else if (known.TermBefore != termBefore || !known.Entry.Equals(entry))
         {
-            Fail($"SAME LOG: entry {entry.Index} of term {entry.Term} on {machine.Name} is {entry} after term {termBefore}; "
-                + $"elsewhere it is {known.Entry} after term {known.TermBefore}.");
+            Fail(
+                $"SAME LOG: entry {entry.Index} of term {entry.Term} on {machine.Name} is {entry} after term {termBefore}; "
+                    + $"elsewhere it is {known.Entry} after term {known.TermBefore}.");
         }
 
         _holders[id].Add(machine.Name);
@@ -459,7 +482,8 @@ internal sealed class Oracle(World world)
         var (leader, terms, lastIndex) = _elections[term];
         if (index > lastIndex || terms.TermAt(index) != entryTerm)
         {
-            Fail($"COMMITTED STAYS: {leader} leads term {term} and lacks entry {index} of term {entryTerm}, which is committed.");
+            Fail(
+                $"COMMITTED STAYS: {leader} leads term {term} and lacks entry {index} of term {entryTerm}, which is committed.");
         }
     }
 
@@ -479,7 +503,12 @@ internal sealed class Oracle(World world)
         foreach (var write in WritesOf(entry))
         {
             world.Count("ended value deleted");
-            CheckValue(write.Key.ToStringUtf8(), new LogPosition(termBefore, entry.Index - 1), entry.TimeMs, default, "EXPIRY");
+            CheckValue(
+                write.Key.ToStringUtf8(),
+                new LogPosition(termBefore, entry.Index - 1),
+                entry.TimeMs,
+                default,
+                "EXPIRY");
         }
     }
 

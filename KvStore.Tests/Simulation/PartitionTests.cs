@@ -3,9 +3,9 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Every way to cut the links between six nodes in which some node still hears a majority: 137 of 156, up to renaming. Each is played with
-/// every node as the preferred leader, unless another one stands in the same place, and with followers that lag behind: a third of them
-/// each time, and all among the long tests.
+/// Every way to cut the links between six nodes in which some node still hears a majority: 137 of 156, up to renaming.
+/// Each is played with every node as the preferred leader, unless another one stands in the same place, and with
+/// followers that lag behind: a third of them each time, and all among the long tests.
 /// </summary>
 public sealed class PartitionTests(ITestOutputHelper output)
 {
@@ -20,7 +20,9 @@ public sealed class PartitionTests(ITestOutputHelper output)
         var cuts = FairCuts();
         Assert.Equal((137, 500), (cuts.DistinctBy(cut => cut.Graph).Count(), cuts.Count));
         var step = Environment.GetEnvironmentVariable("KVSTORE_ALL_PARTITIONS") == "1" ? 1 : 3;
-        var (next, longest, faults) = (Random.Shared.Next(step), 0.0, new List<string>());
+        var next = Random.Shared.Next(step);
+        var longest = 0.0;
+        var faults = new List<string>();
         SeedRunner.Run(() => next < cuts.Count ? (next += step) - step : null, Play, Environment.ProcessorCount);
         output.WriteLine($"{cuts.Count / step} cuts; at the longest {longest:0.0} s without a write.");
         Assert.True(faults.Count == 0, $"{faults.Count} cuts: {string.Join(Environment.NewLine, faults.Take(10))}");
@@ -28,7 +30,8 @@ public sealed class PartitionTests(ITestOutputHelper output)
         void Play(int number)
         {
             var ((graph, preferred), seconds) = (cuts[number], 0.0);
-            var fault = Simulation.CaptureFailure(InjectedBug.None, () => seconds = Cut(graph, preferred, seed: number));
+            var fault =
+                Simulation.CaptureFailure(InjectedBug.None, () => seconds = Cut(graph, preferred, seed: number));
             lock (faults)
             {
                 longest = Math.Max(longest, seconds);
@@ -49,7 +52,8 @@ public sealed class PartitionTests(ITestOutputHelper output)
 
         // Some lag behind: what they lack is on the others' disks alone, or even cut from their logs.
         var lagging = names.Where(_ => it.World.Random.Next(3) == 0).Take(2).ToHashSet();
-        it.World.Network.Filter = (_, to, message) => !lagging.Contains(to) || message is not EntriesMessage { Count: > 0 };
+        it.World.Network.Filter =
+            (_, to, message) => !lagging.Contains(to) || message is not EntriesMessage { Count: > 0 };
         it.Write("leader", count: it.World.Pick(1, 5, 40));
         it.World.Network.Filter = (_, _, _) => true;
         it.KeepOnlyLinks(isSilent: seed % 2 == 0, [.. LinksOf(graph).Select(link => (names[link.A], names[link.B]))]);
@@ -72,10 +76,15 @@ public sealed class PartitionTests(ITestOutputHelper output)
     // One of each shape and of each place in it: the smallest of its renamings.
     private static List<(int Graph, int Preferred)> FairCuts()
     {
-        var (cuts, done) = (new List<(int, int)>(), new bool[1 << Links.Length, Nodes]);
-        var renamings = Permutations([.. Enumerable.Range(0, Nodes)]).Select(names => (Names: names, Links: Links.Select(link =>
-            Array.IndexOf(Links, (Math.Min(names[link.A], names[link.B]), Math.Max(names[link.A], names[link.B])))).ToArray())).ToList();
-        for (var (graph, node) = (0, 0); graph < 1 << Links.Length; (graph, node) = node == Nodes - 1 ? (graph + 1, 0) : (graph, node + 1))
+        var cuts = new List<(int, int)>();
+        var done = new bool[1 << Links.Length, Nodes];
+        var renamings = Permutations([.. Enumerable.Range(0, Nodes)])
+            .Select(names => (Names: names, Links: Links.Select(link =>
+                Array.IndexOf(Links, (Math.Min(names[link.A], names[link.B]), Math.Max(names[link.A], names[link.B]))))
+                .ToArray())).ToList();
+        for (var (graph, node) = (0, 0);
+            graph < 1 << Links.Length;
+            (graph, node) = node == Nodes - 1 ? (graph + 1, 0) : (graph, node + 1))
         {
             if (done[graph, node])
             {
@@ -93,7 +102,8 @@ public sealed class PartitionTests(ITestOutputHelper output)
                 done[renamed, renaming.Names[node]] = true;
             }
 
-            if (Enumerable.Range(0, Nodes).Any(other => LinksOf(graph).Count(link => link.A == other || link.B == other) >= Nodes / 2))
+            if (Enumerable.Range(0, Nodes)
+                .Any(other => LinksOf(graph).Count(link => link.A == other || link.B == other) >= Nodes / 2))
             {
                 cuts.Add((graph, node));
             }
@@ -104,5 +114,6 @@ public sealed class PartitionTests(ITestOutputHelper output)
 
     private static IEnumerable<int[]> Permutations(int[] items) => items.Length == 0
         ? [[]]
-        : items.SelectMany(first => Permutations([.. items.Where(item => item != first)]).Select(rest => (int[])[first, .. rest]));
+        : items.SelectMany(first =>
+            Permutations([.. items.Where(item => item != first)]).Select(rest => (int[])[first, .. rest]));
 }

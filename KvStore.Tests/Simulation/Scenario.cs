@@ -18,7 +18,12 @@ internal sealed class Scenario
     /// <param name="format">The newest that the nodes can read.</param>
     /// <param name="logBytes">How much of the log is kept behind the state.</param>
     public Scenario(
-        int writeQuorum = 2, int lagMs = 0, MemoryDisk? restored = null, int seed = 1, int format = FormatVersions.Latest, int logBytes = 4_000)
+        int writeQuorum = 2,
+        int lagMs = 0,
+        MemoryDisk? restored = null,
+        int seed = 1,
+        int format = FormatVersions.Latest,
+        int logBytes = 4_000)
     {
         World = new World(seed, isTracing: true);
         World.Options = World.Options with
@@ -27,13 +32,15 @@ internal sealed class Scenario
             MinDelayMs = lagMs,
             MaxDelayMs = lagMs,
             WriteTimeout = TimeSpan.FromSeconds(60),
-            Limits = World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = logBytes }, // Each entry goes alone.
+            // Each entry goes alone.
+            Limits = World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = logBytes },
         };
         if (restored is not null)
         {
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));
             using var view = store.OpenAppliedView();
-            World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, LogTerms.From(store.Saved.Terms), view.Rows());
+            World.Oracle.OnRestored(
+                World.Machines[0], store.AppliedIndex, LogTerms.From(store.Saved.Terms), view.Rows());
             World.Machines[0].Disk = restored;
         }
 
@@ -57,15 +64,19 @@ internal sealed class Scenario
         }
     }
 
-    /// <summary>Only nodes of the same group reach one another from now on, e.g. "leader follower1 | follower2 follower3".</summary>
+    /// <summary>
+    /// Only nodes of the same group reach one another from now on, e.g. "leader follower1 | follower2 follower3".
+    /// </summary>
     public void Partition(string groups)
     {
         var of = groups.Split('|').SelectMany(
-            (group, i) => group.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(name => (name, i))).ToDictionary();
+            (group, i) => group.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(name => (name, i)))
+            .ToDictionary();
         World.Network.Heal();
         foreach (var a in World.Machines)
         {
-            foreach (var b in World.Machines.Where(b => b != a && of.GetValueOrDefault(a.Name, -1) != of.GetValueOrDefault(b.Name, -2)))
+            foreach (var b in World.Machines.Where(b =>
+                b != a && of.GetValueOrDefault(a.Name, -1) != of.GetValueOrDefault(b.Name, -2)))
             {
                 World.Network.BlockLink(a.Name, b.Name, isSilent: false);
             }
@@ -76,7 +87,8 @@ internal sealed class Scenario
     /// <param name="isSilent">Whether the other connections stay open.</param>
     public void KeepOnlyLinks(bool isSilent, params (string A, string B)[] links)
     {
-        foreach (var (a, b) in World.Machines.SelectMany((a, i) => World.Machines.Skip(i + 1).Select(b => (a.Name, b.Name))))
+        foreach (var (a, b) in World.Machines.SelectMany((a, i) =>
+            World.Machines.Skip(i + 1).Select(b => (a.Name, b.Name))))
         {
             if (!links.Contains((a, b)) && !links.Contains((b, a)))
             {
@@ -94,7 +106,8 @@ internal sealed class Scenario
 
     /// <summary>Of the entries only those up to an index get through; everything else does.</summary>
     public void DropEntriesAbove(long index) =>
-        World.Network.Filter = (_, _, message) => message is not EntriesMessage { Count: > 0 } entries || entries.FirstIndex <= index;
+        World.Network.Filter =
+            (_, _, message) => message is not EntriesMessage { Count: > 0 } entries || entries.FirstIndex <= index;
 
     /// <summary>Processes end, and their machines' memory is gone.</summary>
     public void Crash(params string[] names) => Array.ForEach(names, name => World.GetMachine(name).Crash());
@@ -128,8 +141,11 @@ internal sealed class Scenario
     {
         for (; count > 0; count--)
         {
-            var (command, before, machine) = (new SimulatedCommand(++_writes, [(key, KeyOperation.Put)]), World.Oracle.CaptureClientKnowledge(key), World.GetMachine(to));
-            machine.Propose(command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
+            var command = new SimulatedCommand(++_writes, [(key, KeyOperation.Put)]);
+            var before = World.Oracle.CaptureClientKnowledge(key);
+            var machine = World.GetMachine(to);
+            machine.Propose(
+                command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
             Wait(0.1);
         }
     }
@@ -140,9 +156,11 @@ internal sealed class Scenario
     {
         for (; clients > 0; clients--)
         {
-            var (command, before) = (new SimulatedCommand(++_writes, [("key", KeyOperation.Increment)], IsExpensive: isExpensive), World.Oracle.CaptureClientKnowledge("key"));
+            var command = new SimulatedCommand(++_writes, [("key", KeyOperation.Increment)], IsExpensive: isExpensive);
+            var before = World.Oracle.CaptureClientKnowledge("key");
             var machine = World.GetMachine(to);
-            machine.Propose(command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
+            machine.Propose(
+                command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
         }
 
         Wait(1);
@@ -152,12 +170,14 @@ internal sealed class Scenario
     /// <returns>After how many seconds.</returns>
     public double AssertWritesResume()
     {
-        var (isWritten, seconds) = (false, 0.0);
+        var isWritten = false;
+        var seconds = 0.0;
         while (!isWritten)
         {
             foreach (var machine in World.Machines.Where(machine => machine.IsRunning))
             {
-                var (command, before) = (new SimulatedCommand(++_writes, [("key", KeyOperation.Put)], MustCommit: true), World.Oracle.CaptureClientKnowledge("key"));
+                var command = new SimulatedCommand(++_writes, [("key", KeyOperation.Put)], MustCommit: true);
+                var before = World.Oracle.CaptureClientKnowledge("key");
                 machine.Propose(command.ToPendingCommand(), result =>
                 {
                     World.Oracle.OnWriteResult(machine, command, before, result);
@@ -169,7 +189,8 @@ internal sealed class Scenario
             seconds += 0.5;
             if (seconds > WritesWithinSeconds)
             {
-                World.Oracle.Fail($"AVAILABLE: nobody takes writes for {seconds} s, though some node hears a majority.");
+                World.Oracle.Fail(
+                    $"AVAILABLE: nobody takes writes for {seconds} s, though some node hears a majority.");
             }
         }
 
@@ -188,7 +209,9 @@ internal sealed class Scenario
 
     /// <summary>Somebody changes the settings, where the leader is.</summary>
     public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) =>
-        World.Leader!.Propose(new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true }, World.Oracle.OnSettingsResult);
+        World.Leader!.Propose(
+            new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
+            World.Oracle.OnSettingsResult);
 
     /// <summary>A client asks for the latest value, and waits for a second.</summary>
     public void ReadLatest(string from)
@@ -198,7 +221,8 @@ internal sealed class Scenario
         machine.Post(replica =>
         {
             var read = machine.Store!.LogTail.Read("key"u8);
-            replica.ConfirmLatest(default, read.Position, outcome => World.Oracle.OnLatestRead(before, "key", replica.NowMs, outcome, read));
+            replica.ConfirmLatest(default, read.Position, outcome =>
+                World.Oracle.OnLatestRead(before, "key", replica.NowMs, outcome, read));
         });
         Wait(1);
     }

@@ -44,7 +44,8 @@ public sealed class ScenarioTests
         other.Start("follower3");
         other.Wait(2);
 
-        var refusal = other.World.GetMachine("leader").Replica!.Raft.Peers.Single(peer => peer.Id == "follower3").RejectionReason;
+        var refusal =
+            other.World.GetMachine("leader").Replica!.Raft.Peers.Single(peer => peer.Id == "follower3").RejectionReason;
         Assert.Contains("start it with an empty DATA_DIR", refusal);
     }
 
@@ -54,10 +55,12 @@ public sealed class ScenarioTests
         var it = new Scenario();
         it.Write("leader", count: 2);
         var follower = it.World.GetMachine("follower1");
-        var (copy, storeId) = (follower.Disk.Copy(), follower.Replica!.Status.StoreId);
+        var copy = follower.Disk.Copy();
+        var storeId = follower.Replica!.Status.StoreId;
         it.Write("leader", count: 5);
         it.Crash("follower1");
-        (follower.Disk, follower.HasNewDisk) = (copy, true);
+        follower.Disk = copy;
+        follower.HasNewDisk = true;
         it.Start("follower1");
         it.Wait(10);
 
@@ -120,8 +123,10 @@ public sealed class ScenarioTests
     [Fact]
     public void A_leader_that_is_to_stop_tries_a_third_follower_when_two_do_not_take_over()
     {
-        var (it, deaf) = (new Scenario(), new HashSet<string>());
-        it.World.Network.Filter = (_, to, message) => message is not TimeoutNow || !(deaf.Contains(to) || (deaf.Count < 2 && deaf.Add(to)));
+        var it = new Scenario();
+        var deaf = new HashSet<string>();
+        it.World.Network.Filter =
+            (_, to, message) => message is not TimeoutNow || !(deaf.Contains(to) || (deaf.Count < 2 && deaf.Add(to)));
 
         it.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
         it.Wait(2.5);
@@ -139,7 +144,8 @@ public sealed class ScenarioTests
         {
             if (message is PreVote && to != "leader")
             {
-                it.World.Time.Schedule(TimeSpan.FromSeconds(2), () => it.World.GetMachine(to).Post(replica => replica.Receive(from, message)));
+                it.World.Time.Schedule(TimeSpan.FromSeconds(2), () =>
+                    it.World.GetMachine(to).Post(replica => replica.Receive(from, message)));
             }
 
             return message is not PreVote;
@@ -154,7 +160,8 @@ public sealed class ScenarioTests
     [Fact]
     public void A_late_copy_of_the_answer_to_a_probe_costs_no_vote()
     {
-        var (it, answer) = (new Scenario(), (Message?)null);
+        var it = new Scenario();
+        var answer = (Message?)null;
         it.World.Network.Filter = (from, _, message) =>
         {
             answer = from == "follower1" && message is AppendResponse { ProbeNumber: > 0 } ? message : answer;
@@ -179,17 +186,20 @@ public sealed class ScenarioTests
     [Fact]
     public void No_write_is_logged_with_an_earlier_time_than_it_has_decided_at_while_the_clock_drifts_back()
     {
-        var (it, early) = (new Scenario(), new List<long>());
+        var it = new Scenario();
+        var early = new List<long>();
         var leader = it.World.GetMachine("leader");
         it.World.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.FromHours(-1));
         it.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(3));
         for (var id = 1UL; id < 4_000; id++)
         {
-            var (command, before) = (new SimulatedCommand(id, [("key", KeyOperation.Put)]), it.World.Oracle.CaptureClientKnowledge("key"));
+            var command = new SimulatedCommand(id, [("key", KeyOperation.Put)]);
+            var before = it.World.Oracle.CaptureClientKnowledge("key");
             leader.Propose(command.ToPendingCommand(), result =>
             {
                 it.World.Oracle.OnWriteResult(leader, command, before, result);
-                early.Add(command.ExecutedAtMs - leader.Store!.ReadEntry(((WriteResult.Success)result).Version)!.TimeMs);
+                early.Add(
+                    command.ExecutedAtMs - leader.Store!.ReadEntry(((WriteResult.Success)result).Version)!.TimeMs);
             });
             it.Wait(0.001);
         }
@@ -200,8 +210,10 @@ public sealed class ScenarioTests
     [Fact]
     public void A_write_waits_for_its_whole_quorum_though_it_is_repeated_after_the_log_has_lost_it()
     {
-        var (it, answers) = (new Scenario(writeQuorum: 5, logBytes: 200), new List<WriteResult>());
-        var (leader, command) = (it.World.GetMachine("leader"), new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true));
+        var it = new Scenario(writeQuorum: 5, logBytes: 200);
+        var answers = new List<WriteResult>();
+        var leader = it.World.GetMachine("leader");
+        var command = new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true);
         it.Crash("follower1");
         leader.Propose(command.ToPendingCommand(), answers.Add);
         it.Write("leader", count: 30);
@@ -221,8 +233,10 @@ public sealed class ScenarioTests
     [Fact]
     public void A_repetition_of_what_the_log_has_lost_waits_for_the_quorum_as_a_new_write_would()
     {
-        var (it, answers) = (new Scenario(writeQuorum: 5, logBytes: 200), new List<WriteResult>());
-        var (leader, command) = (it.World.GetMachine("leader"), new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true));
+        var it = new Scenario(writeQuorum: 5, logBytes: 200);
+        var answers = new List<WriteResult>();
+        var leader = it.World.GetMachine("leader");
+        var command = new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true);
         it.Crash("follower1");
         leader.Propose(command.ToPendingCommand(), answers.Add);
         it.Write("leader", count: 30);
@@ -298,10 +312,14 @@ public sealed class ScenarioTests
         var it = new Scenario();
         it.Write("leader", count: 3);
         it.Wait(2); // Until it is in the state.
-        var (leader, answer) = (it.World.GetMachine("leader"), (WriteResult?)null);
+        var leader = it.World.GetMachine("leader");
+        var answer = (WriteResult?)null;
         var before = leader.Disk.ReadCount;
 
-        leader.Propose(new SimulatedCommand(99, [("cold", KeyOperation.PutIfAbsent), ("cold too", KeyOperation.PutIfAbsent)]).ToPendingCommand(), result => answer = result);
+        leader.Propose(
+            new SimulatedCommand(99, [("cold", KeyOperation.PutIfAbsent), ("cold too", KeyOperation.PutIfAbsent)])
+                .ToPendingCommand(),
+            result => answer = result);
         leader.Pause(TimeSpan.FromSeconds(1)); // Its loop alone.
         it.Wait(0.5);
 
@@ -340,8 +358,10 @@ public sealed class ScenarioTests
         it.Write("leader", count: 3);
         it.Wait(10);
         it.Write(it.Leader, count: 3);
-        var (old, now) = (it.World.GetMachine("leader").Replica!.Raft, it.World.Leader!.Replica!.Raft);
-        var (lost, kept) = (new LogPosition(1, old.LastIndex), new LogPosition(now.Term, now.LastIndex));
+        var old = it.World.GetMachine("leader").Replica!.Raft;
+        var now = it.World.Leader!.Replica!.Raft;
+        var lost = new LogPosition(1, old.LastIndex);
+        var kept = new LogPosition(now.Term, now.LastIndex);
 
         Assert.Equal((true, null), (old.ContainsEntry(lost), old.ContainsEntry(kept)));
         Assert.Equal((false, true), (now.ContainsEntry(lost), now.ContainsEntry(kept)));

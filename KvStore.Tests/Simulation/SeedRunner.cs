@@ -1,6 +1,8 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Runs many seeds side by side, on threads of their own: the thread pool is for whoever waits for something.</summary>
+/// <summary>
+/// Runs many seeds side by side, on threads of their own: the thread pool is for whoever waits for something.
+/// </summary>
 internal static class SeedRunner
 {
     /// <summary>Runs seeds, as many at once as there are processors.</summary>

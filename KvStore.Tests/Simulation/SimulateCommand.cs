@@ -1,6 +1,8 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Runs seeds from the console: for a while, from a seed on, or one seed with everything that happens in it.</summary>
+/// <summary>
+/// Runs seeds from the console: for a while, from a seed on, or one seed with everything that happens in it.
+/// </summary>
 internal static class SimulateCommand
 {
     public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--mistake NAME] [--verbose]";
@@ -14,7 +16,11 @@ internal static class SimulateCommand
     /// <returns>0 when every promise was kept.</returns>
     public static int Run(string[] args)
     {
-        var (minutes, seeds, first, mistake, isVerbose) = (0.0, 0, Random.Shared.Next(1 << 30), InjectedBug.None, false);
+        var minutes = 0.0;
+        var seeds = 0;
+        var first = Random.Shared.Next(1 << 30);
+        var mistake = InjectedBug.None;
+        var isVerbose = false;
         for (var i = 0; i < args.Length; i++)
         {
             var value = i + 1 < args.Length ? args[i + 1] : "";
@@ -49,7 +55,8 @@ internal static class SimulateCommand
         Console.CancelKeyPress += (_, e) => (e.Cancel, _) = (true, Task.Run(cancel.Cancel));
         var taken = 0;
         SeedRunner.Run(Next, RunSeed, isVerbose ? 1 : Environment.ProcessorCount);
-        Console.WriteLine($"{done} seeds from {first} on in {watch.Elapsed.TotalSeconds:0} s: {broken} broken. {entries} entries; {sums}.");
+        Console.WriteLine(
+            $"{done} seeds from {first} on in {watch.Elapsed.TotalSeconds:0} s: {broken} broken. {entries} entries; {sums}.");
         return broken == 0 ? 0 : 1;
 
         int? Next()
@@ -81,7 +88,8 @@ internal static class SimulateCommand
                 if (result.Failure is not null)
                 {
                     broken++;
-                    Console.WriteLine($"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {FormatReplayCommand(result.Seed, mistake)}");
+                    Console.WriteLine(
+                        $"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {FormatReplayCommand(result.Seed, mistake)}");
                 }
             }
         }

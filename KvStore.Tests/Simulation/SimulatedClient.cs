@@ -3,8 +3,8 @@ using KvStore.Node.Replication;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// A client that does one thing after the other in one session: it writes and asks for the latest value where it takes somebody for the
-/// leader, and reads in its session anywhere.
+/// A client that does one thing after the other in one session: it writes and asks for the latest value where it takes
+/// somebody for the leader, and reads in its session anywhere.
 /// </summary>
 internal sealed class SimulatedClient(World world, int number)
 {
@@ -31,8 +31,12 @@ internal sealed class SimulatedClient(World world, int number)
         {
             var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => AnyKey).Distinct();
             Write(new SimulatedCommand(
-                ((ulong)number << 32) + ++_writes, [.. keys.Select(key => (key, world.Pick(Enum.GetValues<KeyOperation>())))],
-                world.Pick(0, 0, 0, 50, 2_000, 15_000), world.Random.Next(4) == 0, world.Random.Next(3) == 0, world.Random.Next(8) == 0),
+                ((ulong)number << 32) + ++_writes,
+                [.. keys.Select(key => (key, world.Pick(Enum.GetValues<KeyOperation>())))],
+                world.Pick(0, 0, 0, 50, 2_000, 15_000),
+                world.Random.Next(4) == 0,
+                world.Random.Next(3) == 0,
+                world.Random.Next(8) == 0),
                 attempt: 1);
         }
     }
@@ -41,7 +45,9 @@ internal sealed class SimulatedClient(World world, int number)
 
     private void Write(SimulatedCommand command, int attempt)
     {
-        var (before, isEnded, machine) = (world.Oracle.CaptureClientKnowledge([.. command.Operations.Select(act => act.Key)]), false, LeaderOrAny);
+        var before = world.Oracle.CaptureClientKnowledge([.. command.Operations.Select(act => act.Key)]);
+        var isEnded = false;
+        var machine = LeaderOrAny;
         world.Time.Schedule(Patience, () => End(null));
         if (!machine.IsRunning)
         {
@@ -79,10 +85,19 @@ internal sealed class SimulatedClient(World world, int number)
                 WriteResult.SessionLost => default,
                 _ => _seen,
             };
-            _leader = result switch { WriteResult.NotLeader other => other.LeaderId, null => null, _ => _leader ?? machine.Name };
-            if (result is null or WriteResult.Unknown or WriteResult.NotLeader && command.IsIdempotent && attempt < 5 && !world.IsStopping)
+            _leader = result switch
             {
-                var again = new SimulatedCommand(command.Id, command.Operations, command.TtlMs, true, command.MustCommit, command.IsExpensive);
+                WriteResult.NotLeader other => other.LeaderId,
+                null => null,
+                _ => _leader ?? machine.Name
+            };
+            if (result is null or WriteResult.Unknown or WriteResult.NotLeader
+                && command.IsIdempotent
+                && attempt < 5
+                && !world.IsStopping)
+            {
+                var again = new SimulatedCommand(
+                    command.Id, command.Operations, command.TtlMs, true, command.MustCommit, command.IsExpensive);
                 world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(500)), () => Write(again, attempt + 1));
             }
             else
@@ -98,14 +113,18 @@ internal sealed class SimulatedClient(World world, int number)
 
     private void Read(string key, bool isLatest)
     {
-        var (before, bytes, seen) = (world.Oracle.CaptureClientKnowledge(key), Encoding.UTF8.GetBytes(key), _seen);
-        var (machine, isEnded) = (isLatest ? LeaderOrAny : Any, false);
+        var before = world.Oracle.CaptureClientKnowledge(key);
+        var bytes = Encoding.UTF8.GetBytes(key);
+        var seen = _seen;
+        var machine = isLatest ? LeaderOrAny : Any;
+        var isEnded = false;
         world.Time.Schedule(Patience, End);
         machine.Post(replica =>
         {
             if (isLatest)
             {
-                var (readAtMs, read) = (replica.NowMs, machine.Store!.LogTail.Read(bytes).AsOf(replica.NowMs));
+                var readAtMs = replica.NowMs;
+                var read = machine.Store!.LogTail.Read(bytes).AsOf(replica.NowMs);
                 replica.ConfirmLatest(seen, read.Position, outcome =>
                 {
                     world.Oracle.OnLatestRead(before, key, readAtMs, outcome, read);
@@ -128,7 +147,8 @@ internal sealed class SimulatedClient(World world, int number)
                     }
 
                     Learn(outcome, outcome == ReadOutcome.Ready
-                        ? world.Oracle.OnSessionRead(seen, key, replica.NowMs, machine.Store!.Visible.Read(bytes).AsOf(replica.NowMs))
+                        ? world.Oracle.OnSessionRead(
+                            seen, key, replica.NowMs, machine.Store!.Visible.Read(bytes).AsOf(replica.NowMs))
                         : default);
                 });
             }
@@ -154,5 +174,6 @@ internal sealed class SimulatedClient(World world, int number)
         }
     }
 
-    private void Rest() => world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxThinkTimeMs)), Start);
+    private void Rest() =>
+        world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxThinkTimeMs)), Start);
 }

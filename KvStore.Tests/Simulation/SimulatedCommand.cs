@@ -18,7 +18,9 @@ internal enum KeyOperation
     SetField,
 }
 
-/// <summary>A client's write: it does something with some keys at once, and remembers what it read and what it changed.</summary>
+/// <summary>
+/// A client's write: it does something with some keys at once, and remembers what it read and what it changed.
+/// </summary>
 /// <param name="Id">Tells it from all others; the same at each attempt.</param>
 /// <param name="Operations">What it does, each with another key.</param>
 /// <param name="TtlMs">How long what it writes lives; 0 for ever.</param>
@@ -26,7 +28,11 @@ internal enum KeyOperation
 /// <param name="MustCommit">Whether less than a committed write is no success for it.</param>
 /// <param name="IsExpensive">Whether it takes so long to decide that the loop does not do it.</param>
 internal sealed record SimulatedCommand(
-    ulong Id, IReadOnlyList<(string Key, KeyOperation Act)> Operations, long TtlMs = 0, bool IsIdempotent = false, bool MustCommit = false,
+    ulong Id,
+    IReadOnlyList<(string Key, KeyOperation Act)> Operations,
+    long TtlMs = 0,
+    bool IsIdempotent = false,
+    bool MustCommit = false,
     bool IsExpensive = false)
 {
     /// <summary>What it read when it was decided last, by key; null before that.</summary>
@@ -38,7 +44,8 @@ internal sealed record SimulatedCommand(
     /// <summary>What is to stand in the log, by key; null for a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
-    public PendingCommand ToPendingCommand(LogPosition after = default) => new(Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
+    public PendingCommand ToPendingCommand(LogPosition after = default) => new(
+        Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
     {
         Execute = Decide,
         SessionPosition = after,
@@ -49,7 +56,9 @@ internal sealed record SimulatedCommand(
 
     private void Decide(Transaction transaction)
     {
-        (Reads, Changes, ExecutedAtMs) = ([], [], transaction.NowMs);
+        Reads = [];
+        Changes = [];
+        ExecutedAtMs = transaction.NowMs;
         transaction.Steps += IsExpensive ? CommandQueue.MaxShortSteps + 1 : 0;
         foreach (var (key, act) in Operations)
         {
@@ -65,7 +74,8 @@ internal sealed record SimulatedCommand(
                 Changes[key] = null;
             }
             else if (act == KeyOperation.Put || act == KeyOperation.Increment
-                || (act == KeyOperation.PutIfExists && before is not null) || (act == KeyOperation.PutIfAbsent && before is null))
+                || (act == KeyOperation.PutIfExists && before is not null)
+                || (act == KeyOperation.PutIfAbsent && before is null))
             {
                 _ = int.TryParse(before, NumberStyles.None, CultureInfo.InvariantCulture, out var number);
                 Changes[key] = act == KeyOperation.Increment ? $"{number + 1}" : $"w{Id}";

@@ -1,8 +1,8 @@
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// What lies between the machines: a connection between each pair, on which messages keep their order, take their time and get
-/// lost when a queue is full; some arrive a second time much later. Either direction can be cut.
+/// What lies between the machines: a connection between each pair, on which messages keep their order, take their time
+/// and get lost when a queue is full; some arrive a second time much later. Either direction can be cut.
 /// </summary>
 internal sealed class SimulatedNetwork(World world)
 {
@@ -22,7 +22,9 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>Decides what becomes of a message: false drops it. For fixed schedules.</summary>
     public Func<string, string, Message, bool> Filter { get; set; } = (_, _, _) => true;
 
-    /// <summary>Nothing gets from one machine to another until <see cref="Heal"/>; the connection may close after a while.</summary>
+    /// <summary>
+    /// Nothing gets from one machine to another until <see cref="Heal"/>; the connection may close after a while.
+    /// </summary>
     public void BlockOneWay(string from, string to)
     {
         if (_cut.Add((from, to)))
@@ -73,7 +75,8 @@ internal sealed class SimulatedNetwork(World world)
     {
         foreach (var other in world.Machines.Where(other => other != machine && other.IsRunning && machine.IsRunning))
         {
-            var (a, b) = (machine.Name, other.Name);
+            var a = machine.Name;
+            var b = other.Name;
             if (!_cut.Contains((a, b)) && !_cut.Contains((b, a)) && _connected.Add((a, b)))
             {
                 _connected.Add((b, a));
@@ -113,8 +116,11 @@ internal sealed class SimulatedNetwork(World world)
         {
             // No connection is that slow. The cluster's clock relies on that, and nothing else does.
             var lateMs = world.Random.Next(15_000);
-            var late = message is AppendEntries entries ? entries with { ClusterTimeMs = entries.ClusterTimeMs + lateMs } : message;
-            world.Time.Schedule(arrival - world.Time.Now + TimeSpan.FromMilliseconds(lateMs), () => Deliver(from, to, late, isLate: true));
+            var late = message is AppendEntries entries
+                ? entries with { ClusterTimeMs = entries.ClusterTimeMs + lateMs }
+                : message;
+            world.Time.Schedule(arrival - world.Time.Now + TimeSpan.FromMilliseconds(lateMs), () =>
+                Deliver(from, to, late, isLate: true));
         }
     }
 

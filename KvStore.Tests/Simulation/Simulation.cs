@@ -8,7 +8,8 @@ namespace KvStore.Tests.Simulation;
 /// <param name="CommittedEntries">How many entries were committed.</param>
 /// <param name="Counts">How often what happened.</param>
 /// <param name="Trace">What happened, when it was noted.</param>
-internal sealed record SimulationResult(int Seed, string? Failure, long CommittedEntries, SimulationCounts Counts, IReadOnlyList<string> Trace);
+internal sealed record SimulationResult(
+    int Seed, string? Failure, long CommittedEntries, SimulationCounts Counts, IReadOnlyList<string> Trace);
 
 /// <summary>Runs a cluster under faults, ends the faults, and requires that all is as promised.</summary>
 internal static class Simulation
@@ -88,19 +89,24 @@ internal static class Simulation
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
-        (world.KeyCount, world.MaxThinkTimeMs, world.MaxSyncMs) = (world.Pick(1, 5, 30), world.Pick(40, 200, 1000), world.Pick(1, 5, 100));
+        (world.KeyCount, world.MaxThinkTimeMs, world.MaxSyncMs) =
+            (world.Pick(1, 5, 30), world.Pick(40, 200, 1000), world.Pick(1, 5, 100));
         world.Network.LossRate = world.Pick(0, 0, 0.01, 0.1);
         world.Network.DuplicationRate = world.Pick(0, 0.01, 0.1);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);
         if (hasShortLog)
         {
-            // Whoever was away needs a snapshot: one part, so that several come at once, or so many that faults come between them.
-            var limits = world.Options.Limits with { RetainedLogBytes = 200, MaxMessageBytes = world.Pick(30, 400, 1_500) };
+            // Whoever was away needs a snapshot: one part, so that several come at once, or so many that faults come
+            // between them.
+            var limits =
+                world.Options.Limits with { RetainedLogBytes = 200, MaxMessageBytes = world.Pick(30, 400, 1_500) };
             (world.Options, world.MaxBackgroundWorkMs) = (world.Options with { Limits = limits }, world.Pick(20, 200));
         }
 
-        world.Machines.ForEach(machine => machine.Format = world.Pick(0, FormatVersions.Latest)); // An upgrade has begun.
-        world.Machines.ForEach(machine => world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
+        // An upgrade has begun.
+        world.Machines.ForEach(machine => machine.Format = world.Pick(0, FormatVersions.Latest));
+        world.Machines.ForEach(machine =>
+            world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
         for (var client = 1; client <= world.Pick(1, 3, 8); client++)
         {
             new SimulatedClient(world, client).Start();
@@ -119,11 +125,14 @@ internal static class Simulation
         }
 
         world.IsStopping = true;
-        (world.Network.LossRate, world.Network.DuplicationRate, world.Network.MaxDelayMs) = (0, 0, 1);
+        world.Network.LossRate = 0;
+        world.Network.DuplicationRate = 0;
+        world.Network.MaxDelayMs = 1;
         world.Machines.ForEach(machine => machine.Start());
         world.Network.Heal();
         world.Machines.ForEach(
-            machine => machine.Post(replica => world.Machines.ForEach(other => replica.Raft.SetReplicationPaused(other.Name, isPaused: false))));
+            machine => machine.Post(replica =>
+                world.Machines.ForEach(other => replica.Raft.SetReplicationPaused(other.Name, isPaused: false))));
         AssertConvergence(world);
 
         // What is only in memory does not count.
@@ -169,7 +178,8 @@ internal static class Simulation
         }
 
         string? elements = null;
-        var expected = string.Join(' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Version}"));
+        var expected = string.Join(
+            ' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Version}"));
         foreach (var machine in world.Machines)
         {
             using var view = machine.Replica!.OpenAppliedView();

@@ -10,11 +10,13 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     private static readonly string[] MustHappen =
     [
-        "write Success", "write Unknown", "write NotLeader", "write SessionLost", "write Unchanged", "success without commit",
+        "write Success", "write Unknown", "write NotLeader", "write SessionLost", "write Unchanged",
+        "success without commit",
         "latest read Ready", "latest read Late", "latest read NotLeader", "session read Ready", "session read Late",
         "value had ended", "ended value deleted", "settings changed", "decided elsewhere",
         "crash", "wipe", "freeze", "cut", "lost", "late duplicate", "died in an fsync", "clock jumps",
-        "election", "StoppedLeading", "Truncated", "SnapshotInstalled", "VoterNamed", "Transferring", "Fetching", "ClockSet",
+        "election", "StoppedLeading", "Truncated", "SnapshotInstalled", "VoterNamed", "Transferring", "Fetching",
+        "ClockSet",
         "FormatRaised", "harm in a snapshot",
     ];
 
@@ -38,13 +40,16 @@ public sealed class SimulationTests(ITestOutputHelper output)
         SeedRunner.Run(() => IsEnough() ? null : first + begun++, Run, Environment.ProcessorCount);
         output.WriteLine($"{counts}");
         Assert.True(faults.Count == 0, string.Join(Environment.NewLine, faults.Take(10)));
-        Assert.All(MustHappen, what => Assert.True(counts.Get(what) > 0, $"No {what} in {begun} seeds: they prove nothing about it."));
+        Assert.All(MustHappen, what =>
+            Assert.True(counts.Get(what) > 0, $"No {what} in {begun} seeds: they prove nothing about it."));
 
         bool IsEnough()
         {
             lock (counts)
             {
-                return faults.Count > 0 || begun >= SeedsMax || (begun >= SeedsMin && MustHappen.All(what => counts.Get(what) > 0));
+                return faults.Count > 0
+                    || begun >= SeedsMax
+                    || (begun >= SeedsMin && MustHappen.All(what => counts.Get(what) > 0));
             }
         }
 
@@ -56,7 +61,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
                 counts.Add(result.Counts);
                 if (result.Failure is not null)
                 {
-                    faults.Add($"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {SimulateCommand.FormatReplayCommand(result.Seed)}");
+                    faults.Add(
+                        $"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {SimulateCommand.FormatReplayCommand(result.Seed)}");
                 }
             }
         }

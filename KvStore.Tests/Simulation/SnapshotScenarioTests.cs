@@ -1,6 +1,8 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Snapshots that take seconds: each row is a part of its own, and the log reaches back a few entries.</summary>
+/// <summary>
+/// Snapshots that take seconds: each row is a part of its own, and the log reaches back a few entries.
+/// </summary>
 public sealed class SnapshotScenarioTests
 {
     private const int Keys = 60;
@@ -31,7 +33,8 @@ public sealed class SnapshotScenarioTests
     {
         _it.Crash("leader");
         _it.Start("follower1");
-        _it.KeepOnlyLinks(isSilent: false, ("follower1", "follower2"), ("follower1", "follower3"), ("follower1", "follower4"));
+        _it.KeepOnlyLinks(
+            isSilent: false, ("follower1", "follower2"), ("follower1", "follower3"), ("follower1", "follower4"));
         _it.Wait(20);
 
         Assert.Equal("follower1", _it.Leader);

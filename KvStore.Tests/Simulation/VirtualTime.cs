@@ -28,7 +28,9 @@ internal sealed class VirtualTime : TimeProvider
     public void Schedule(TimeSpan pause, Action action) => _events.Enqueue(action, (Now + pause, _order++));
 
     /// <summary>Does what comes next.</summary>
-    /// <returns>False when nothing is left before <paramref name="end"/>; the time is then <paramref name="end"/>.</returns>
+    /// <returns>
+    /// False when nothing is left before <paramref name="end"/>; the time is then <paramref name="end"/>.
+    /// </returns>
     public bool Step(TimeSpan end)
     {
         if (!_events.TryPeek(out _, out var next) || next.At > end)
@@ -41,7 +43,8 @@ internal sealed class VirtualTime : TimeProvider
         _eventsNow = next.At == Now ? _eventsNow + 1 : 0;
         if (_eventsNow > EventsAtOnceMax)
         {
-            throw new InvalidOperationException($"The time stands still at {Now}: somebody has always something to do.");
+            throw new InvalidOperationException(
+                $"The time stands still at {Now}: somebody has always something to do.");
         }
 
         Now = next.At;

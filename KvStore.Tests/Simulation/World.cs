@@ -27,12 +27,15 @@ internal sealed class SimulationCounts
 /// <summary>Six machines, a network and a clock, all on one thread and all out of one seed.</summary>
 internal sealed class World
 {
-    private static readonly string[] Names = ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+    private static readonly string[] Names =
+        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     public World(int seed, bool isTracing)
     {
-        (Random, IsTracing) = (new Random(seed), isTracing);
-        (Network, Oracle) = (new SimulatedNetwork(this), new Oracle(this));
+        Random = new Random(seed);
+        IsTracing = isTracing;
+        Network = new SimulatedNetwork(this);
+        Oracle = new Oracle(this);
         Machines = [.. Names.Select(name => new Machine(this, name))];
     }
 
@@ -67,7 +70,14 @@ internal sealed class World
         MaxDelayMs = 0,
         WriteTimeout = TimeSpan.FromSeconds(3),
         MaxApplyEntries = 10,
-        Limits = new RaftLimits { MaxPendingEntries = 60, MaxPendingBytes = 20_000, MaxInflightBytes = 1_500, MaxMessageBytes = 400, RetainedLogBytes = 4_000 },
+        Limits = new RaftLimits
+        {
+            MaxPendingEntries = 60,
+            MaxPendingBytes = 20_000,
+            MaxInflightBytes = 1_500,
+            MaxMessageBytes = 400,
+            RetainedLogBytes = 4_000
+        },
     };
 
     public int KeyCount { get; set; } = 5;

@@ -27,7 +27,8 @@ public sealed class NodeStoreTests : IDisposable
 
         using var again = Open();
 
-        Assert.Equal((storeId, 3L, 1L, 6L), (again.StoreId, again.AppliedIndex, again.Bounds.FirstIndex, again.LastIndex));
+        Assert.Equal(
+            (storeId, 3L, 1L, 6L), (again.StoreId, again.AppliedIndex, again.Bounds.FirstIndex, again.LastIndex));
         Assert.Equal((7, "follower2"), (again.Saved.Term, again.Saved.VotedFor));
         Assert.Equal(["k0=v6@6", "k1=v4@4", "k2=v5@5"], StateOf(again));
         Assert.Equal(("v4", 4), Read(again, "k1"));
@@ -42,11 +43,15 @@ public sealed class NodeStoreTests : IDisposable
         using (var engine = new RocksDbEngine(Path.Combine(_folder.Path, "db")))
         using (var batch = engine.CreateBatch())
         {
-            batch.Put(ColumnFamily.Meta, "raft"u8, """{"Terms":[{"Term":1,"FirstIndex":1},{"Term":2,"FirstIndex":5}],"Term":2}"""u8);
+            batch.Put(
+                ColumnFamily.Meta,
+                "raft"u8,
+                """{"Terms":[{"Term":1,"FirstIndex":1},{"Term":2,"FirstIndex":5}],"Term":2}"""u8);
             engine.Commit(batch, sync: true);
         }
 
-        TermStart[][] saved = [[new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
+        TermStart[][] saved =
+            [[new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
         for (var i = 0; i < saved.Length; i++)
         {
             using var store = Open();
@@ -147,7 +152,8 @@ public sealed class NodeStoreTests : IDisposable
             {
                 Assert.Equal(("v2", 2), Read(store, "k2")); // Readers see the old state until the new one is on disk.
                 part = snapshot.ReadChunk();
-                Assert.Equal(0, format == 0 ? part.RawBlocks.Count : part.Rows.Count); // Older nodes would find nothing in the former.
+                // Older nodes would find nothing in the former.
+                Assert.Equal(0, format == 0 ? part.RawBlocks.Count : part.Rows.Count);
                 store.InstallSnapshot(part);
             }
 
@@ -180,7 +186,11 @@ public sealed class NodeStoreTests : IDisposable
             for (var number = 0; number < 40; number++)
             {
                 var row =
-                    new SnapshotRow { Key = ByteString.CopyFromUtf8($"gone{number:00}"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
+                    new SnapshotRow
+                    {
+                        Key = ByteString.CopyFromUtf8($"gone{number:00}"),
+                        Value = ByteString.CopyFrom(new byte[1 << 20])
+                    };
                 store.InstallSnapshot(new SnapshotChunk { Index = 1, Number = number, Rows = { row } });
             }
 
@@ -206,7 +216,9 @@ public sealed class NodeStoreTests : IDisposable
 
         keys.ForEach(key => recent.Add(key, new ReadResult(key, default), since: 0));
 
-        Assert.Equal(keys.Count, keys.Count(key => recent.TryRead(key, out var found) && found.Value!.Value.Span.SequenceEqual(key)));
+        Assert.Equal(
+            keys.Count,
+            keys.Count(key => recent.TryRead(key, out var found) && found.Value!.Value.Span.SequenceEqual(key)));
     }
 
     [Fact]
@@ -227,7 +239,8 @@ public sealed class NodeStoreTests : IDisposable
         }
 
         using var again = Open();
-        Assert.Equal((1L, 100L), (again.Bounds.FirstIndex, again.LastIndex)); // So few rows had no file of their own, and are there again.
+        // So few rows had no file of their own, and are there again.
+        Assert.Equal((1L, 100L), (again.Bounds.FirstIndex, again.LastIndex));
     }
 
     [Theory]
@@ -316,7 +329,9 @@ public sealed class NodeStoreTests : IDisposable
     {
         using (var store = Open())
         {
-            Append(store, [.. "abcd".Select((key, i) => WriteOf(i + 1, $"{key}", 1, expiresAtMs: key == 'b' ? 200 : 100))]);
+            Append(
+                store,
+                [.. "abcd".Select((key, i) => WriteOf(i + 1, $"{key}", 1, expiresAtMs: key == 'b' ? 200 : 100))]);
             store.Apply(4, maxEntries: 100);
             Append(store, WriteOf(5, "c", 1, expiresAtMs: 0));
             store.Apply(5, maxEntries: 100);
@@ -334,7 +349,8 @@ public sealed class NodeStoreTests : IDisposable
         }
 
         again.Truncate(5);
-        Assert.Equal(["a", "d"], again.FindExpired(199, 10).Select(Encoding.UTF8.GetString)); // What had taken its place is gone.
+        // What had taken its place is gone.
+        Assert.Equal(["a", "d"], again.FindExpired(199, 10).Select(Encoding.UTF8.GetString));
     }
 
     [Fact]
@@ -343,7 +359,12 @@ public sealed class NodeStoreTests : IDisposable
         using var store = Open();
         Append(store, [.. Enumerable.Range(1, 6).Select(i => WriteOf(i, $"k{i}", 1, expiresAtMs: 100 + i))]);
         store.Apply(6, maxEntries: 100);
-        Append(store, [.. Enumerable.Range(1, 3).Select(i => new Entry { Index = 6 + i, Term = 1, Key = ByteString.CopyFromUtf8($"k{i}"), IsDelete = true })]);
+        Append(
+            store,
+            [
+                .. Enumerable.Range(1, 3).Select(i =>
+                    new Entry { Index = 6 + i, Term = 1, Key = ByteString.CopyFromUtf8($"k{i}"), IsDelete = true })
+            ]);
 
         Assert.Equal(["k4", "k5"], store.FindExpired(nowMs: 200, maxCount: 2).Select(Encoding.UTF8.GetString));
     }
@@ -421,13 +442,15 @@ public sealed class NodeStoreTests : IDisposable
     public void The_elements_of_a_collection_are_found_in_order_wherever_they_are(int writesPerRead)
     {
         using var store = Open();
-        var (random, id) = (new Random(writesPerRead), new byte[ElementRow.IdBytes]);
+        var random = new Random(writesPerRead);
+        var id = new byte[ElementRow.IdBytes];
         var expected = new SortedSet<string>(StringComparer.Ordinal);
         for (var index = 1; index <= 1500; index++)
         {
             var element = $"{random.Next(200):d3}";
             var write = WriteOf(index, "", term: 1, expiresAtMs: 0);
-            (write.Key, write.IsDelete) = (ByteString.CopyFrom(ElementRow.CreateKey(id, Encoding.UTF8.GetBytes(element))), random.Next(3) == 0);
+            (write.Key, write.IsDelete) =
+                (ByteString.CopyFrom(ElementRow.CreateKey(id, Encoding.UTF8.GetBytes(element))), random.Next(3) == 0);
             _ = write.IsDelete ? expected.Remove(element) : expected.Add(element);
             Append(store, write);
             if (index % 400 == 0)
@@ -450,7 +473,8 @@ public sealed class NodeStoreTests : IDisposable
     [Fact]
     public void What_only_the_disk_knows_is_told_from_what_is_absent()
     {
-        var (id, elements) = (new byte[ElementRow.IdBytes], ElementRow.GetRange(new byte[ElementRow.IdBytes]));
+        var id = new byte[ElementRow.IdBytes];
+        var elements = ElementRow.GetRange(new byte[ElementRow.IdBytes]);
         using (var store = Open())
         {
             var element = WriteOf(4, "", term: 1, expiresAtMs: 0);
@@ -483,21 +507,30 @@ public sealed class NodeStoreTests : IDisposable
 
         var before = GC.GetAllocatedBytesForCurrentThread();
         using var view = store.OpenView(Entries, prefixOnly: false, nowMs: 0);
-        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20 * Entries); // The loop has copied references, and no more.
+        // The loop has copied references, and no more.
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 20 * Entries);
         store.MakeVisible(hidden.Index);
         store.Apply(hidden.Index, maxEntries: 2 * Entries);
 
-        Assert.Equal(["k0@999", "k1@1000", "k2@998"], view.Rows().Select(row => $"{Encoding.UTF8.GetString(row.Key.Span)}@{row.Index}"));
+        Assert.Equal(
+            ["k0@999", "k1@1000", "k2@998"],
+            view.Rows().Select(row => $"{Encoding.UTF8.GetString(row.Key.Span)}@{row.Index}"));
     }
 
     private string Synced => Path.Combine(_folder.Path, "db", "synced");
 
     private NodeStore Open() => NodeStore.Open(_folder.Path, "node");
 
-    private string Wal() => Directory.GetFiles(Path.Combine(_folder.Path, "db"), "*.log").MaxBy(path => new FileInfo(path).Length)!;
+    private string Wal() =>
+        Directory.GetFiles(Path.Combine(_folder.Path, "db"), "*.log").MaxBy(path => new FileInfo(path).Length)!;
 
     private static void Append(NodeStore store, long first, int count, long term = 1) =>
-        Append(store, [.. Enumerable.Range((int)first, count).Select(index => WriteOf(index, $"k{index % 3}", term, expiresAtMs: 0))]);
+        Append(
+            store,
+            [
+                .. Enumerable.Range((int)first, count)
+                    .Select(index => WriteOf(index, $"k{index % 3}", term, expiresAtMs: 0))
+            ]);
 
     private static Entry WriteOf(long index, string key, long term, long expiresAtMs) => new()
     {
@@ -512,12 +545,14 @@ public sealed class NodeStoreTests : IDisposable
     private static void Append(NodeStore store, params Entry[] entries)
     {
         Array.ForEach(entries, store.Add);
-        store.AppendRow(new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
+        store.AppendRow(
+            new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
         store.Commit(null);
         Array.ForEach(entries, entry => store.MakeVisible(entry.Index));
     }
 
-    private static IEnumerable<long> IndexesOf(ByteString batch) => EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);
+    private static IEnumerable<long> IndexesOf(ByteString batch) =>
+        EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);
 
     private static (string, long) Read(NodeStore store, string key)
     {

@@ -22,7 +22,10 @@ public sealed class RowBlockTests
         for (var (step, shown) = (0, 0L); step < 600; step++)
         {
             var index = stores[0].LastIndex + 1;
-            var writes = Enumerable.Range(0, random.Next(1, 9)).Select(_ => WriteOf(index, random)).DistinctBy(write => write.Key).ToList();
+            var writes = Enumerable.Range(0, random.Next(1, 9))
+                .Select(_ => WriteOf(index, random))
+                .DistinctBy(write => write.Key)
+                .ToList();
             Append(stores[0], new Entry { Index = index, Term = 1, Mutations = { writes } });
             Append(stores[1], random.Next(3) == 0
                 ? new Entry { Index = index, Term = 1, Mutations = { writes } }
@@ -65,11 +68,20 @@ public sealed class RowBlockTests
         Append(store, Block(1, ("a", "1"), ("b", "1"), ("c", "1")));
         store.MakeVisible(1);
         store.Apply(1, int.MaxValue);
-        Append(store, new Entry { Index = 2, Term = 1, Key = ByteString.CopyFromUtf8("b"), Value = ByteString.CopyFromUtf8("2") });
+        Append(
+            store,
+            new Entry
+            {
+                Index = 2,
+                Term = 1,
+                Key = ByteString.CopyFromUtf8("b"),
+                Value = ByteString.CopyFromUtf8("2")
+            });
         Append(store, Block(3, ("a", "3"), ("b", "3"), ("d", "3")));
         Append(store, new Entry { Index = 4, Term = 1, Key = ByteString.CopyFromUtf8("d"), IsDelete = true });
         Array.ForEach([2L, 3L, 4L], store.MakeVisible);
-        disk.NextSync = () => --sync > 0 ? SyncOutcome.Succeeds : isSafe ? SyncOutcome.CrashesAfterSync : SyncOutcome.CrashesBeforeSync;
+        disk.NextSync = () =>
+            --sync > 0 ? SyncOutcome.Succeeds : isSafe ? SyncOutcome.CrashesAfterSync : SyncOutcome.CrashesBeforeSync;
         Assert.Throws<SimulatedCrashException>(() => store.Apply(4, int.MaxValue));
         disk.Crash(new Random(1));
         disk.NextSync = () => SyncOutcome.Succeeds;
@@ -92,7 +104,9 @@ public sealed class RowBlockTests
             store.MinIngestRows = 1;
             for (var index = 1; index <= 3; index++)
             {
-                Append(store, Block(index, [.. Enumerable.Range(0, 500).Select(i => ($"k{(index * 100) + i}", $"{index}"))]));
+                Append(
+                    store,
+                    Block(index, [.. Enumerable.Range(0, 500).Select(i => ($"k{(index * 100) + i}", $"{index}"))]));
                 store.MakeVisible(index);
             }
 
@@ -104,14 +118,19 @@ public sealed class RowBlockTests
         using var again = NodeStore.Open(folder.Path, "node");
         using var view = again.OpenAppliedView();
         Assert.Equal(700, view.Rows().Count());
-        Assert.Equal((1L, 2L, 3L), (again.Visible.Read("k100"u8).Position.Index, again.Visible.Read("k299"u8).Position.Index, again.Visible.Read("k300"u8).Position.Index));
+        Assert.Equal(
+            (1L, 2L, 3L),
+            (again.Visible.Read("k100"u8).Position.Index,
+                again.Visible.Read("k299"u8).Position.Index,
+                again.Visible.Read("k300"u8).Position.Index));
     }
 
     [Fact]
     public void A_command_decides_anew_when_a_block_has_changed_what_it_read_and_not_for_other_keys()
     {
         var store = Open(new MemoryDisk());
-        var (touched, other) = (new Transaction(store.LogTail), new Transaction(store.LogTail));
+        var touched = new Transaction(store.LogTail);
+        var other = new Transaction(store.LogTail);
         touched.Begin(0);
         other.Begin(0);
         touched.Read("k5"u8);
@@ -174,7 +193,8 @@ public sealed class RowBlockTests
     // In every way in which there are readers.
     private static List<string> Read(NodeStore store)
     {
-        var (found, elements) = (new List<string>(), ElementRow.GetRange(Id));
+        var found = new List<string>();
+        var elements = ElementRow.GetRange(Id);
         foreach (var (name, source) in new[] { ("shown", store.Visible), ("newest", store.LogTail) })
         {
             for (var i = 0; i < 30; i++)
@@ -186,7 +206,8 @@ public sealed class RowBlockTests
 
             found.AddRange(source.ScanKeys("07"u8.ToArray()).Select(row => $"{name} key {Describe(row)}"));
             found.AddRange(source.Scan(elements with { Limit = 9 }).Select(row => $"{name} element {Describe(row)}"));
-            found.AddRange(source.Scan(elements with { Limit = 9, IsReverse = true }).Select(row => $"{name} reverse {Describe(row)}"));
+            found.AddRange(source.Scan(elements with { Limit = 9, IsReverse = true })
+                .Select(row => $"{name} reverse {Describe(row)}"));
         }
 
         using var view = store.OpenView(store.LastIndex, prefixOnly: false, nowMs: 0);

@@ -31,7 +31,8 @@ public sealed class TransactionTests : IDisposable
         var txn = new Transaction(source) { StepBudget = 10 };
         txn.Begin(nowMs: 10_000);
 
-        Assert.Throws<OffloadRequiredException>(() => txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes])));
+        Assert.Throws<OffloadRequiredException>(() =>
+            txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes])));
         Assert.Equal(11, source.RowsRead);
     }
 
@@ -40,17 +41,20 @@ public sealed class TransactionTests : IDisposable
     {
         var txn = new Transaction(Keys) { StepBudget = 100 };
         txn.Begin(nowMs: 10_000);
-        var (value, collection) = (new byte[1 << 20], ElementRow.GetRange(new byte[ElementRow.IdBytes]));
+        var value = new byte[1 << 20];
+        var collection = ElementRow.GetRange(new byte[ElementRow.IdBytes]);
         txn.Put("k"u8.ToArray(), value);
         Assert.Throws<OffloadRequiredException>(() => txn.Read("k"u8));
 
         txn.Begin(nowMs: 10_000);
         for (var i = 0; i < 10_000; i++)
         {
-            txn.PutRow((byte[])[.. collection.Start.Span, .. BitConverter.GetBytes(i)], value.AsMemory(0, 1), DataType.String);
+            txn.PutRow(
+                (byte[])[.. collection.Start.Span, .. BitConverter.GetBytes(i)], value.AsMemory(0, 1), DataType.String);
         }
 
-        Assert.Throws<OffloadRequiredException>(() => txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes], [0xFE])));
+        Assert.Throws<OffloadRequiredException>(() =>
+            txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes], [0xFE])));
     }
 
     [Fact]

@@ -35,7 +35,8 @@ internal static class OtlpDecoder
         from resource in LogsRequest.Parser.ParseFrom(body).ResourceLogs
         from scope in resource.ScopeLogs
         from log in scope.LogRecords
-        select new ReceivedLog(ServiceName(resource.Resource), scope.Scope?.Name ?? "", log.Body?.StringValue ?? "", Hex(log.TraceId));
+        select new ReceivedLog(
+            ServiceName(resource.Resource), scope.Scope?.Name ?? "", log.Body?.StringValue ?? "", Hex(log.TraceId));
 
     private static string ServiceName(Resource? resource) =>
         resource?.Attributes.FirstOrDefault(attribute => attribute.Key == "service.name")?.Value.StringValue ?? "";
@@ -51,5 +52,6 @@ internal static class OtlpDecoder
 
     private static string Hex(ByteString bytes) => Convert.ToHexStringLower(bytes.Span);
 
-    private static DateTimeOffset Time(ulong unixNanoseconds) => DateTimeOffset.UnixEpoch.AddTicks((long)(unixNanoseconds / 100));
+    private static DateTimeOffset Time(ulong unixNanoseconds) =>
+        DateTimeOffset.UnixEpoch.AddTicks((long)(unixNanoseconds / 100));
 }

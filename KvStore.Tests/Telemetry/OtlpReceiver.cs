@@ -8,7 +8,9 @@ using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Telemetry;
 
-/// <summary>Receives OTLP over gRPC in the test's own process, on a free port. Keeps everything until it is disposed.</summary>
+/// <summary>
+/// Receives OTLP over gRPC in the test's own process, on a free port. Keeps everything until it is disposed.
+/// </summary>
 public sealed class OtlpReceiver : IAsyncDisposable
 {
     private readonly WebApplication _app;
@@ -50,16 +52,23 @@ public sealed class OtlpReceiver : IAsyncDisposable
         return receiver;
     }
 
-    /// <summary>Waits for a trace whose spans so far, sorted by their start, satisfy <paramref name="predicate"/>.</summary>
+    /// <summary>
+    /// Waits for a trace whose spans so far, sorted by their start, satisfy <paramref name="predicate"/>.
+    /// </summary>
     /// <returns>Those spans.</returns>
-    /// <exception cref="TimeoutException">There was none within <paramref name="deadline"/>; the message lists what there was.</exception>
-    public async Task<IReadOnlyList<ReceivedSpan>> WaitForTraceAsync(Func<IReadOnlyList<ReceivedSpan>, bool> predicate, TimeSpan deadline)
+    /// <exception cref="TimeoutException">
+    /// There was none within <paramref name="deadline"/>; the message lists what there was.
+    /// </exception>
+    public async Task<IReadOnlyList<ReceivedSpan>> WaitForTraceAsync(
+        Func<IReadOnlyList<ReceivedSpan>, bool> predicate, TimeSpan deadline)
     {
         IReadOnlyList<ReceivedSpan>? found = null;
         await WaitForAsync(
             () =>
             {
-                found = Spans.GroupBy(s => s.TraceId).Select(g => g.OrderBy(s => s.Start).ToList()).FirstOrDefault(predicate);
+                found = Spans.GroupBy(s => s.TraceId)
+                    .Select(g => g.OrderBy(s => s.Start).ToList())
+                    .FirstOrDefault(predicate);
                 return found is not null;
             },
             deadline);
@@ -67,7 +76,9 @@ public sealed class OtlpReceiver : IAsyncDisposable
     }
 
     /// <summary>Waits until <paramref name="condition"/>, looked at after every arrival, holds.</summary>
-    /// <exception cref="TimeoutException">It did not within <paramref name="deadline"/>; the message lists what there was.</exception>
+    /// <exception cref="TimeoutException">
+    /// It did not within <paramref name="deadline"/>; the message lists what there was.
+    /// </exception>
     public async Task WaitForAsync(Func<bool> condition, TimeSpan deadline)
     {
         using var timeout = new CancellationTokenSource(deadline);
@@ -90,8 +101,10 @@ public sealed class OtlpReceiver : IAsyncDisposable
             }
             catch (OperationCanceledException)
             {
-                var spans = Spans.Select(s => $"{s.TraceId} {s.SpanId} under {s.ParentSpanId ?? "nothing"}: {s.ServiceName} {s.Name}");
-                throw new TimeoutException($"Not received within {deadline.TotalSeconds} s. There was:\n{string.Join('\n', spans)}");
+                var spans = Spans.Select(s =>
+                    $"{s.TraceId} {s.SpanId} under {s.ParentSpanId ?? "nothing"}: {s.ServiceName} {s.Name}");
+                throw new TimeoutException(
+                    $"Not received within {deadline.TotalSeconds} s. There was:\n{string.Join('\n', spans)}");
             }
         }
     }
@@ -121,7 +134,8 @@ public sealed class OtlpReceiver : IAsyncDisposable
         lock (_lock)
         {
             add(body);
-            (arrival, _arrival) = (_arrival, NewArrival());
+            arrival = _arrival;
+            _arrival = NewArrival();
         }
 
         arrival.SetResult();

@@ -15,7 +15,10 @@ public sealed class AcceptTests
 
         await ClientConnections.AcceptAsync(
             new Listener(clients),
-            client => served.Add(client.ConnectionId != "broken" ? client.ConnectionId : throw new InvalidOperationException("It is gone.")),
+            client => served.Add(
+                client.ConnectionId != "broken"
+                    ? client.ConnectionId
+                    : throw new InvalidOperationException("It is gone.")),
             NullLogger.Instance,
             CancellationToken.None);
 

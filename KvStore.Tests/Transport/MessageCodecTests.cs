@@ -9,7 +9,13 @@ public sealed class MessageCodecTests
 {
     private static readonly Message[] Messages =
     [
-        new AppendEntries(7, 0, null, null, [3, 0, 5]) { Round = 2, HasMajority = true, ClusterTimeMs = 1_760_000_000_000, VisibleIndexes = [4, 6] },
+        new AppendEntries(7, 0, null, null, [3, 0, 5])
+        {
+            Round = 2,
+            HasMajority = true,
+            ClusterTimeMs = 1_760_000_000_000,
+            VisibleIndexes = [4, 6]
+        },
         new AppendEntries(7, 0, [new TermStart(3, 7)], null, null) { Round = 9, ClusterTimeMs = 5 },
         new AppendResponse(8, 5, [7, 8])
         {

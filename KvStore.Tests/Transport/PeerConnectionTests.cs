@@ -9,7 +9,8 @@ public sealed class PeerConnectionTests
     {
         var stream = new SlowStream();
         PeerConnection connection = null!;
-        connection = new PeerConnection(new StreamPipe(stream), (_, _) => { }, () => connection.Flush(), TimeProvider.System);
+        connection =
+            new PeerConnection(new StreamPipe(stream), (_, _) => { }, () => connection.Flush(), TimeProvider.System);
 
         connection.Publish([1]);
         connection.Flush();
@@ -18,7 +19,8 @@ public sealed class PeerConnectionTests
         Assert.Equal([[1]], stream.Writes);
 
         stream.Finish();
-        await Eventually.IsTrueAsync("the second has left", async () => await Task.FromResult(stream.Writes.Count == 2));
+        await Eventually.IsTrueAsync(
+            "the second has left", async () => await Task.FromResult(stream.Writes.Count == 2));
         Assert.Equal([2], stream.Writes[1]);
     }
 
@@ -29,7 +31,8 @@ public sealed class PeerConnectionTests
 
         public List<byte[]> Writes { get; } = [];
 
-        public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+        public override async ValueTask WriteAsync(
+            ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
         {
             Writes.Add(buffer.ToArray());
             await _write.Task;

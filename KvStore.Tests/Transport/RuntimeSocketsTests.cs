@@ -9,7 +9,8 @@ public sealed class RuntimeSocketsTests
     [Fact]
     public async Task A_cluster_works_the_same_with_them()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["SOCKETS"] = "runtime" } });
+        await using var cluster =
+            await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["SOCKETS"] = "runtime" } });
         (await cluster.Client.PostAsync("/keys", new { key = "a", value = "1" })).AssertJson(HttpStatusCode.OK);
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         Assert.Equal(":2", await client.ExecuteAsync("INCR a"));

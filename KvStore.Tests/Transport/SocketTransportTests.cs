@@ -17,7 +17,8 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 
     public async Task InitializeAsync()
     {
-        await using var listener = await new SocketTransport(_threads, UnreadBytesMax, this).BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
+        await using var listener =
+            await new SocketTransport(_threads, UnreadBytesMax, this).BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
         var accepted = listener.AcceptAsync();
         await _client.ConnectAsync(listener.EndPoint);
         _connection = (await accepted)!;
@@ -121,7 +122,8 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         _client.Close(timeout: 0); // A reset.
 
         await Assert.ThrowsAsync<ConnectionResetException>(async () => await read);
-        await Eventually.IsTrueAsync("the connection is closed", async () => await Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
+        await Eventually.IsTrueAsync("the connection is closed", async () =>
+            await Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
     }
 
     private async Task EchoAsync(Random random)

@@ -4,7 +4,8 @@ using KvStore.Web.Cluster;
 namespace KvStore.Tests.Web;
 
 /// <summary>
-/// A failover is told from the nodes' answers, and from nothing else. <see cref="LiveClusterTests"/> has one of real nodes.
+/// A failover is told from the nodes' answers, and from nothing else. <see cref="LiveClusterTests"/> has one of real
+/// nodes.
 /// </summary>
 public sealed class FailoverTimelineTests
 {
@@ -57,7 +58,8 @@ public sealed class FailoverTimelineTests
         Look(Hears(null, 2, 8), Leads(2, 8), Hears("b", 2, 8));
         Look(Hears("b", 2, 8), Leads(2, 8), Hears("b", 2, 8));
 
-        Assert.Equal(["b leads, in term 2", "Two nodes believe that they lead: a and b", "a is back, and follows b"], Titles);
+        Assert.Equal(
+            ["b leads, in term 2", "Two nodes believe that they lead: a and b", "a is back, and follows b"], Titles);
         Assert.DoesNotContain("write", _story.Steps[1].Text, StringComparison.Ordinal);
     }
 
@@ -82,10 +84,12 @@ public sealed class FailoverTimelineTests
         Assert.Contains("does not answer this page either", _story.Steps[0].Text, StringComparison.Ordinal);
     }
 
-    private static ReplicationInfo Hears(string? leader, long term, long lastIndex) => StubNodes.Says("follower", leader, term, lastIndex);
+    private static ReplicationInfo Hears(string? leader, long term, long lastIndex) =>
+        StubNodes.Says("follower", leader, term, lastIndex);
 
     // Terms 1 and 3 are those of a, the preferred leader.
-    private static ReplicationInfo Leads(long term, long lastIndex) => StubNodes.Says("leader", term == 2 ? "b" : "a", term, lastIndex);
+    private static ReplicationInfo Leads(long term, long lastIndex) =>
+        StubNodes.Says("leader", term == 2 ? "b" : "a", term, lastIndex);
 
     /// <param name="nodes">What a, b and c say, a second after the look before; null for no answer.</param>
     private void Look(params ReplicationInfo?[] nodes) => _story.Look(

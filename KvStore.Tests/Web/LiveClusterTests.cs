@@ -33,7 +33,8 @@ public sealed class LiveClusterTests : IAsyncLifetime
     {
         await Client.WriteAsync(Leader, "a", "1", NodeClient.TraceParent(isSampled: false), default);
 
-        var last = (await _web.ShowsAsync("the write", view => view.Leader?.Writes?.Last is not null)).Leader!.Writes!.Last!;
+        var last = (await _web.ShowsAsync(
+            "the write", view => view.Leader?.Writes?.Last is not null)).Leader!.Writes!.Last!;
         var story = await Client.GetAsync<WriteStatusInfo>(Leader, $"/writes/{last.Version}", default);
         Assert.Equal(("a", 3), (story.Key, story.WriteQuorum));
         Assert.InRange(last.ConfirmedBy.Count, 3, 5);
@@ -47,9 +48,11 @@ public sealed class LiveClusterTests : IAsyncLifetime
         monitor.Changed += static () => { }; // While somebody looks it asks often.
         await monitor.CutOffAsync(_web.View.Nodes[0], seconds: 20, default);
 
-        var view = await _web.ShowsAsync("another leader, and the first, which answers and believes that it leads", view =>
-            view.Leader is { Name: not "leader" } leader && view.FollowersOf(leader).Count() == 4
-            && view.Nodes[0] is { Error: null, Leads: true });
+        var view = await _web.ShowsAsync(
+            "another leader, and the first, which answers and believes that it leads",
+            view =>
+                view.Leader is { Name: not "leader" } leader && view.FollowersOf(leader).Count() == 4
+                && view.Nodes[0] is { Error: null, Leads: true });
         Assert.Empty(view.FollowersOf(view.Nodes[0]));
         var trial = new WriteReadProbe(Client, view, "k", "v");
         await trial.RunAsync(() => { }, default);
@@ -57,7 +60,8 @@ public sealed class LiveClusterTests : IAsyncLifetime
 
         await _web.ShowsAsync("the return", view => view.Leader?.Name == "leader" && !monitor.Story.IsGoingOn);
         var steps = monitor.Story.Steps.Select(step => step.Id.Split(' ')[0]);
-        Assert.Equal(["cut", "lead", "two", "writes", "back"], steps.Except(["loss", "vote"])); // Those last for a moment.
+        // Those last for a moment.
+        Assert.Equal(["cut", "lead", "two", "writes", "back"], steps.Except(["loss", "vote"]));
     }
 
     [Fact]
@@ -67,7 +71,8 @@ public sealed class LiveClusterTests : IAsyncLifetime
 
         // It hands over before it goes.
         var view = await _web.ShowsAsync("another leader, and one node that is gone", view =>
-            view.Leader is { Writes: not null, Name: not "leader" } && view.Nodes[0].Error == "Nobody listens at its address."
+            view.Leader is { Writes: not null, Name: not "leader" }
+            && view.Nodes[0].Error == "Nobody listens at its address."
             && view.Nodes.Skip(1).All(node => node.Error is null));
         Assert.Equal(_cluster.FollowerUrls[0], view.UrlOf(view.Nodes[1]));
     }
@@ -81,16 +86,19 @@ public sealed class LiveClusterTests : IAsyncLifetime
         await trial.RunAsync(() => { }, default);
         Assert.True(trial.IsStale(trial.Read(trial.Nodes[1], ReadKind.Local)), "It cannot have the write.");
         Assert.Equal("new", trial.Read(trial.Nodes[0], ReadKind.Local)!.Value!.Value);
-        Assert.NotNull(trial.Read(trial.Nodes[1], ReadKind.Session)!.Error); // It must not show a session less than that has seen.
+        // It must not show a session less than that has seen.
+        Assert.NotNull(trial.Read(trial.Nodes[1], ReadKind.Session)!.Error);
         var latest = trial.Read(trial.Nodes[1], ReadKind.Latest)!;
         Assert.Equal(("new", "leader"), (latest.Value?.Value, latest.SentTo));
 
         await PauseAsync("resume");
-        await _web.ShowsAsync("the follower equal", view => view.StatusOf(view.Nodes[1]) is { Paused: false, LagEntries: 0 });
+        await _web.ShowsAsync(
+            "the follower equal", view => view.StatusOf(view.Nodes[1]) is { Paused: false, LagEntries: 0 });
         await trial.RunAsync(() => { }, default);
         Assert.All(trial.Nodes, node => Assert.Equal("new", trial.Read(node, ReadKind.Local)?.Value?.Value));
 
-        Task PauseAsync(string action) => Client.AdministerAsync(Leader, $"/admin/replication/follower1/{action}", null, default);
+        Task PauseAsync(string action) =>
+            Client.AdministerAsync(Leader, $"/admin/replication/follower1/{action}", null, default);
     }
 
     [Theory]
@@ -110,7 +118,8 @@ public sealed class LiveClusterTests : IAsyncLifetime
     {
         await Client.AdministerAsync(Leader, "/config/quorum", new { quorum = 4 }, default);
         await Client.AdministerAsync(Leader, "/config/lag", new { MinDelayMs = 5, MaxDelayMs = 20 }, default);
-        await _web.ShowsAsync("the settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 5, MaxDelayMs: 20 });
+        await _web.ShowsAsync(
+            "the settings", view => view.Leader?.Writes is { WriteQuorum: 4, MinDelayMs: 5, MaxDelayMs: 20 });
 
         var refusal = await Assert.ThrowsAsync<NodeException>(
             () => Client.AdministerAsync(Leader, "/config/quorum", new { quorum = 6 }, default));
@@ -122,5 +131,9 @@ public sealed class LiveClusterTests : IAsyncLifetime
     }
 
     private async Task<WriteReadProbe> TrialAsync(string key, string? value) =>
-        new(Client, await _web.ShowsAsync("all", view => view.Leader is not null && view.Nodes.All(node => node.Error is null)), key, value);
+        new(
+            Client,
+            await _web.ShowsAsync("all", view => view.Leader is not null && view.Nodes.All(node => node.Error is null)),
+            key,
+            value);
 }

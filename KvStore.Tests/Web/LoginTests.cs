@@ -8,7 +8,8 @@ namespace KvStore.Tests.Web;
 /// <summary>Without the token nothing is shown and nothing can be done; and what the variables say of it.</summary>
 public sealed class LoginTests : IAsyncLifetime
 {
-    private static readonly Dictionary<string, string?> Least = new() { ["NODES"] = "leader=http://leader, follower1=http://follower1" };
+    private static readonly Dictionary<string, string?> Least =
+        new() { ["NODES"] = "leader=http://leader, follower1=http://follower1" };
 
     private RunningWeb _web = null!;
     private HttpClient _client = null!;
@@ -42,7 +43,9 @@ public sealed class LoginTests : IAsyncLifetime
         Assert.False(answer.Headers.Contains("Set-Cookie"));
         var page = await answer.Content.ReadAsStringAsync();
         Assert.Contains("Open the login link", page, StringComparison.Ordinal);
-        Assert.Equal(path.Contains("t=", StringComparison.Ordinal), page.Contains("This is not the token", StringComparison.Ordinal));
+        Assert.Equal(
+            path.Contains("t=", StringComparison.Ordinal),
+            page.Contains("This is not the token", StringComparison.Ordinal));
     }
 
     [Fact]
@@ -57,7 +60,8 @@ public sealed class LoginTests : IAsyncLifetime
 
         using var page = await SendAsync("GET", "/", cookie.Split(';')[0]);
         Assert.Equal(HttpStatusCode.OK, page.StatusCode);
-        Assert.Contains(page.Headers.GetValues("Content-Security-Policy"), policy => policy.Contains("default-src 'self'"));
+        Assert.Contains(
+            page.Headers.GetValues("Content-Security-Policy"), policy => policy.Contains("default-src 'self'"));
     }
 
     [Theory]
@@ -77,7 +81,9 @@ public sealed class LoginTests : IAsyncLifetime
     {
         var options = Read(Least);
 
-        Assert.Equal(["leader=http://leader/", "follower1=http://follower1/"], options.Nodes.Select(node => $"{node.Name}={node.Address}"));
+        Assert.Equal(
+            ["leader=http://leader/", "follower1=http://follower1/"],
+            options.Nodes.Select(node => $"{node.Name}={node.Address}"));
         Assert.Equal((false, null), (options.IsTokenGiven, options.AspireDashboard));
         Assert.NotEqual(options.Token, Read(Least).Token);
     }
@@ -93,7 +99,8 @@ public sealed class LoginTests : IAsyncLifetime
     {
         var failure = Assert.Throws<OptionsValidationException>(() => Read(new(Least) { [name] = value }));
 
-        Assert.StartsWith($"{name} is '{value}', allowed is ", Assert.Single(failure.Failures), StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"{name} is '{value}', allowed is ", Assert.Single(failure.Failures), StringComparison.Ordinal);
     }
 
     private static WebOptions Read(Dictionary<string, string?> variables) =>

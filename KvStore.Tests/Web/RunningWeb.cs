@@ -27,7 +27,8 @@ internal sealed class RunningWeb : IAsyncDisposable
     /// <summary>Starts it for a cluster; without one, nobody listens at the nodes' addresses.</summary>
     public static async Task<RunningWeb> StartAsync(TestCluster? cluster = null, string? secret = null)
     {
-        var nodes = cluster?.Nodes.Select(node => $"{node.Id}={node.Url}") ?? ["leader=http://127.0.0.1:1", "follower1=http://127.0.0.1:2"];
+        var nodes = cluster?.Nodes.Select(node => $"{node.Id}={node.Url}")
+            ?? ["leader=http://127.0.0.1:1", "follower1=http://127.0.0.1:2"];
         var app = WebApp.Build([
             $"--urls=http://127.0.0.1:{FreePort.Next()}", $"--WEB_TOKEN={Token}", "--Logging:LogLevel:Default=None",
             "--ASPIRE_DASHBOARD_URL=http://aspire.example", $"--CLUSTER_SECRET={secret ?? cluster?.Secret}",
@@ -42,7 +43,8 @@ internal sealed class RunningWeb : IAsyncDisposable
 
     /// <summary>Waits until the page shows something.</summary>
     public Task<ClusterView> ShowsAsync(string what, Func<ClusterView, bool> isShown) =>
-        Eventually.WaitForAsync(() => Task.FromResult(View), isShown, view => $"{view} {string.Join(' ', view.Nodes)}", what);
+        Eventually.WaitForAsync(
+            () => Task.FromResult(View), isShown, view => $"{view} {string.Join(' ', view.Nodes)}", what);
 
     public ValueTask DisposeAsync() => _app.DisposeAsync();
 }

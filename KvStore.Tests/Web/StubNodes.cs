@@ -10,11 +10,14 @@ namespace KvStore.Tests.Web;
 /// <summary>Nodes that answer what a test says, for what real ones do only when they are broken.</summary>
 internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
 {
-    private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
 
     private readonly Func<string, string, object?> _answer;
 
-    /// <param name="answer">Gets a node's name, and method and path. What it gives is answered with 200; for null nobody answers.</param>
+    /// <param name="answer">
+    /// Gets a node's name, and method and path. What it gives is answered with 200; for null nobody answers.
+    /// </param>
     public StubNodes(Func<string, string, object?> answer)
     {
         _answer = answer;
@@ -32,16 +35,32 @@ internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
 
     /// <summary>What a node answers to <c>GET /replication</c>, as far as tests look at it.</summary>
     public static ReplicationInfo Says(string role, string? leader, long term, long lastIndex) => new(
-        role, "", leader, LeaderSince: null, term, ClusterId: null, StoreId: "", lastIndex, CommitIndex: 0, AppliedIndex: 0, FirstIndex: 1,
-        WriteQuorum: 1, PreferredLeader: "a", Problem: null, Followers: null, Nodes: null);
+        role,
+        "",
+        leader,
+        LeaderSince: null,
+        term,
+        ClusterId: null,
+        StoreId: "",
+        lastIndex,
+        CommitIndex: 0,
+        AppliedIndex: 0,
+        FirstIndex: 1,
+        WriteQuorum: 1,
+        PreferredLeader: "a",
+        Problem: null,
+        Followers: null,
+        Nodes: null);
 
     public HttpClient CreateClient(string name) => new(this, disposeHandler: false);
 
-    protected override Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+    protected override Task<HttpResponseMessage> SendAsync(
+        HttpRequestMessage request, CancellationToken cancellationToken)
     {
         var call = $"{request.Method} {request.RequestUri!.PathAndQuery}";
         TraceParents[call] = request.Headers.GetValues("traceparent").Single();
-        var body = _answer(request.RequestUri.Host, call) ?? throw new HttpRequestException(HttpRequestError.ConnectionError);
+        var body = _answer(request.RequestUri.Host, call)
+            ?? throw new HttpRequestException(HttpRequestError.ConnectionError);
         var content = JsonContent.Create(body, body.GetType(), options: Json);
         return Task.FromResult(new HttpResponseMessage(HttpStatusCode.OK) { Content = content });
     }

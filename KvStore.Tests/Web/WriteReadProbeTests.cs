@@ -2,13 +2,16 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>The trial with nodes that answer what a test says; <see cref="LiveClusterTests"/> has it with real ones.</summary>
+/// <summary>
+/// The trial with nodes that answer what a test says; <see cref="LiveClusterTests"/> has it with real ones.
+/// </summary>
 public sealed class WriteReadProbeTests
 {
     [Fact]
     public async Task Its_write_is_always_traced_and_its_reads_never()
     {
-        using var nodes = new StubNodes((_, call) => call == "POST /keys" ? new { version = 1 } : new KeyInfo("k", "v", 1));
+        using var nodes =
+            new StubNodes((_, call) => call == "POST /keys" ? new { version = 1 } : new KeyInfo("k", "v", 1));
 
         var trial = await RunAsync(nodes);
 

@@ -9,12 +9,14 @@ public sealed class WriteTimelineTests
     [Fact]
     public void The_quorum_is_at_the_confirmation_that_completed_it()
     {
-        var write = Write(("a", 0.9, 0.02, null), ("b", 0.4, 0.01, 0.41), ("c", 0.1, 0.02, 0.12), ("d", 0.5, 0.02, 0.52));
+        var write =
+            Write(("a", 0.9, 0.02, null), ("b", 0.4, 0.01, 0.41), ("c", 0.1, 0.02, 0.12), ("d", 0.5, 0.02, 0.52));
         var timeline = new WriteTimeline(write);
 
         Assert.Equal("b", timeline.Last!.Follower);
         Assert.Equal([0, 2, 1, 3], write.Followers!.Select(timeline.PlaceOf));
-        Assert.NotEqual("100%", timeline.Axis.At(0.92)); // The longest lag has its place too, behind the follower's disk.
+        // The longest lag has its place too, behind the follower's disk.
+        Assert.NotEqual("100%", timeline.Axis.At(0.92));
         Assert.StartsWith("2 of 4 followers had confirmed it after 410 ms. The last of these was b:", timeline.Summary);
     }
 
@@ -24,7 +26,8 @@ public sealed class WriteTimelineTests
         var timeline = new WriteTimeline(Write(("a", 0, 0.01, 0.01), ("b", 0, null, null)));
 
         Assert.Null(timeline.Last);
-        Assert.StartsWith("1 of 2 followers have confirmed it; success takes 2.", timeline.Summary, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "1 of 2 followers have confirmed it; success takes 2.", timeline.Summary, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -42,6 +45,14 @@ public sealed class WriteTimelineTests
         Assert.DoesNotContain("100%", axis.Marks.Append(longest).Select(mark => axis.At(mark)));
     }
 
-    private static WriteStatusInfo Write(params (string Name, double Lag, double? Stored, double? Confirmed)[] followers) => new(
-        7, 1, "k", 0, 2, true, 0.01, [.. followers.Select(one => new WriteFollowerInfo(one.Name, one.Lag, one.Stored, one.Confirmed))]);
+    private static WriteStatusInfo Write(
+        params (string Name, double Lag, double? Stored, double? Confirmed)[] followers) => new(
+        7,
+        1,
+        "k",
+        0,
+        2,
+        true,
+        0.01,
+        [.. followers.Select(one => new WriteFollowerInfo(one.Name, one.Lag, one.Stored, one.Confirmed))]);
 }

@@ -6,7 +6,9 @@ namespace KvStore.Web.Cluster;
 /// <summary>Numbers as the page writes them.</summary>
 internal static class DisplayFormat
 {
-    /// <summary>A duration in the unit that suits it: <c>0.3 ms</c>, <c>41 ms</c>, <c>1.24 s</c>, <c>3 min 5 s</c>.</summary>
+    /// <summary>
+    /// A duration in the unit that suits it: <c>0.3 ms</c>, <c>41 ms</c>, <c>1.24 s</c>, <c>3 min 5 s</c>.
+    /// </summary>
     public static string Duration(double seconds) => seconds switch
     {
         0 => "0 ms",
@@ -28,7 +30,11 @@ internal static class DisplayFormat
     /// <summary>A number as CSS and SVG want it.</summary>
     public static string Css(double number) => $"{number:0.##}";
 
-    /// <summary>A text in which names of nodes stand between backticks, since one of them may be called <c>leader</c>.</summary>
+    /// <summary>
+    /// A text in which names of nodes stand between backticks, since one of them may be called <c>leader</c>.
+    /// </summary>
     public static MarkupString Marked(string text) => new(string.Concat(
-        text.Split('`').Select(HtmlEncoder.Default.Encode).Select((part, i) => i % 2 == 0 ? part : $"<code>{part}</code>")));
+        text.Split('`')
+            .Select(HtmlEncoder.Default.Encode)
+            .Select((part, i) => i % 2 == 0 ? part : $"<code>{part}</code>")));
 }

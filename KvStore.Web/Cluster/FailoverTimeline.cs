@@ -24,7 +24,9 @@ public sealed class FailoverTimeline
     /// <summary>The steps of the newest failover, the first one first.</summary>
     public IReadOnlyList<FailoverEvent> Steps { get; private set; } = [];
 
-    /// <summary>Whether it has not come to its end: the preferred leader leads, and everybody who answers hears it.</summary>
+    /// <summary>
+    /// Whether it has not come to its end: the preferred leader leads, and everybody who answers hears it.
+    /// </summary>
     public bool IsGoingOn { get; private set; }
 
     /// <summary>This page has cut a node off.</summary>
@@ -69,8 +71,11 @@ public sealed class FailoverTimeline
     private void TellLoss(ClusterView view, NodeView lost)
     {
         var term = lost.Says!.Term;
-        var missing = view.Nodes.Where(node => node.Name != lost.Name && node.Says is { Leader: null }).Select(node => $"`{node.Name}`");
-        if (missing.Any() && !view.FollowersOf(lost).Any() && view.Nodes.All(node => node.Says is null || node.Says.Term <= term))
+        var missing = view.Nodes.Where(node => node.Name != lost.Name && node.Says is { Leader: null })
+            .Select(node => $"`{node.Name}`");
+        if (missing.Any()
+            && !view.FollowersOf(lost).Any()
+            && view.Nodes.All(node => node.Says is null || node.Says.Term <= term))
         {
             var isAlive = view.Nodes[lost.Index].Says is not null;
             Tell($"loss {term}", lost, $"The followers miss `{lost.Name}`",
@@ -79,9 +84,13 @@ public sealed class FailoverTimeline
                 + "A follower waits for 1.5 to 2.5 s, since the leader may come back; then it asks the others whether they miss it too.");
         }
 
-        if (view.Nodes.FirstOrDefault(node => node.Says is { Role: "candidate" } says && says.Term > term) is { } candidate)
+        if (view.Nodes.FirstOrDefault(node =>
+            node.Says is { Role: "candidate" } says && says.Term > term) is { } candidate)
         {
-            Tell($"vote {candidate.Says!.Term}", candidate, $"`{candidate.Name}` stands for election in term {candidate.Says.Term}",
+            Tell(
+                $"vote {candidate.Says!.Term}",
+                candidate,
+                $"`{candidate.Name}` stands for election in term {candidate.Says.Term}",
                 "It needs the votes of more than half of all nodes. "
                 + "Each has one vote a term, and gives it to nobody whose log is older than its own.");
         }
@@ -100,25 +109,33 @@ public sealed class FailoverTimeline
         var isHandedOver = !wasMissed && leader.Name == says.PreferredLeader && leader.Name != old.Name;
         Tell($"lead {says.Term}", leader, $"`{leader.Name}` leads{(isHandedOver ? " again" : "")}, in term {says.Term}",
             wasMissed ? "More than half of all nodes voted for it, so every committed write is in its log."
-            : isHandedOver ? $"It is the preferred leader and has caught up, so `{old.Name}` handed over to it, without any time-out."
+            : isHandedOver
+                ? $"It is the preferred leader and has caught up, so `{old.Name}` handed over to it, without any time-out."
             : $"Before it, `{old.Name}` led term {old.Says!.Term}.");
 
         if (!isHandedOver && leader.Name != old.Name)
         {
-            // While it heard no leader its log could not grow: so far the two logs are the same, and there its own term begins.
+            // While it heard no leader its log could not grow: so far the two logs are the same, and there its own term
+            // begins.
             var before = _seen!.Nodes[leader.Index].Says;
-            (_former, _commonIndex, _lost) = (old, before is { Leader: null } ? before.LastIndex : null, null);
+            _former = old;
+            _commonIndex = before is { Leader: null } ? before.LastIndex : null;
+            _lost = null;
         }
     }
 
     private void TellTwoLeaders(ClusterView view, NodeView leader)
     {
-        if (_former is { } former && view.Nodes[former.Index] is { Leads: true, Says: { } says } && says.Term == former.Says!.Term)
+        if (_former is { } former
+            && view.Nodes[former.Index] is { Leads: true, Says: { } says }
+            && says.Term == former.Says!.Term)
         {
             _lost = says.LastIndex - _commonIndex;
             Tell($"two {says.Term}", former, $"Two nodes believe that they lead: `{former.Name}` and `{leader.Name}`",
                 $"Only `{leader.Name}` can commit, since that takes copies on half of all nodes, and `{former.Name}` reaches no other."
-                + (_lost is { } lost ? $" It has taken {DisplayFormat.Count(lost, "write", "writes")} that `{leader.Name}` does not have." : ""));
+                + (_lost is { } lost
+                    ? $" It has taken {DisplayFormat.Count(lost, "write", "writes")} that `{leader.Name}` does not have."
+                    : ""));
         }
     }
 
@@ -128,14 +145,20 @@ public sealed class FailoverTimeline
         var isNew = Steps.Any(step => step.Id == $"lead {leader.Says.Term}") && !Steps.Any(step => step.Id == id);
         if (isNew && view.Leader?.Writes?.Last is { } last && last.Version > leader.Says.LastIndex)
         {
-            Tell(id, leader, "Writes go on", $"`{leader.Name}` has answered a write with success, version {last.Version}, "
-                + $"once {last.ConfirmedBy.Count} followers had confirmed it.");
+            Tell(
+                id,
+                leader,
+                "Writes go on",
+                $"`{leader.Name}` has answered a write with success, version {last.Version}, "
+                    + $"once {last.ConfirmedBy.Count} followers had confirmed it.");
         }
     }
 
     private void TellReturn(ClusterView view, NodeView leader)
     {
-        if (_former is not { } former || view.Nodes[former.Index].Says is not { Leader: not null } says || says.Term <= former.Says!.Term)
+        if (_former is not { } former
+            || view.Nodes[former.Index].Says is not { Leader: not null } says
+            || says.Term <= former.Says!.Term)
         {
             return;
         }
@@ -160,7 +183,10 @@ public sealed class FailoverTimeline
     {
         if (!IsGoingOn)
         {
-            (Steps, _beganAt, IsGoingOn, _former) = ([], _now, true, null);
+            Steps = [];
+            _beganAt = _now;
+            IsGoingOn = true;
+            _former = null;
         }
 
         var told = Steps.FirstOrDefault(step => step.Id == id);

@@ -5,15 +5,19 @@ using System.Text.Json;
 
 namespace KvStore.Web.Cluster;
 
-/// <summary>Talks to the nodes' HTTP interface. Every call has a time limit, since a node that hangs does not refuse.</summary>
+/// <summary>
+/// Talks to the nodes' HTTP interface. Every call has a time limit, since a node that hangs does not refuse.
+/// </summary>
 internal sealed class NodeClient(IHttpClientFactory clients)
 {
     /// <summary>The name of the HTTP client, which brings the cluster's secret.</summary>
     public const string HttpClientName = "nodes";
 
-    private static readonly JsonSerializerOptions Json = new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+    private static readonly JsonSerializerOptions Json =
+        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan WaitingLimit = TimeSpan.FromSeconds(60); // Longer than a write timeout that anybody would watch.
+    // Longer than a write timeout that anybody would watch.
+    private static readonly TimeSpan WaitingLimit = TimeSpan.FromSeconds(60);
 
     /// <summary>Asks a node.</summary>
     /// <exception cref="NodeException">No answer, or one that says no.</exception>
@@ -23,7 +27,12 @@ internal sealed class NodeClient(IHttpClientFactory clients)
     /// <summary>A digest of all that a node holds, which it has to read for that.</summary>
     /// <inheritdoc cref="GetAsync"/>
     public Task<DigestInfo> DigestAsync(Uri node, CancellationToken cancellationToken) => SendAsync<DigestInfo>(
-        HttpMethod.Get, new(node, "/replication/digest"), null, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
+        HttpMethod.Get,
+        new(node, "/replication/digest"),
+        null,
+        WaitingLimit,
+        TraceParent(isSampled: false),
+        cancellationToken);
 
     /// <summary>What a node shows of a key; null when it shows nothing.</summary>
     /// <param name="query">Which read: empty for a local one, or <c>?after=TOKEN</c>, or <c>?latest=true</c>.</param>
@@ -33,8 +42,11 @@ internal sealed class NodeClient(IHttpClientFactory clients)
         var url = new Uri(node, $"/keys/{Uri.EscapeDataString(key)}{query}");
         try
         {
-            var read = await SendAsync<KeyInfo>(HttpMethod.Get, url, null, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
-            return read.Key == key ? read : throw new NodeException("This page cannot ask for a key that is only dots: a path loses them.");
+            var read = await SendAsync<KeyInfo>(
+                HttpMethod.Get, url, null, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
+            return read.Key == key
+                ? read
+                : throw new NodeException("This page cannot ask for a key that is only dots: a path loses them.");
         }
         catch (NodeException e) when (e.Status == HttpStatusCode.NotFound)
         {
@@ -44,22 +56,38 @@ internal sealed class NodeClient(IHttpClientFactory clients)
 
     /// <summary>Writes a key.</summary>
     /// <exception cref="NodeException">It had no success.</exception>
-    public Task<WriteResponse> WriteAsync(Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
-        SendAsync<WriteResponse>(HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
+    public Task<WriteResponse> WriteAsync(
+        Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
+        SendAsync<WriteResponse>(
+            HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
 
-    /// <summary>Changes a setting, or does something to a node, as the person who runs the cluster. A setting waits as a write does.</summary>
+    /// <summary>
+    /// Changes a setting, or does something to a node, as the person who runs the cluster. A setting waits as a write
+    /// does.
+    /// </summary>
     /// <exception cref="NodeException">The node does not answer, or says no.</exception>
     public Task AdministerAsync(Uri node, string path, object? body, CancellationToken cancellationToken) =>
-        SendAsync<JsonElement>(HttpMethod.Post, new(node, path), body, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
+        SendAsync<JsonElement>(
+            HttpMethod.Post, new(node, path), body, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
 
-    /// <summary>A W3C trace context of its own. What is polled must not fill the traces, and says so by not being sampled.</summary>
+    /// <summary>
+    /// A W3C trace context of its own. What is polled must not fill the traces, and says so by not being sampled.
+    /// </summary>
     public static string TraceParent(bool isSampled) =>
         $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-{(isSampled ? "01" : "00")}";
 
     private async Task<T> SendAsync<T>(
-        HttpMethod method, Uri url, object? body, TimeSpan limit, string traceParent, CancellationToken cancellationToken)
+        HttpMethod method,
+        Uri url,
+        object? body,
+        TimeSpan limit,
+        string traceParent,
+        CancellationToken cancellationToken)
     {
-        using var request = new HttpRequestMessage(method, url) { Content = body is null ? null : JsonContent.Create(body, options: Json) };
+        using var request = new HttpRequestMessage(method, url)
+        {
+            Content = body is null ? null : JsonContent.Create(body, options: Json)
+        };
         request.Headers.Add("traceparent", traceParent);
         using var time = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         time.CancelAfter(limit);
@@ -83,9 +111,10 @@ internal sealed class NodeClient(IHttpClientFactory clients)
         }
         catch (HttpRequestException e)
         {
-            throw new NodeException(e.HttpRequestError == HttpRequestError.ConnectionError ? "Nobody listens at its address."
-                : e.InnerException is AuthenticationException fault ? fault.Message
-                : e.Message);
+            throw new NodeException(
+                e.HttpRequestError == HttpRequestError.ConnectionError ? "Nobody listens at its address."
+                    : e.InnerException is AuthenticationException fault ? fault.Message
+                    : e.Message);
         }
         catch (SocketException)
         {

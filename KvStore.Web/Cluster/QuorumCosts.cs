@@ -8,7 +8,8 @@ namespace KvStore.Web.Cluster;
 public sealed record QuorumCost(int WriteQuorum, long Count, double Mean, double LagMean, double Theory);
 
 /// <summary>
-/// The measured latency of each write quorum beside the theory. Only writes with one range of lags can be held against it.
+/// The measured latency of each write quorum beside the theory. Only writes with one range of lags can be held against
+/// it.
 /// </summary>
 public sealed class QuorumCosts
 {
@@ -29,12 +30,14 @@ public sealed class QuorumCosts
         var of = (leader.Name, says.Term, now.MinDelayMs, now.MaxDelayMs);
         if (!of.Equals(_of))
         {
-            (_of, _before) = (of, now.Latency);
+            _of = of;
+            _before = now.Latency;
         }
 
         All = [.. Enumerable.Range(1, view.Nodes.Count - 1).Select(quorum =>
         {
-            var (after, before) = (Of(now.Latency, quorum), Of(_before, quorum));
+            var after = Of(now.Latency, quorum);
+            var before = Of(_before, quorum);
             var count = after.Count - before.Count;
 
             // The mean of the W-th smallest of n independent lags, each uniform between min and max.

@@ -3,7 +3,10 @@ using System.Net;
 
 namespace KvStore.Web.Cluster;
 
-/// <summary>The reads that a node offers: what it shows now, what a session has seen at least, and what is newest in the cluster.</summary>
+/// <summary>
+/// The reads that a node offers: what it shows now, what a session has seen at least, and what is newest in the
+/// cluster.
+/// </summary>
 internal enum ReadKind { Local, Session, Latest }
 
 /// <summary>What a read gave.</summary>
@@ -12,10 +15,13 @@ internal enum ReadKind { Local, Session, Latest }
 /// <param name="SentTo">The leader, when the node sent the reader there.</param>
 internal sealed record ProbeRead(KeyInfo? Value, TimeSpan Took, string? Error, string? SentTo);
 
-/// <summary>Writes a key at the leader, and the moment that the answer is there reads it from every node in each way.</summary>
+/// <summary>
+/// Writes a key at the leader, and the moment that the answer is there reads it from every node in each way.
+/// </summary>
 /// <param name="value">The value; null to read only.</param>
 /// <param name="token">The session's token from the write before; null when there is none.</param>
-internal sealed class WriteReadProbe(NodeClient client, ClusterView view, string key, string? value, string? token = null)
+internal sealed class WriteReadProbe(
+    NodeClient client, ClusterView view, string key, string? value, string? token = null)
 {
     private readonly ConcurrentDictionary<(NodeView Node, ReadKind Kind), ProbeRead> _reads = [];
 
@@ -67,7 +73,8 @@ internal sealed class WriteReadProbe(NodeClient client, ClusterView view, string
 
     private async Task WriteAsync(string value, CancellationToken cancellationToken)
     {
-        var (start, traceParent) = (Stopwatch.GetTimestamp(), NodeClient.TraceParent(isSampled: true));
+        var start = Stopwatch.GetTimestamp();
+        var traceParent = NodeClient.TraceParent(isSampled: true);
         TraceId = traceParent.Split('-')[1];
         try
         {
@@ -79,12 +86,14 @@ internal sealed class WriteReadProbe(NodeClient client, ClusterView view, string
             Error = e.Message;
         }
 
-        (Took, IsWriting) = (Stopwatch.GetElapsedTime(start), false);
+        Took = Stopwatch.GetElapsedTime(start);
+        IsWriting = false;
     }
 
     private async Task<ProbeRead> ReadAsync(NodeView node, ReadKind kind, CancellationToken cancellationToken)
     {
-        var (start, sentTo) = (Stopwatch.GetTimestamp(), (string?)null);
+        var start = Stopwatch.GetTimestamp();
+        var sentTo = (string?)null;
         var query = kind switch
         {
             ReadKind.Session when Token is not null => $"?after={Token}",

@@ -1,8 +1,8 @@
 namespace KvStore.Web.Cluster;
 
 /// <summary>
-/// How a write went, on one axis: when each follower had it on disk, how long its lag hid it then, and when the client had its
-/// answer.
+/// How a write went, on one axis: when each follower had it on disk, how long its lag hid it then, and when the client
+/// had its answer.
 /// </summary>
 public sealed class WriteTimeline
 {
@@ -11,10 +11,16 @@ public sealed class WriteTimeline
     /// <summary>Lays out a write that the leader tells of.</summary>
     public WriteTimeline(WriteStatusInfo write)
     {
-        var (followers, quorum) = (write.Followers!, write.WriteQuorum);
-        _confirmed = [.. followers.Where(part => part.ConfirmedAfterSeconds is not null).OrderBy(part => part.ConfirmedAfterSeconds)];
+        var followers = write.Followers!;
+        var quorum = write.WriteQuorum;
+        _confirmed =
+        [
+            .. followers.Where(part => part.ConfirmedAfterSeconds is not null)
+                .OrderBy(part => part.ConfirmedAfterSeconds)
+        ];
         Last = _confirmed.ElementAtOrDefault(quorum - 1);
-        Axis = new(followers.Max(part => part.ConfirmedAfterSeconds ?? part.LagSeconds + (part.StoredAfterSeconds ?? 0)));
+        Axis = new(
+            followers.Max(part => part.ConfirmedAfterSeconds ?? part.LagSeconds + (part.StoredAfterSeconds ?? 0)));
         Summary = Last is null
             ? $"{_confirmed.Count} of {followers.Count} followers have confirmed it; success takes {quorum}. It goes on to the others."
             : $"{quorum} of {followers.Count} followers had confirmed it after {DisplayFormat.Duration(Last.ConfirmedAfterSeconds!.Value)}. "

@@ -3,7 +3,10 @@ using Microsoft.AspNetCore.Components;
 
 namespace KvStore.Web.Components;
 
-/// <summary>A part of the page that does something with the nodes, and says what went wrong. Its work ends when the page is left.</summary>
+/// <summary>
+/// A part of the page that does something with the nodes, and says what went wrong. Its work ends when the page is
+/// left.
+/// </summary>
 public abstract class ClusterPanel : ComponentBase, IDisposable
 {
     private readonly CancellationTokenSource _left = new();
@@ -44,6 +47,8 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
         IsBusy = false;
     }
 
-    /// <summary>Shows the part anew; may be called from any thread. The renderer owns what goes wrong meanwhile.</summary>
+    /// <summary>
+    /// Shows the part anew; may be called from any thread. The renderer owns what goes wrong meanwhile.
+    /// </summary>
     protected void Refresh() => _ = InvokeAsync(StateHasChanged);
 }

@@ -14,13 +14,16 @@ internal sealed class AclLog(ReplicationLoop loop)
     private readonly LinkedList<Entry> _entries = []; // The newest first.
     private long _lastId = -1;
 
-    /// <param name="reason">What it lacked: <c>command</c>, <c>key</c>, <c>channel</c>, or <c>auth</c> for the password.</param>
+    /// <param name="reason">
+    /// What it lacked: <c>command</c>, <c>key</c>, <c>channel</c>, or <c>auth</c> for the password.
+    /// </param>
     /// <param name="context">Where the command stood: <c>toplevel</c>, <c>multi</c> or <c>lua</c>.</param>
     /// <param name="client">Who it was, as <c>CLIENT LIST</c> tells it.</param>
     public void Add(string reason, string context, string what, string user, string client)
     {
         var nowMs = loop.ClusterTimeMs;
-        (what, user) = (Command.Shorten(what), Command.Shorten(user)); // They may be as long as a whole request.
+        what = Command.Shorten(what);
+        user = Command.Shorten(user); // They may be as long as a whole request.
         lock (_gate)
         {
             var same = _entries.FirstOrDefault(entry => nowMs - entry.LastMs < SameForMs
@@ -58,10 +61,26 @@ internal sealed class AclLog(ReplicationLoop loop)
 
             var nowMs = loop.ClusterTimeMs;
             return _entries.Take(count).Select(entry => Reply.Map(
-                "count", entry.Count, "reason", entry.Reason, "context", entry.Context, "object", entry.What, "username", entry.User,
-                "age-seconds", Reply.Double(string.Create(CultureInfo.InvariantCulture, $"{(nowMs - entry.LastMs) / 1e3}")),
-                "client-info", entry.Client, "entry-id", entry.Id, "timestamp-created", entry.FirstMs,
-                "timestamp-last-updated", entry.LastMs))
+                "count",
+                entry.Count,
+                "reason",
+                entry.Reason,
+                "context",
+                entry.Context,
+                "object",
+                entry.What,
+                "username",
+                entry.User,
+                "age-seconds",
+                Reply.Double(string.Create(CultureInfo.InvariantCulture, $"{(nowMs - entry.LastMs) / 1e3}")),
+                "client-info",
+                entry.Client,
+                "entry-id",
+                entry.Id,
+                "timestamp-created",
+                entry.FirstMs,
+                "timestamp-last-updated",
+                entry.LastMs))
                 .ToArray();
         }
     }

@@ -19,14 +19,17 @@ internal sealed record AclDenial(DenialReason Reason, string Subject)
     public string ReasonName => $"{Reason}".ToLowerInvariant();
 
     /// <summary>What the user is told: not which key it was.</summary>
-    public string TextFor(User user) => Reason == DenialReason.Command ? Describe(user) : $"No permissions to access a {ReasonName}";
+    public string TextFor(User user) =>
+        Reason == DenialReason.Command ? Describe(user) : $"No permissions to access a {ReasonName}";
 
     /// <summary>What others are told.</summary>
     public string Describe(User user) => $"User {user.Name} has no permissions to "
         + (Reason == DenialReason.Command ? $"run the '{Subject}' command" : $"access the '{Subject}' {ReasonName}");
 }
 
-/// <summary>Commands, keys and channels that a user may use together. They are written as rules, of which the last one counts.</summary>
+/// <summary>
+/// Commands, keys and channels that a user may use together. They are written as rules, of which the last one counts.
+/// </summary>
 internal sealed class AclSelector
 {
     private readonly List<CommandRule> _commands = [];
@@ -41,7 +44,8 @@ internal sealed class AclSelector
     public bool CanReadAllKeys => _keys.Contain("*"u8, KeyAccess.Read);
 
     /// <summary>The rules for commands; likewise those below.</summary>
-    public string Commands => $"{(_allowsOthers ? '+' : '-')}@all{string.Concat(_commands.Select(static rule => $" {rule}"))}";
+    public string Commands =>
+        $"{(_allowsOthers ? '+' : '-')}@all{string.Concat(_commands.Select(static rule => $" {rule}"))}";
 
     public string Keys => _keys.Describe('~');
 
@@ -49,7 +53,9 @@ internal sealed class AclSelector
 
     /// <summary>Rules that make the same out of nothing.</summary>
     public override string ToString() => string.Join(
-        ' ', ((string[])[Keys, _channels.AreAll ? "" : "resetchannels", Channels, Commands]).Where(static part => part.Length > 0));
+        ' ',
+        ((string[])[Keys, _channels.AreAll ? "" : "resetchannels", Channels, Commands])
+            .Where(static part => part.Length > 0));
 
     /// <summary>Changes them by a rule.</summary>
     /// <returns>What is wrong with it; null when it is one.</returns>
@@ -123,7 +129,8 @@ internal sealed class AclSelector
 
     /// <summary>Whether a channel may be heard. A pattern may if it stands among the rules itself.</summary>
     public bool AllowChannel(ReadOnlySpan<byte> name, bool isPattern) =>
-        _channels.AreAll || (isPattern ? _channels.Contain(name, KeyAccess.ReadWrite) : _channels.Allow(name, KeyAccess.ReadWrite));
+        _channels.AreAll
+        || (isPattern ? _channels.Contain(name, KeyAccess.ReadWrite) : _channels.Allow(name, KeyAccess.ReadWrite));
 }
 
 /// <summary>Patterns of names, and what may be done with those that match one.</summary>
@@ -137,7 +144,8 @@ internal sealed class PatternList
     /// <returns>What is wrong with it; null for nothing.</returns>
     public string? Add(string text, KeyAccess access = KeyAccess.ReadWrite)
     {
-        var (pattern, isAll) = (Encoding.UTF8.GetBytes(text), text == "*" && access == KeyAccess.ReadWrite);
+        var pattern = Encoding.UTF8.GetBytes(text);
+        var isAll = text == "*" && access == KeyAccess.ReadWrite;
         if (AreAll && !isAll)
         {
             return "What stands before it allows all names already: begin with 'resetkeys' or 'resetchannels'";

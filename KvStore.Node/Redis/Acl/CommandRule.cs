@@ -4,7 +4,8 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>
-/// Whether a user may call a command, or a part of one, or a category of them: <c>+get</c>, <c>-config|set</c>, <c>+@read</c>.
+/// Whether a user may call a command, or a part of one, or a category of them: <c>+get</c>, <c>-config|set</c>,
+/// <c>+@read</c>.
 /// </summary>
 /// <param name="Name">Behind the sign, in small letters.</param>
 /// <param name="Categories">Of a command none.</param>
@@ -22,7 +23,8 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
     /// <returns>Null when it is none; <paramref name="fault"/> says why.</returns>
     public static CommandRule? Parse(string rule, out string? fault)
     {
-        var (isAllowed, name) = (rule[0] == '+', rule[1..]);
+        var isAllowed = rule[0] == '+';
+        var name = rule[1..];
         if (name is ['@', ..])
         {
             var category = CategoryOf(name[1..]);
@@ -32,7 +34,8 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
 
         var words = name.Split('|');
         var command = Command.Find(Encoding.UTF8.GetBytes(words[0]));
-        var isPart = command is { Subcommands: [_, ..] parts } ? words.Length == 1 || Array.Exists(parts, part => part.Name == words[1])
+        var isPart = command is { Subcommands: [_, ..] parts }
+            ? words.Length == 1 || Array.Exists(parts, part => part.Name == words[1])
             : words.Length == 1 || isAllowed; // A first argument can be allowed, and not refused.
         fault = words.Length > 2 ? "Allowing first-arg of a subcommand is not supported"
             : !isPart || (command is null && UnsupportedCommands.Find(words[0]) is null) ? Unknown
@@ -57,7 +60,8 @@ internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Ca
                 || (request.Count > 1 && Ascii.EqualsIgnoreCase(request[1].Span, Name.AsSpan(CommandName.Length + 1))));
 
     /// <summary>Whether an older rule says nothing any more.</summary>
-    public bool Replaces(CommandRule older) => older.Name == Name || older.Name.StartsWith($"{Name}|", StringComparison.Ordinal);
+    public bool Replaces(CommandRule older) =>
+        older.Name == Name || older.Name.StartsWith($"{Name}|", StringComparison.Ordinal);
 
     public override string ToString() => $"{(IsAllowed ? '+' : '-')}{Name}";
 }

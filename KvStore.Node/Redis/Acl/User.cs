@@ -4,7 +4,9 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Acl;
 
-/// <summary>Who may use the store, and for what. Once others see it, nobody changes it: a new one takes its place.</summary>
+/// <summary>
+/// Who may use the store, and for what. Once others see it, nobody changes it: a new one takes its place.
+/// </summary>
 /// <param name="id">Made with the user, so that a later one with the same name is another one.</param>
 internal sealed class User(string name, ByteString id)
 {
@@ -28,7 +30,9 @@ internal sealed class User(string name, ByteString id)
     /// <summary>Whether any password will do.</summary>
     public bool HasNoPassword { get; private set; }
 
-    /// <summary>Whether whoever gives no name and no password is this user, if it is <see cref="DefaultName"/>.</summary>
+    /// <summary>
+    /// Whether whoever gives no name and no password is this user, if it is <see cref="DefaultName"/>.
+    /// </summary>
     public bool IsPasswordless => IsOn && HasNoPassword;
 
     /// <summary>Whether there is anything that the user may not do.</summary>
@@ -41,7 +45,8 @@ internal sealed class User(string name, ByteString id)
 
     public IReadOnlyList<string> Passwords => _passwords;
 
-    public string[] Flags => [IsOn ? "on" : "off", .. HasNoPassword ? ["nopass"] : Array.Empty<string>(), "sanitize-payload"];
+    public string[] Flags =>
+        [IsOn ? "on" : "off", .. HasNoPassword ? ["nopass"] : Array.Empty<string>(), "sanitize-payload"];
 
     /// <summary>Rules that make the same of a new user.</summary>
     public override string ToString() => string.Join(' ',
@@ -64,7 +69,8 @@ internal sealed class User(string name, ByteString id)
             }
         }
 
-        CommandException.ThrowIf(open.Count > 0, $"ERR Unmatched parenthesis in acl selector starting at '{open.FirstOrDefault()}'.");
+        CommandException.ThrowIf(
+            open.Count > 0, $"ERR Unmatched parenthesis in acl selector starting at '{open.FirstOrDefault()}'.");
     }
 
     /// <summary>Changes the user by a rule.</summary>
@@ -86,7 +92,8 @@ internal sealed class User(string name, ByteString id)
                 _permissions.RemoveRange(1, _permissions.Count - 1);
                 return null;
             case "reset":
-                (IsOn, HasNoPassword) = (false, false);
+                IsOn = false;
+                HasNoPassword = false;
                 _passwords.Clear();
                 _permissions.Clear();
                 _permissions.Add(new());
@@ -111,7 +118,8 @@ internal sealed class User(string name, ByteString id)
     /// <summary>Whether somebody with a password is this user, if that is on.</summary>
     public bool IsShown(ReadOnlySpan<byte> password)
     {
-        var (hash, isFound) = (Encoding.ASCII.GetBytes(HashOf(password)), HasNoPassword);
+        var hash = Encoding.ASCII.GetBytes(HashOf(password));
+        var isFound = HasNoPassword;
         foreach (var own in _passwords)
         {
             isFound |= CryptographicOperations.FixedTimeEquals(hash, Encoding.ASCII.GetBytes(own));

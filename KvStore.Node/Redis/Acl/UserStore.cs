@@ -9,8 +9,9 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>
-/// The users of both listeners, as this node shows them. They stand among the rows of the state, so every node has them, also after a
-/// failover. As long as there are none, there is <see cref="User.DefaultName"/> alone, who may do everything.
+/// The users of both listeners, as this node shows them. They stand among the rows of the state, so every node has
+/// them, also after a failover. As long as there are none, there is <see cref="User.DefaultName"/> alone, who may do
+/// everything.
 /// </summary>
 internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
 {
@@ -44,7 +45,8 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
     /// <summary>The user with a name and a password; null when there is none.</summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password) =>
         Current.Find(name) is { } user && user.IsShown(password) ? user
-        : options.ClusterSecret is { } secret && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret))
+        : options.ClusterSecret is { } secret
+                && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret))
             ? Operator
         : null;
 
@@ -52,11 +54,14 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
     /// <exception cref="CommandException">A rule is none, or they are too many.</exception>
     public void Put(Transaction keys, string name, IEnumerable<string> rules)
     {
-        CommandException.ThrowIf(name.AsSpan().ContainsAny(' ', '\0'), "ERR Usernames can't contain spaces or null characters");
         CommandException.ThrowIf(
-            rules.Prepend(name).Any(static text => text.Contains('\uFFFD')), // In place of each byte that is none of a letter.
+            name.AsSpan().ContainsAny(' ', '\0'), "ERR Usernames can't contain spaces or null characters");
+        CommandException.ThrowIf(
+            // In place of each byte that is none of a letter.
+            rules.Prepend(name).Any(static text => text.Contains('\uFFFD')),
             "ERR Names and rules of users are text in UTF-8. Of a password that is none, give the SHA-256 in hexadecimal behind a #.");
-        CommandException.ThrowIf(name.Length is 0 or > NameLengthMax, $"ERR a user's name has 1 to {NameLengthMax} letters");
+        CommandException.ThrowIf(
+            name.Length is 0 or > NameLengthMax, $"ERR a user's name has 1 to {NameLengthMax} letters");
         keys.RequireFormat(format: 1); // An older node would let everybody in.
         var stored = keys.Read(RowOf(name)).Value;
         var user = stored is { } row ? Parse(name, StoredUser.Parser.ParseFrom(row.Span))
@@ -68,9 +73,11 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
             CommandException.ThrowIf(fault is not null, $"ERR Error in ACL SETUSER modifier '{rule}': {fault}");
         }
 
-        var (count, text) = (Count(keys) + (stored is null ? 1 : 0), $"{user}");
+        var count = Count(keys) + (stored is null ? 1 : 0);
+        var text = $"{user}";
         CommandException.ThrowIf(
-            count > Max || text.Length > RulesLengthMax, $"ERR there can be {Max} users, each with {RulesLengthMax} letters of rules");
+            count > Max || text.Length > RulesLengthMax,
+            $"ERR there can be {Max} users, each with {RulesLengthMax} letters of rules");
         keys.PutRow(RowOf(name), new StoredUser { Id = user.Id, Rules = text }.ToByteArray(), DataType.String);
         PutCount(keys, count);
     }
@@ -89,7 +96,8 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
         return rows.Count;
     }
 
-    private static long Count(Transaction keys) => keys.Read(CountRow).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
+    private static long Count(Transaction keys) =>
+        keys.Read(CountRow).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
 
     private static void PutCount(Transaction keys, long count) =>
         keys.PutRow(CountRow, Encoding.ASCII.GetBytes($"{count}"), DataType.String);
@@ -130,17 +138,20 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
             var changedAt = count.Value is null ? default : count.Position;
             if (_known is { } same && same.ChangedAt == changedAt)
             {
-                Volatile.Write(ref same.Since, keys.StartSequence); // Only some other key has changed that counts as one with theirs.
+                // Only some other key has changed that counts as one with theirs.
+                Volatile.Write(ref same.Since, keys.StartSequence);
                 return same;
             }
 
             var users = keys.Scan(CountRow, ElementRow.GetRange(ElementRow.UsersId))
                 .Select(static row => (Name: Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span), row.Value))
                 .Where(static row => row.Name.Length > 0)
-                .ToDictionary(static row => row.Name, static row => Parse(row.Name, StoredUser.Parser.ParseFrom(row.Value.Span)));
+                .ToDictionary(
+                    static row => row.Name, static row => Parse(row.Name, StoredUser.Parser.ParseFrom(row.Value.Span)));
             var areSet = users.Count > 0;
             users.TryAdd(User.DefaultName, MakeDefault());
-            return _known = new UserSnapshot(users.ToFrozenDictionary(), areSet, changedAt) { Since = keys.StartSequence };
+            return _known =
+                new UserSnapshot(users.ToFrozenDictionary(), areSet, changedAt) { Since = keys.StartSequence };
         }
     }
 }

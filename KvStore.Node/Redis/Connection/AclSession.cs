@@ -6,7 +6,9 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>Which user a client is. What that one may do can change at any time, and counts from the client's next command on.</summary>
+/// <summary>
+/// Which user a client is. What that one may do can change at any time, and counts from the client's next command on.
+/// </summary>
 internal sealed class AclSession(RedisConnection connection)
 {
     private readonly UserStore _users = connection.Listener.Users;
@@ -18,7 +20,8 @@ internal sealed class AclSession(RedisConnection connection)
     public User? User
     {
         get;
-        private set => (field, _isUnlimited, connection.IsStranger) = (value, value is { IsRestricted: false }, value is null);
+        private set =>
+            (field, _isUnlimited, connection.IsStranger) = (value, value is { IsRestricted: false }, value is null);
     }
 
     /// <summary>The login of the client who has a transaction decided; null when there is none.</summary>
@@ -41,10 +44,13 @@ internal sealed class AclSession(RedisConnection connection)
             throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
         }
 
-        (User, _isKnown) = (user, true);
+        User = user;
+        _isKnown = true;
     }
 
-    /// <summary>The client is let in from now on, whatever it says of <see cref="User.DefaultName"/>: it may set users.</summary>
+    /// <summary>
+    /// The client is let in from now on, whatever it says of <see cref="User.DefaultName"/>: it may set users.
+    /// </summary>
     public void Keep() => _isKnown = true;
 
     /// <summary>Looks whether the user has changed, or is gone.</summary>
@@ -70,10 +76,13 @@ internal sealed class AclSession(RedisConnection connection)
         }
     }
 
-    /// <summary>Whether the user is still there, and may hear the channels that the client has subscribed to; any thread.</summary>
+    /// <summary>
+    /// Whether the user is still there, and may hear the channels that the client has subscribed to; any thread.
+    /// </summary>
     public bool HasRights(UserSnapshot list) => User is not { } user
         || (FindIn(list, user) is { } newer
-            && (!newer.IsRestricted || connection.Subscriber?.HearsOnly((name, isPattern) => newer.MayHear(name, isPattern)) != false));
+            && (!newer.IsRestricted
+                || connection.Subscriber?.HearsOnly((name, isPattern) => newer.MayHear(name, isPattern)) != false));
 
     /// <summary>Looks whether the client may have a command.</summary>
     /// <param name="context">As <see cref="AclLog.Add"/> has it.</param>
@@ -91,8 +100,10 @@ internal sealed class AclSession(RedisConnection connection)
         }
         else if (User.Check(command, request) is { } denial)
         {
-            _users.Log.Add(denial.ReasonName, context, denial.Subject, User.Name, ConnectionCommands.Describe(connection));
-            throw new CommandException($"{(context == "lua" ? "ERR ACL failure in script:" : "NOPERM")} {denial.TextFor(User)}");
+            _users.Log.Add(
+                denial.ReasonName, context, denial.Subject, User.Name, ConnectionCommands.Describe(connection));
+            throw new CommandException(
+                $"{(context == "lua" ? "ERR ACL failure in script:" : "NOPERM")} {denial.TextFor(User)}");
         }
     }
 

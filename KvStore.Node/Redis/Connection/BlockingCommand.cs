@@ -5,8 +5,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// A command on keys that waits while it finds nothing, and replies with a nil. Between <c>MULTI</c> and <c>EXEC</c>, and in scripts,
-/// nothing waits.
+/// A command on keys that waits while it finds nothing, and replies with a nil. Between <c>MULTI</c> and <c>EXEC</c>,
+/// and in scripts, nothing waits.
 /// </summary>
 /// <param name="Wait">What it waits for; null when this request does not wait.</param>
 internal sealed record BlockingCommand(
@@ -35,7 +35,13 @@ internal sealed record BlockingCommand(
     {
         connection.Tracker?.ForgetKept();
         var open = new SubmittedCommand(
-            connection, Name, isWrite: true, wait.Keys.First(), DataCommand.WithFlushAndErrorReplies(RunIfAllowed), request, wait);
+            connection,
+            Name,
+            isWrite: true,
+            wait.Keys.First(),
+            DataCommand.WithFlushAndErrorReplies(RunIfAllowed),
+            request,
+            wait);
         connection.Waiting = open;
         await open.SubmitAsync(); // From here on others may see that it waits, and end that.
         using var end = CancellationTokenSource.CreateLinkedTokenSource(connection.Closed);
@@ -45,7 +51,8 @@ internal sealed record BlockingCommand(
             var reply = await open.GetReplyAsync();
             await Task.Yield(); // This thread has other clients' replies to send.
             connection.Waiting = null;
-            return connection.Closed.IsCancellationRequested ? connection.End(reply) : reply; // Who is gone gets nothing more.
+            // Who is gone gets nothing more.
+            return connection.Closed.IsCancellationRequested ? connection.End(reply) : reply;
         }
 
         // What the client may do can change while it waits.
@@ -58,11 +65,15 @@ internal sealed record BlockingCommand(
     }
 }
 
-/// <summary>What a command waits for as long as it finds nothing, which it says with a nil: its keys, and for how long.</summary>
+/// <summary>
+/// What a command waits for as long as it finds nothing, which it says with a nil: its keys, and for how long.
+/// </summary>
 /// <param name="Kind">Values of other kinds do not count; null when all do, and also that a key is gone.</param>
 internal sealed record KeyWait(DataType? Kind, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Patience)
 {
-    /// <summary>Takes the place of <see cref="DataCommand.Run"/>, if that has to remember something while it waits.</summary>
+    /// <summary>
+    /// Takes the place of <see cref="DataCommand.Run"/>, if that has to remember something while it waits.
+    /// </summary>
     public DataHandler? Handler { get; init; }
 
     private static readonly TimeSpan PatienceMax = TimeSpan.FromDays(49); // A timer knows no more.
@@ -83,7 +94,9 @@ internal sealed record KeyWait(DataType? Kind, IEnumerable<ReadOnlyMemory<byte>>
     /// <summary>Takes something from the first key that holds anything.</summary>
     /// <returns>A nil when none does: that is what is waited for.</returns>
     public static Reply PopFromFirst<T>(
-        IEnumerable<ReadOnlyMemory<byte>> keys, Func<ReadOnlyMemory<byte>, T?> find, Func<ReadOnlyMemory<byte>, T, Reply> take)
+        IEnumerable<ReadOnlyMemory<byte>> keys,
+        Func<ReadOnlyMemory<byte>, T?> find,
+        Func<ReadOnlyMemory<byte>, T, Reply> take)
         where T : class
     {
         foreach (var key in keys)
@@ -99,7 +112,8 @@ internal sealed record KeyWait(DataType? Kind, IEnumerable<ReadOnlyMemory<byte>>
 
     private static TimeSpan Seconds(Arguments request, int index)
     {
-        const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+        const NumberStyles Style =
+            NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
         var isNumber = double.TryParse(request[index].Span, Style, CultureInfo.InvariantCulture, out var seconds);
         CommandException.ThrowIf(!isNumber || !double.IsFinite(seconds), "ERR timeout is not a float or out of range");
         CommandException.ThrowIf(seconds < 0, "ERR timeout is negative");

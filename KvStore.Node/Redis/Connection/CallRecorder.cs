@@ -4,7 +4,9 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>The commands that a client calls, as <see cref="ServerStatistics"/> count them and others are shown them.</summary>
+/// <summary>
+/// The commands that a client calls, as <see cref="ServerStatistics"/> count them and others are shown them.
+/// </summary>
 internal sealed class CallRecorder(RedisConnection connection)
 {
     private readonly RedisListener _listener = connection.Listener;
@@ -44,7 +46,9 @@ internal sealed class CallRecorder(RedisConnection connection)
         {
             _listener.Statistics.Called(_counted, _uncounted.Calls, _uncounted.Ticks);
             _listener.Statistics.Looked(_lookups);
-            (_counted, _uncounted, _lookups) = (null, default, default);
+            _counted = null;
+            _uncounted = default;
+            _lookups = default;
         }
     }
 

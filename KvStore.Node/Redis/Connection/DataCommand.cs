@@ -9,14 +9,17 @@ namespace KvStore.Node.Redis.Connection;
 internal delegate Reply DataHandler(Transaction keys, Arguments request);
 
 /// <summary>
-/// A command on keys, or one whose reply follows from its arguments alone. It may run on any thread, and several times, so <c>MULTI</c> and
-/// scripts can have it too.
+/// A command on keys, or one whose reply follows from its arguments alone. It may run on any thread, and several times,
+/// so <c>MULTI</c> and scripts can have it too.
 /// </summary>
-internal record DataCommand(string Name, int Arity, string Flags, int LastKey, DataHandler Run) : Command(Name, Arity, Flags, LastKey)
+internal record DataCommand(string Name, int Arity, string Flags, int LastKey, DataHandler Run)
+    : Command(Name, Arity, Flags, LastKey)
 {
     private const long ReadBytesMax = 128 << 20;
 
-    /// <summary>What it does to keys. Errors are replies: those before and behind it in a <c>MULTI</c> stay as they are.</summary>
+    /// <summary>
+    /// What it does to keys. Errors are replies: those before and behind it in a <c>MULTI</c> stay as they are.
+    /// </summary>
     public DataHandler Run { get; } = WithFlushAndErrorReplies(Run);
 
     /// <summary>The same in a <c>MULTI</c> or a script, where nothing waits.</summary>
@@ -26,8 +29,8 @@ internal record DataCommand(string Name, int Arity, string Flags, int LastKey, D
     public bool IsForScripts { get; } = !Flags.Contains("noscript", StringComparison.Ordinal);
 
     /// <summary>
-    /// A write goes to the leader's loop. So does a read behind an open write: it sees that write, and holds up none. All others are
-    /// answered at once with what this node shows.
+    /// A write goes to the leader's loop. So does a read behind an open write: it sees that write, and holds up none.
+    /// All others are answered at once with what this node shows.
     /// </summary>
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
@@ -36,7 +39,8 @@ internal record DataCommand(string Name, int Arity, string Flags, int LastKey, D
         {
             var copy = request.Copy();
             var key = FirstKey < copy.Count ? copy[FirstKey] : default;
-            return connection.Replies.AddAsync(new SubmittedCommand(connection, Name, IsWrite, key, Run, copy) { Bytes = BytesOf(copy) });
+            return connection.Replies.AddAsync(
+                new SubmittedCommand(connection, Name, IsWrite, key, Run, copy) { Bytes = BytesOf(copy) });
         }
 
         if (!ReadsSeveralOf(request) && connection.TryRead(Run, request, out var reply))
@@ -46,17 +50,19 @@ internal record DataCommand(string Name, int Arity, string Flags, int LastKey, D
         }
 
         return connection.AnswerAsync(
-            (connection, request) => connection.ReadConsistentAsync(Run, request, isInPlace: ReadsSeveralOf(request)), request);
+            (connection, request) => connection.ReadConsistentAsync(Run, request, isInPlace: ReadsSeveralOf(request)),
+            request);
     }
 
     private bool ReadsSeveralOf(Arguments request) => ReadsSeveral && request.Count > 2;
 
     /// <summary>What a request counts for while it is open.</summary>
-    public long BytesOf(Arguments request) => request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.ReadBytes);
+    public long BytesOf(Arguments request) =>
+        request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.ReadBytes);
 
     /// <summary>
-    /// Carries out a function, or refuses one that reads or writes too much, since all others wait for it (BOUNDED), or what older nodes
-    /// cannot read.
+    /// Carries out a function, or refuses one that reads or writes too much, since all others wait for it (BOUNDED), or
+    /// what older nodes cannot read.
     /// </summary>
     public static Reply RunWithinLimits(DataHandler run, Transaction keys, Arguments request)
     {

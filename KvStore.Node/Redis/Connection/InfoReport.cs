@@ -27,8 +27,12 @@ internal sealed class InfoReport(RedisListener listener)
     {
         var text = new StringBuilder();
         foreach (var (name, describe) in ((string, Func<IEnumerable<string>>)[])[
-            ("Server", () => DescribeServer(client.Calls.AreForSentinel == true)), ("Clients", DescribeClients), ("Memory", DescribeMemory),
-            ("Persistence", DescribePersistence), ("Stats", DescribeCounts), ("Replication", () => ReplicationCommands.Describe(client)),
+            ("Server", () => DescribeServer(client.Calls.AreForSentinel == true)),
+            ("Clients", DescribeClients),
+            ("Memory", DescribeMemory),
+            ("Persistence", DescribePersistence),
+            ("Stats", DescribeCounts),
+            ("Replication", () => ReplicationCommands.Describe(client)),
             ("CPU", DescribeProcessor), ("Commandstats", DescribeCalls), ("Errorstats", DescribeErrors),
             ("Cluster", () => ["cluster_enabled:0"]), ("Keyspace", () => [DescribeKeys(keys)])])
         {
@@ -36,7 +40,8 @@ internal sealed class InfoReport(RedisListener listener)
             if (sections.Contains(section) || sections.Overlaps(ForAll)
                 || (!OnRequest.Contains(section) && (sections.Count == 0 || sections.Contains("default"))))
             {
-                text.Append(text.Length > 0 ? "\r\n# " : "# ").AppendJoin("\r\n", [name, .. describe().Where(line => line.Length > 0), ""]);
+                text.Append(text.Length > 0 ? "\r\n# " : "# ")
+                    .AppendJoin("\r\n", [name, .. describe().Where(line => line.Length > 0), ""]);
             }
         }
 
@@ -50,14 +55,18 @@ internal sealed class InfoReport(RedisListener listener)
         [
             $"redis_version:{Reply.RedisVersion}", $"redis_mode:{(isForSentinel ? "sentinel" : "standalone")}",
             $"os:{RuntimeInformation.OSDescription}", "arch_bits:64", $"process_id:{Environment.ProcessId}",
-            $"run_id:{listener.Loop.Status.StoreId}", $"tcp_port:{listener.Loop.RedisPort}", $"uptime_in_seconds:{uptime.TotalSeconds:0}",
+            $"run_id:{listener.Loop.Status.StoreId}",
+            $"tcp_port:{listener.Loop.RedisPort}",
+            $"uptime_in_seconds:{uptime.TotalSeconds:0}",
             $"uptime_in_days:{uptime.Days}",
         ];
     }
 
     private IEnumerable<string> DescribeClients() =>
     [
-        $"connected_clients:{listener.Connections.Count}", $"maxclients:{ClientConnections.MaxClients}", $"blocked_clients:{listener.Loop.BlockedCommandCount}",
+        $"connected_clients:{listener.Connections.Count}",
+        $"maxclients:{ClientConnections.MaxClients}",
+        $"blocked_clients:{listener.Loop.BlockedCommandCount}",
         $"tracking_clients:{listener.Connections.Count(connection => connection.Tracker is not null)}",
         $"pubsub_clients:{listener.Connections.Count(connection => connection.Subscriber?.IsActive == true)}",
     ];
@@ -69,7 +78,9 @@ internal sealed class InfoReport(RedisListener listener)
         [
             .. Size("used_memory", process.WorkingSet64), .. Size("used_memory_rss", process.WorkingSet64),
             .. Size("used_memory_peak", process.PeakWorkingSet64),
-            .. Size("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes), "maxmemory:0", "maxmemory_human:0B",
+            .. Size("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
+            "maxmemory:0",
+            "maxmemory_human:0B",
             "maxmemory_policy:noeviction", "mem_fragmentation_ratio:1.00",
         ];
     }
@@ -85,15 +96,20 @@ internal sealed class InfoReport(RedisListener listener)
 
     private IEnumerable<string> DescribeCounts()
     {
-        var (counts, channels) = (listener.Statistics, listener.Channels);
+        var counts = listener.Statistics;
+        var channels = listener.Channels;
         var rates = counts.Rates;
         return
         [
-            $"total_connections_received:{counts[Counter.Connections]}", $"total_commands_processed:{counts.Calls.Sum(call => call.Calls)}",
+            $"total_connections_received:{counts[Counter.Connections]}",
+            $"total_commands_processed:{counts.Calls.Sum(call => call.Calls)}",
             $"instantaneous_ops_per_sec:{rates.Calls}", $"total_net_input_bytes:{counts[Counter.BytesIn]}",
-            $"total_net_output_bytes:{counts[Counter.BytesOut]}", $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
+            $"total_net_output_bytes:{counts[Counter.BytesOut]}",
+            $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
-            $"rejected_connections:{counts[Counter.RefusedConnections]}", $"expired_keys:{listener.Loop.ExpiredKeyCount}", "evicted_keys:0",
+            $"rejected_connections:{counts[Counter.RefusedConnections]}",
+            $"expired_keys:{listener.Loop.ExpiredKeyCount}",
+            "evicted_keys:0",
             $"keyspace_hits:{counts[Counter.Hits]}", $"keyspace_misses:{counts[Counter.Misses]}",
             $"pubsub_channels:{channels.NamesOf(ChannelKind.Plain).Count}",
             $"pubsub_patterns:{channels.NamesOf(ChannelKind.Pattern).Count}",
@@ -131,7 +147,11 @@ internal sealed class InfoReport(RedisListener listener)
             return known.Text;
         }
 
-        var (startedAt, steps, count, ending, endsMs) = (loop.Timestamp, keys.Steps, 0L, 0L, 0.0);
+        var startedAt = loop.Timestamp;
+        var steps = keys.Steps;
+        var count = 0L;
+        var ending = 0L;
+        var endsMs = 0.0;
         foreach (var key in keys.ScanKeys())
         {
             count++;

@@ -15,10 +15,12 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// A client's connection. Its writes go to the loop in their order, without waiting for each other, and the replies leave in that order. It
-/// waits in one place: for what the client sends, and for its oldest open command, which wakes it there.
+/// A client's connection. Its writes go to the loop in their order, without waiting for each other, and the replies
+/// leave in that order. It waits in one place: for what the client sends, and for its oldest open command, which wakes
+/// it there.
 /// </summary>
-internal sealed class RedisConnection(ConnectionContext transport, RedisListener listener, long id) : IAsyncDisposable, ICommandCaller
+internal sealed class RedisConnection(ConnectionContext transport, RedisListener listener, long id)
+    : IAsyncDisposable, ICommandCaller
 {
     private const int FlushBytes = 64 << 10;
     private const int StrangersBytesMax = 64 << 10; // Of all that they send, since they need not read what is replied.
@@ -28,7 +30,8 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     private readonly PipeReader _input = transport.Transport.Input;
     private readonly PipeWriter _output = transport.Transport.Output;
     private readonly RequestReader _requests = new();
-    private readonly Transaction _shown = new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandQueue.MaxShortSteps };
+    private readonly Transaction _shown =
+        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandQueue.MaxShortSteps };
 
     private long _strangersBytes;
     private long _requestsInPool; // Each may read the disk, while other work waits for the thread.
@@ -69,7 +72,10 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     public CallRecorder Calls => field ??= new(this);
 
     public ReplyQueue Replies { get; } = new(
-        transport.Transport.Output, listener.Channels, listener.Statistics, transport.Transport.Input.CancelPendingRead);
+        transport.Transport.Output,
+        listener.Channels,
+        listener.Statistics,
+        transport.Transport.Input.CancelPendingRead);
 
     /// <summary>Whether the client has yet to show a password.</summary>
     public bool IsStranger { get => _requests.IsUnauthenticated; set => _requests.IsUnauthenticated = value; }
@@ -80,7 +86,9 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     /// <summary>What stands between <c>MULTI</c> and <c>EXEC</c>; null outside.</summary>
     public MultiState? Multi { get; set; }
 
-    /// <summary>The keys under <c>WATCH</c>, the versions that they had (null for none), and since when they are watched.</summary>
+    /// <summary>
+    /// The keys under <c>WATCH</c>, the versions that they had (null for none), and since when they are watched.
+    /// </summary>
     public List<(byte[] Key, LogPosition? Version, long Since)> Watched { get; set; } = [];
 
     /// <summary>What it has subscribed to, and what that has brought; null when it never has.</summary>
@@ -101,20 +109,26 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     /// <summary>To how many channels or patterns it has subscribed.</summary>
     public int CountOf(ChannelKind kind) => Subscriber?.NamesOf(kind).Count ?? 0;
 
-    /// <summary>Where the last write stands in the log, and how many followers had it when it was answered; for <c>WAIT</c>.</summary>
+    /// <summary>
+    /// Where the last write stands in the log, and how many followers had it when it was answered; for <c>WAIT</c>.
+    /// </summary>
     public (long Version, int ReplicatedTo) LastWrite { get; set; }
 
     /// <summary>The command that waits for a key, perhaps; any thread.</summary>
     public SubmittedCommand? Waiting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
 
-    /// <summary>Takes no more requests, and ends the connection once the open ones have their replies; any thread.</summary>
+    /// <summary>
+    /// Takes no more requests, and ends the connection once the open ones have their replies; any thread.
+    /// </summary>
     public void End()
     {
         _isToEnd = true;
         Wake();
     }
 
-    /// <summary>This node leads now: does as <see cref="End()"/>, unless the client has heard that from it by then; any thread.</summary>
+    /// <summary>
+    /// This node leads now: does as <see cref="End()"/>, unless the client has heard that from it by then; any thread.
+    /// </summary>
     public void EndUnlessTold()
     {
         _isToKnowLeader = true;
@@ -142,13 +156,17 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
     }
 
     /// <inheritdoc />
-    public string Describe(Transaction txn, IReadOnlySet<string> sections) => listener.Info.Describe(txn, sections, this);
+    public string Describe(Transaction txn, IReadOnlySet<string> sections) =>
+        listener.Info.Describe(txn, sections, this);
 
     /// <summary>Reads on this thread what the node shows.</summary>
-    /// <returns>False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.</returns>
+    /// <returns>
+    /// False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.
+    /// </returns>
     public bool TryRead(DataHandler read, Arguments request, out Reply reply)
     {
-        // Behind one read from disk a pipeline goes on in the pool: there the next ones cost neither a change of threads nor a packet each.
+        // Behind one read from disk a pipeline goes on in the pool: there the next ones cost neither a change of
+        // threads nor a packet each.
         using var place = listener.Loop.TryAcquireDiskReadPermit();
         _shown.IsCacheOnly = !place.IsAcquired;
         try
@@ -188,7 +206,9 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
         }
     }
 
-    /// <summary>Carries out a command that takes its time, once all before it have their replies. What is behind it waits.</summary>
+    /// <summary>
+    /// Carries out a command that takes its time, once all before it have their replies. What is behind it waits.
+    /// </summary>
     public async ValueTask AnswerAsync(Func<RedisConnection, Arguments, Task<Reply>> answer, Arguments request)
     {
         await CatchUpAsync(isAll: true);
@@ -212,7 +232,8 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
             var rest = received.Buffer;
             isLast = received.IsCompleted || _isToEnd;
             var isToKnowLeader = _isToKnowLeader && Interlocked.Exchange(ref _isToKnowLeader, false);
-            if (SocketThreads.ExceedsInlineLimit(rest.Length) || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
+            if (SocketThreads.ExceedsInlineLimit(rest.Length)
+                || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
             {
                 await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
             }
@@ -224,7 +245,8 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
 
             while (!_isEnding && _requests.TryRead(ref rest, out var request))
             {
-                if (request.Count > KeysInTurnMax || (Thread.CurrentThread.IsThreadPoolThread && ++_requestsInPool % KeysInTurnMax == 0))
+                if (request.Count > KeysInTurnMax
+                    || (Thread.CurrentThread.IsThreadPoolThread && ++_requestsInPool % KeysInTurnMax == 0))
                 {
                     await Task.Yield();
                 }
@@ -378,7 +400,8 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
         }
     }
 
-    private ValueTask FlushIfLongAsync() => _output.UnflushedBytes > FlushBytes ? FlushAsync() : ValueTask.CompletedTask;
+    private ValueTask FlushIfLongAsync() =>
+        _output.UnflushedBytes > FlushBytes ? FlushAsync() : ValueTask.CompletedTask;
 
     // Done when the client has read all but so much, which RedisListener says.
     private async ValueTask FlushAsync()

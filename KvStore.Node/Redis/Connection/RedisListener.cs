@@ -18,23 +18,36 @@ using Microsoft.Extensions.Options;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// Takes connections of Redis clients on <c>REDIS_PORT</c>. When the leader changes it ends them: clients then look who leads, where they
-/// would find out only after many seconds. Those that only listen to channels stay, since to them all nodes are equal, and those of
-/// programs that are told by a channel.
+/// Takes connections of Redis clients on <c>REDIS_PORT</c>. When the leader changes it ends them: clients then look who
+/// leads, where they would find out only after many seconds. Those that only listen to channels stay, since to them all
+/// nodes are equal, and those of programs that are told by a channel.
 /// </summary>
 internal sealed class RedisListener(
-    NodeOptions options, ReplicationLoop loop, SocketThreads threads, PeerConnectionManager links, NodeMetrics metrics, ClientConnections clients, UserStore users,
-    PubSubBroker channels, ServerStatistics statistics, IMemoryPoolFactory<byte> pools, IConfiguration configuration,
-    IHostApplicationLifetime lifetime, ILoggerFactory loggers, ILogger<RedisListener> logger) : IHostedService
+    NodeOptions options,
+    ReplicationLoop loop,
+    SocketThreads threads,
+    PeerConnectionManager links,
+    NodeMetrics metrics,
+    ClientConnections clients,
+    UserStore users,
+    PubSubBroker channels,
+    ServerStatistics statistics,
+    IMemoryPoolFactory<byte> pools,
+    IConfiguration configuration,
+    IHostApplicationLifetime lifetime,
+    ILoggerFactory loggers,
+    ILogger<RedisListener> logger) : IHostedService
 {
-    // Some clients read nothing before they have sent everything. Their replies wait in memory: to wait for one would be for ever.
+    // Some clients read nothing before they have sent everything. Their replies wait in memory: to wait for one would
+    // be for ever.
     private const int UnreadBytesMax = 64 << 20;
 
-    // StackExchange.Redis listens to it, and then asks all nodes who leads. If its connections ended all at once, it would subscribe to
-    // each of its channels several times.
+    // StackExchange.Redis listens to it, and then asks all nodes who leads. If its connections ended all at once, it
+    // would subscribe to each of its channels several times.
     private static readonly byte[] NewLeaderChannel = "__Booksleeve_MasterChanged"u8.ToArray();
 
-    private static readonly byte[] PlainText = [.. "-ERR This port has TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
+    private static readonly byte[] PlainText =
+        [.. "-ERR This port has TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
     public static readonly TimeSpan Forever = TimeSpan.FromDays(100_000);
 
@@ -106,12 +119,18 @@ internal sealed class RedisListener(
             // They end when the node stops.
             var stopping = lifetime.ApplicationStopping;
             await Task.WhenAll(
-                    ClientConnections.AcceptAsync(listener, Serve, logger, stopping), EndAtFailoversAsync(), EndWithoutRightsAsync(),
-                    channels.HearAsync(stopping), KeyspaceNotifications.TellAsync(loop, channels, stopping), Tracking.TellAsync(stopping))
+                    ClientConnections.AcceptAsync(listener, Serve, logger, stopping),
+                    EndAtFailoversAsync(),
+                    EndWithoutRightsAsync(),
+                    channels.HearAsync(stopping),
+                    KeyspaceNotifications.TellAsync(loop, channels, stopping),
+                    Tracking.TellAsync(stopping))
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await listener.UnbindAsync();
             _connections.Keys.ToList().ForEach(connection => connection.End());
-            await Task.WhenAll(_connections.Values).WaitAsync(options.WriteTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(_connections.Values)
+                .WaitAsync(options.WriteTimeout)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
             // Every write has its reply by now, and who has not read it will not.
             _connections.Keys.ToList().ForEach(connection => connection.Abort());
@@ -158,7 +177,8 @@ internal sealed class RedisListener(
     private async Task RefuseAsync(RedisConnection connection, ConnectionContext client)
     {
         statistics.Add(Counter.RefusedConnections);
-        Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}").WriteTo(client.Transport.Output, isResp3: false);
+        Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}")
+            .WriteTo(client.Transport.Output, isResp3: false);
         await client.Transport.Output.FlushAsync();
         await client.DisposeAsync();
         _connections.TryRemove(connection, out _);
@@ -170,18 +190,26 @@ internal sealed class RedisListener(
         while (true)
         {
             var before = known;
-            (known, var since) = await loop.ReadWhenAsync(IsOther, Forever, replica => (LeaderOf(replica.Raft), replica.LeaderKnownAt))
+            (known, var since) = await loop.ReadWhenAsync(
+                IsOther, Forever, replica => (LeaderOf(replica.Raft), replica.LeaderKnownAt))
                 .WaitAsync(lifetime.ApplicationStopping);
 
-            // Who has come since then knows the new leader. A program that is told asks all nodes, and waits for seconds for one that is
-            // dead: then it learns sooner that this one leads when it has to connect again.
-            var isToConnect = known == options.NodeId && !loop.Status.Peers.Any(peer => peer.NodeId == before && peer.IsConnected);
-            var told = isToConnect ? [] : channels.SubscribersOf(NewLeaderChannel).Select(other => other.Connection.Client).ToHashSet();
+            // Who has come since then knows the new leader. A program that is told asks all nodes, and waits for
+            // seconds for one that is dead: then it learns sooner that this one leads when it has to connect again.
+            var isToConnect =
+                known == options.NodeId && !loop.Status.Peers.Any(peer => peer.NodeId == before && peer.IsConnected);
+            var told = isToConnect
+                ? []
+                : channels.SubscribersOf(NewLeaderChannel).Select(other => other.Connection.Client).ToHashSet();
             var unaware = Connections.Where(
-                connection => !connection.OnlyListens && !told.Contains(connection.Client) && (known is null || connection.Since < since));
+                connection =>
+                    !connection.OnlyListens
+                    && !told.Contains(connection.Client)
+                    && (known is null || connection.Since < since));
 
             // One that has learned it meanwhile has begun to write here, and would lose writes with its connection.
-            unaware.ToList().ForEach(known == options.NodeId ? connection => connection.EndUnlessTold() : connection => connection.End());
+            unaware.ToList().ForEach(
+                known == options.NodeId ? connection => connection.EndUnlessTold() : connection => connection.End());
             if (known is not null)
             {
                 TellOfLeader(before);
@@ -189,7 +217,8 @@ internal sealed class RedisListener(
         }
 
         // While nobody leads, followers keep their clients: they can read.
-        bool IsOther(RaftNode raft) => LeaderOf(raft) is var leader && leader != known && (leader is not null || known == options.NodeId);
+        bool IsOther(RaftNode raft) =>
+            LeaderOf(raft) is var leader && leader != known && (leader is not null || known == options.NodeId);
 
         static string? LeaderOf(RaftNode raft) => raft.IsIsolated ? null : raft.ActiveLeaderId;
     }
@@ -201,7 +230,8 @@ internal sealed class RedisListener(
         {
             var list = users.Current;
             ConnectionCommands.End(Connections.Where(connection => !connection.Login.HasRights(list)));
-            await loop.ReadWhenAsync(_ => !users.AreUnchanged(list), Forever, static _ => true).WaitAsync(lifetime.ApplicationStopping);
+            await loop.ReadWhenAsync(_ => !users.AreUnchanged(list), Forever, static _ => true)
+                .WaitAsync(lifetime.ApplicationStopping);
         }
     }
 
@@ -209,10 +239,12 @@ internal sealed class RedisListener(
     private void TellOfLeader(string? before)
     {
         channels.Hand(new Publication(PublicationKind.Plain, NewLeaderChannel, "*"u8.ToArray()));
-        var (from, to) = (loop.FindPeer(before)?.RedisUrl ?? Url, loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? Url);
+        var from = loop.FindPeer(before)?.RedisUrl ?? Url;
+        var to = loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? Url;
         channels.Hand(new Publication(
             PublicationKind.Plain, "+switch-master"u8.ToArray(),
-            Encoding.UTF8.GetBytes($"{ReplicationCommands.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}")));
+            Encoding.UTF8.GetBytes(
+                $"{ReplicationCommands.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}")));
     }
 
     // As HTTP does: for this machine alone, or for all, as in a container.
@@ -220,7 +252,8 @@ internal sealed class RedisListener(
     {
         var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
         var ownUrl = ports is null ? "http://localhost" : "http://*";
-        _ = Uri.TryCreate((configuration[WebHostDefaults.ServerUrlsKey] ?? ownUrl).Split(';')[0], UriKind.Absolute, out var url);
+        _ = Uri.TryCreate(
+            (configuration[WebHostDefaults.ServerUrlsKey] ?? ownUrl).Split(';')[0], UriKind.Absolute, out var url);
         return IPAddress.TryParse(url?.IdnHost, out var address) ? address
             : url?.IsLoopback == true ? IPAddress.Loopback
             : Socket.OSSupportsIPv6 ? IPAddress.IPv6Any

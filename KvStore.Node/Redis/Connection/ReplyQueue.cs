@@ -6,8 +6,8 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// The replies to a client, which leave in the order of its commands: one that is ready waits until those before it are. While no command
-/// is open, replies go straight to the output. Of the connection alone.
+/// The replies to a client, which leave in the order of its commands: one that is ready waits until those before it
+/// are. While no command is open, replies go straight to the output. Of the connection alone.
 /// </summary>
 /// <param name="channels">Take what replies tell others.</param>
 /// <param name="statistics">Count the errors.</param>
@@ -34,7 +34,8 @@ internal sealed class ReplyQueue(PipeWriter output, PubSubBroker channels, Serve
     public bool AreOpen => _open.Count > 0;
 
     /// <summary>
-    /// Whether the client has to wait before it gets more: what is open is in memory (BOUNDED), and a long command takes its turn late.
+    /// Whether the client has to wait before it gets more: what is open is in memory (BOUNDED), and a long command
+    /// takes its turn late.
     /// </summary>
     public bool AreFull => _open.Count > 0 && (_open.Count >= OpenMax || _bytes > BytesMax || _newest?.IsLong == true);
 
@@ -42,7 +43,8 @@ internal sealed class ReplyQueue(PipeWriter output, PubSubBroker channels, Serve
     public bool AreReady => _open.Count > 0 && Oldest.IsCompleted;
 
     /// <summary>Ends when the oldest reply can leave.</summary>
-    public Task Oldest => _open.TryPeek(out var oldest) && oldest.Command is { } command ? command.Done : Task.CompletedTask;
+    public Task Oldest =>
+        _open.TryPeek(out var oldest) && oldest.Command is { } command ? command.Done : Task.CompletedTask;
 
     /// <summary>Adds a reply that is ready.</summary>
     public void Add(in Reply reply)

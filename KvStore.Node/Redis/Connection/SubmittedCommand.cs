@@ -23,10 +23,18 @@ internal sealed class SubmittedCommand
     /// <param name="request">In memory of its own.</param>
     /// <param name="wait">What it waits for while it finds nothing; null when it does not wait.</param>
     public SubmittedCommand(
-        RedisConnection connection, string name, bool isWrite, ReadOnlyMemory<byte> key, DataHandler run, Arguments request,
+        RedisConnection connection,
+        string name,
+        bool isWrite,
+        ReadOnlyMemory<byte> key,
+        DataHandler run,
+        Arguments request,
         KeyWait? wait = null)
     {
-        (_connection, _run, _request, _isWrite) = (connection, run, request, isWrite);
+        _connection = connection;
+        _run = run;
+        _request = request;
+        _isWrite = isWrite;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
         _write = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
         {
@@ -63,14 +71,16 @@ internal sealed class SubmittedCommand
     /// <summary>Waits for what became of it, and puts that into words that clients know.</summary>
     public async ValueTask<Reply> GetReplyAsync()
     {
-        var (result, loop) = (await _write.Completion, _connection.Listener.Loop);
+        var result = await _write.Completion;
+        var loop = _connection.Listener.Loop;
         if (!_isWrite)
         {
             // Whoever does not lead, or not any more, shows what it has.
             return result is WriteResult.Unchanged ? _reply : await _connection.ReadConsistentAsync(_run, _request);
         }
 
-        _connection.Listener.Metrics.RecordWrite(result.Outcome, loop.ElapsedSince(_write.ArrivedAt), (result as WriteResult.Success)?.Lag ?? default);
+        _connection.Listener.Metrics.RecordWrite(
+            result.Outcome, loop.ElapsedSince(_write.ArrivedAt), (result as WriteResult.Success)?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();
         if (result is WriteResult.Logged { Version: var version } && version > _connection.LastWrite.Version)
@@ -86,7 +96,8 @@ internal sealed class SubmittedCommand
                 + unknown.Reason),
             WriteResult.NotLeader { LeaderId: { } id } => Reply.Error(
                 $"READONLY You can't write against a read only replica. The leader is {loop.FindPeer(id)?.RedisUrl?.Authority ?? id}."),
-            WriteResult.NotLeader => Reply.Error("LOADING Nobody leads the cluster now: try again in a moment. Nothing was written."),
+            WriteResult.NotLeader =>
+                Reply.Error("LOADING Nobody leads the cluster now: try again in a moment. Nothing was written."),
             WriteResult.Rejected rejected => Reply.Error($"TRYAGAIN {rejected.Reason} Nothing was written."),
             _ => throw new UnreachableException(),
         };

@@ -38,29 +38,38 @@ internal sealed record Subcommand(string Name, AclCategories Categories);
 internal static class CommandCategories
 {
     private static readonly FrozenDictionary<string, AclCategories> ByCommand = Group(
-        (AclCategories.Keyspace, "copy dbsize del dump exists expire expireat expiretime flushall flushdb keys move persist pexpire "
-            + "pexpireat pexpiretime pttl randomkey rename renamenx restore scan touch ttl type unlink"),
-        (AclCategories.Set, "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove sort sort_ro spop "
-            + "srandmember srem sscan sunion sunionstore"),
-        (AclCategories.SortedSet, "bzmpop bzpopmax bzpopmin sort sort_ro zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
-            + "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem "
-            + "zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion "
-            + "zunionstore"),
-        (AclCategories.List, "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset "
-            + "ltrim rpop rpoplpush rpush rpushx sort sort_ro"),
-        (AclCategories.Hash, "hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget "
-            + "hmset hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals"),
-        (AclCategories.String, "append decr decrby delex digest get getdel getex getrange getset incr incrby incrbyfloat increx lcs mget "
-            + "mset msetex msetnx psetex set setex setnx setrange strlen substr"),
+        (AclCategories.Keyspace,
+            "copy dbsize del dump exists expire expireat expiretime flushall flushdb keys move persist pexpire "
+                + "pexpireat pexpiretime pttl randomkey rename renamenx restore scan touch ttl type unlink"),
+        (AclCategories.Set,
+            "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove sort sort_ro spop "
+                + "srandmember srem sscan sunion sunionstore"),
+        (AclCategories.SortedSet,
+            "bzmpop bzpopmax bzpopmin sort sort_ro zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard "
+                + "zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem "
+                + "zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion "
+                + "zunionstore"),
+        (AclCategories.List,
+            "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset "
+                + "ltrim rpop rpoplpush rpush rpushx sort sort_ro"),
+        (AclCategories.Hash,
+            "hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget "
+                + "hmset hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx hstrlen httl hvals"),
+        (AclCategories.String,
+            "append decr decrby delex digest get getdel getex getrange getset incr incrby incrbyfloat increx lcs mget "
+                + "mset msetex msetnx psetex set setex setnx setrange strlen substr"),
         (AclCategories.Bitmap, "bitcount bitfield bitfield_ro bitop bitpos getbit setbit"),
         (AclCategories.HyperLogLog, "pfadd pfcount pfmerge"),
-        (AclCategories.Geo, "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch "
-            + "geosearchstore"),
-        (AclCategories.Stream, "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xidmprecord xlen xnack xpending xrange xread "
-            + "xreadgroup xrevrange xsetid xtrim"),
+        (AclCategories.Geo,
+            "geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch "
+                + "geosearchstore"),
+        (AclCategories.Stream,
+            "xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xidmprecord xlen xnack xpending xrange xread "
+                + "xreadgroup xrevrange xsetid xtrim"),
         (AclCategories.Admin, "lastsave role"),
         (AclCategories.Dangerous, "flushall flushdb info keys lastsave restore role sort sort_ro"),
-        (AclCategories.Connection, "auth command echo hello ping quit readonly readwrite reset select sentinel wait waitaof"),
+        (AclCategories.Connection,
+            "auth command echo hello ping quit readonly readwrite reset select sentinel wait waitaof"),
         (AclCategories.Transaction, "discard exec multi unwatch watch"),
         (AclCategories.Scripting, "eval eval_ro evalsha evalsha_ro fcall fcall_ro"));
 
@@ -81,15 +90,31 @@ internal static class CommandCategories
             + "replicas replicate reset saveconfig set-config-epoch setslot slaves syncslots"),
         Split("command", AclCategories.Connection, "count docs getkeys getkeysandflags help info list"),
         Split("config", AclCategories.None, "help", AclCategories.Admin, "get resetstat rewrite set"),
-        Split("function", AclCategories.Scripting, "dump help kill list stats", AclCategories.Write, "delete flush load restore"),
-        Split("latency", AclCategories.None, "help", AclCategories.Admin, "doctor graph histogram history latest reset"),
+        Split(
+            "function",
+            AclCategories.Scripting,
+            "dump help kill list stats",
+            AclCategories.Write,
+            "delete flush load restore"),
+        Split(
+            "latency", AclCategories.None, "help", AclCategories.Admin, "doctor graph histogram history latest reset"),
         Split("memory", AclCategories.None, "doctor help malloc-stats purge stats", AclCategories.Read, "usage"),
         Split("module", AclCategories.None, "help", AclCategories.Admin, "list load loadex unload"),
         Split("object", AclCategories.Keyspace, "help", AclCategories.Read, "encoding freq idletime refcount"),
-        Split("pubsub", AclCategories.None, "help", AclCategories.PubSub, "channels numpat numsub shardchannels shardnumsub"),
+        Split(
+            "pubsub",
+            AclCategories.None,
+            "help",
+            AclCategories.PubSub,
+            "channels numpat numsub shardchannels shardnumsub"),
         Split("script", AclCategories.Scripting, "debug exists flush help kill load"),
         Split("slowlog", AclCategories.None, "help", AclCategories.Admin, "get len reset"),
-        Split("xgroup", AclCategories.Stream, "help", AclCategories.Write, "create createconsumer delconsumer destroy setid"),
+        Split(
+            "xgroup",
+            AclCategories.Stream,
+            "help",
+            AclCategories.Write,
+            "create createconsumer delconsumer destroy setid"),
         Split("xinfo", AclCategories.Stream, "help", AclCategories.Read, "consumers groups stream"),
     }.ToFrozenDictionary();
 
@@ -115,7 +140,8 @@ internal static class CommandCategories
             | (flags.Contains("admin") ? AclCategories.Admin | AclCategories.Dangerous : 0);
     }
 
-    private static FrozenDictionary<string, AclCategories> Group(params ReadOnlySpan<(AclCategories Category, string Commands)> groups)
+    private static FrozenDictionary<string, AclCategories> Group(
+        params ReadOnlySpan<(AclCategories Category, string Commands)> groups)
     {
         var found = new Dictionary<string, AclCategories>();
         foreach (var (category, commands) in groups)
@@ -136,7 +162,8 @@ internal static class CommandCategories
         var more = others == AclCategories.Admin ? AclCategories.Admin | AclCategories.Dangerous : others;
         return new(command, [
             .. plain.Split(' ').Select(name => new Subcommand(name, all | AclCategories.Slow)),
-            .. names.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(name => new Subcommand(name, all | more | AclCategories.Slow)),
+            .. names.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                .Select(name => new Subcommand(name, all | more | AclCategories.Slow)),
         ]);
     }
 }

@@ -14,7 +14,9 @@ namespace KvStore.Node.Redis.Metadata;
 
 /// <summary>A command: what <c>COMMAND</c> says of it, and how it is carried out, which its kind knows.</summary>
 /// <param name="Arity">How many arguments it has, with its name; negative for at least so many.</param>
-/// <param name="Flags">As Redis has them. What changes keys begins with <c>write</c>; <c>no_auth</c> needs no password.</param>
+/// <param name="Flags">
+/// As Redis has them. What changes keys begins with <c>write</c>; <c>no_auth</c> needs no password.
+/// </param>
 /// <param name="LastKey">Where the last key stands; below zero from the end, 0 for no keys.</param>
 internal abstract record Command(string Name, int Arity, string Flags, int LastKey = 0)
 {
@@ -24,12 +26,17 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
 
     private static readonly FrozenDictionary<string, Command> ByName =
         ((IEnumerable<Command>)[
-            .. StringCommands.All, .. ConditionalStringCommands.All, .. BitmapCommands.All, .. HyperLogLogCommands.All, .. ExpiryCommands.All,
-            .. DumpCommands.All, .. HashCommands.All, .. FieldExpiryCommands.All, .. ListCommands.All, .. SetCommands.All,
-            .. SortedSetCommands.All, .. SetAlgebraCommands.All, .. GeoCommands.All, .. StreamCommands.All, .. ConsumerGroupCommands.All,
+            .. StringCommands.All, .. ConditionalStringCommands.All, .. BitmapCommands.All, .. HyperLogLogCommands.All,
+            .. ExpiryCommands.All,
+            .. DumpCommands.All, .. HashCommands.All, .. FieldExpiryCommands.All, .. ListCommands.All,
+            .. SetCommands.All,
+            .. SortedSetCommands.All, .. SetAlgebraCommands.All, .. GeoCommands.All, .. StreamCommands.All,
+            .. ConsumerGroupCommands.All,
             .. EntryDeletionCommands.All, .. IdempotencyCommands.All,
-            .. SortCommands.All, .. ObjectCommands.All, .. KeyspaceCommands.All, .. TransactionCommands.All, .. ConnectionCommands.All,
-            .. ConfigCommands.All, .. MonitorCommands.All, .. PubSubCommands.All, .. ScriptCommands.All, .. FunctionCommands.All,
+            .. SortCommands.All, .. ObjectCommands.All, .. KeyspaceCommands.All, .. TransactionCommands.All,
+            .. ConnectionCommands.All,
+            .. ConfigCommands.All, .. MonitorCommands.All, .. PubSubCommands.All, .. ScriptCommands.All,
+            .. FunctionCommands.All,
             .. ServerCommands.All, .. ReplicationCommands.All, .. AclCommands.All,
         ]).ToFrozenDictionary(command => command.Name, StringComparer.OrdinalIgnoreCase);
 
@@ -59,7 +66,8 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
     public int MaxArgumentBytes { get; init; } = Limits.MaxValueBytes;
 
     /// <summary>Whether it reads several keys, which must be as they were at one moment.</summary>
-    public bool ReadsSeveral { get; } = LastKey is not (0 or 1) || Flags.Contains(MovableKeys, StringComparison.Ordinal);
+    public bool ReadsSeveral { get; } =
+        LastKey is not (0 or 1) || Flags.Contains(MovableKeys, StringComparison.Ordinal);
 
     /// <summary>Whether the number of its keys stands before the first of them.</summary>
     public bool HasCountedKeys => FirstKey > 1 && Flags.Contains(MovableKeys, StringComparison.Ordinal);
@@ -87,11 +95,13 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
     public bool IsBlocking { get; } = Flags.Contains("blocking", StringComparison.Ordinal);
 
     /// <summary>Whether nobody else is shown that it was called: it may have a password among its arguments.</summary>
-    public bool IsPrivate { get; } = Flags.Split(' ').Any(flag => flag is "no_auth" or "admin") || Name is "config" or "acl";
+    public bool IsPrivate { get; } =
+        Flags.Split(' ').Any(flag => flag is "no_auth" or "admin") || Name is "config" or "acl";
 
     /// <summary>Whether Redis Sentinel has it too.</summary>
     public bool IsOfSentinel { get; } =
-        Name is "auth" or "hello" or "ping" or "info" or "role" or "sentinel" || Name.EndsWith("subscribe", StringComparison.Ordinal);
+        Name is "auth" or "hello" or "ping" or "info" or "role" or "sentinel"
+        || Name.EndsWith("subscribe", StringComparison.Ordinal);
 
     /// <summary>Carries it out for a client, who gets the reply in its turn.</summary>
     /// <param name="request">Good until this has ended.</param>
@@ -107,10 +117,15 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
     {
         var command = Find(request[0].Span) ?? throw new CommandException(
             $"ERR unknown command '{Shorten(request.GetString(0))}'"
-            + (UnsupportedCommands.Find(request.GetString(0)) is { } advice ? $": {advice}" : $", with args beginning with: {Describe(request)}"));
+            + (UnsupportedCommands.Find(request.GetString(0)) is { } advice
+                ? $": {advice}"
+                : $", with args beginning with: {Describe(request)}"));
         if (SubcommandHelp.Find(command.Name, request) is { } help)
         {
-            command = new ConnectionCommand(command.Name, -2, command.Flags, (_, _) => help) { Number = command.Number };
+            command = new ConnectionCommand(command.Name, -2, command.Flags, (_, _) => help)
+            {
+                Number = command.Number
+            };
         }
 
         CommandException.ThrowIfWrongArity(!command.Takes(request.Count), request);
@@ -151,8 +166,10 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
     /// <param name="step">How far it is from one key to the next.</param>
     public static IEnumerable<ReadOnlyMemory<byte>> CountedKeys(Arguments request, int countAt, int step = 1)
     {
-        var hasCount = Arguments.TryParseInteger(request[countAt].Span, out var count) && count <= (request.Count - countAt - 1) / step;
-        return Enumerable.Range(0, hasCount && count > 0 ? (int)count : 0).Select(i => request[countAt + 1 + (i * step)]);
+        var hasCount = Arguments.TryParseInteger(request[countAt].Span, out var count)
+            && count <= (request.Count - countAt - 1) / step;
+        return Enumerable.Range(0, hasCount && count > 0 ? (int)count : 0)
+            .Select(i => request[countAt + 1 + (i * step)]);
     }
 
     /// <summary>The part that a request names; null when it names none.</summary>
@@ -170,14 +187,16 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
     }
 
     private static string Describe(Arguments request) =>
-        Shorten(string.Concat(request.Rest.Take(ShownMax).Select(argument => $"'{Shorten(Encoding.UTF8.GetString(argument.Span))}' ")));
+        Shorten(string.Concat(
+            request.Rest.Take(ShownMax).Select(argument => $"'{Shorten(Encoding.UTF8.GetString(argument.Span))}' ")));
 
     /// <summary>As much of what a client has sent as others are shown.</summary>
     public static string Shorten(string text) => text.Length <= ShownMax ? text : text[..ShownMax];
 }
 
 /// <summary>A command that has to do with the connection or the node, and replies at once.</summary>
-internal sealed record ConnectionCommand(string Name, int Arity, string Flags, Func<RedisConnection, Arguments, Reply> Answer)
+internal sealed record ConnectionCommand(
+    string Name, int Arity, string Flags, Func<RedisConnection, Arguments, Reply> Answer)
     : Command(Name, Arity, Flags)
 {
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
@@ -194,5 +213,6 @@ internal sealed record AsyncCommand(
     string Name, int Arity, string Flags, Func<RedisConnection, Arguments, Task<Reply>> Answer, int LastKey = 0)
     : Command(Name, Arity, Flags, LastKey)
 {
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) => connection.AnswerAsync(Answer, request);
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+        connection.AnswerAsync(Answer, request);
 }

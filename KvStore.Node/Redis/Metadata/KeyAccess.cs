@@ -3,7 +3,9 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Metadata;
 
-/// <summary>What a user may do with keys, and what a command does with one. To ask whether a key is there, any right will do.</summary>
+/// <summary>
+/// What a user may do with keys, and what a command does with one. To ask whether a key is there, any right will do.
+/// </summary>
 [Flags]
 internal enum KeyAccess
 {
@@ -13,14 +15,18 @@ internal enum KeyAccess
     ReadWrite = Read | Write,
 }
 
-/// <summary>What commands do with their keys, as Redis has it. To write without telling what was there is no reading.</summary>
+/// <summary>
+/// What commands do with their keys, as Redis has it. To write without telling what was there is no reading.
+/// </summary>
 internal static class KeyAccesses
 {
-    // For the first key, the second and so on; the last one counts for all others too. What is not here reads, or writes if it is a write.
+    // For the first key, the second and so on; the last one counts for all others too. What is not here reads, or
+    // writes if it is a write.
     private static readonly FrozenDictionary<string, KeyAccess[]> ByCommand =
         ((IEnumerable<(KeyAccess[] Accesses, string Commands)>)
         [
-            ([KeyAccess.None], "exists hexists hlen hstrlen llen memory object scard sismember strlen touch type watch xlen zcard"),
+            ([KeyAccess.None],
+                "exists hexists hlen hstrlen llen memory object scard sismember strlen touch type watch xlen zcard"),
             ([KeyAccess.Read], "xreadgroup"),
             ([KeyAccess.ReadWrite],
                 "blmpop blpop brpop bzmpop bzpopmax bzpopmin decr decrby eval evalsha fcall getdel getex getset hgetdel hgetex hincrby "
@@ -42,7 +48,8 @@ internal static class KeyAccesses
     {
         var accesses = command.Name switch
         {
-            "set" => request.Rest.Skip(2).Any(static word => Ascii.EqualsIgnoreCase(word.Span, "GET"u8)) ? Both : Writes,
+            "set" =>
+                request.Rest.Skip(2).Any(static word => Ascii.EqualsIgnoreCase(word.Span, "GET"u8)) ? Both : Writes,
             "bitfield" => request.Rest.Skip(1).Any(static word => Ascii.EqualsIgnoreCase(word.Span, "SET"u8)
                 || Ascii.EqualsIgnoreCase(word.Span, "INCRBY"u8)) ? Both : Reads,
             _ => ByCommand.GetValueOrDefault(command.Name, command.IsWrite ? Writes : Reads),

@@ -10,7 +10,12 @@ internal static class SubcommandHelp
     {
         ["acl"] =
         [
-            "CAT [<category>]", "DELUSER <user> ...", "DRYRUN <user> <command> [<arg> ...]", "GENPASS [<bits>]", "GETUSER <user>", "LIST",
+            "CAT [<category>]",
+            "DELUSER <user> ...",
+            "DRYRUN <user> <command> [<arg> ...]",
+            "GENPASS [<bits>]",
+            "GETUSER <user>",
+            "LIST",
             "LOG [<count>|RESET]",
             "SETUSER <user> [on|off] [nopass|resetpass|><password>|<<password>|#<sha256>] [~<keys>|%R~<keys>|%W~<keys>] [&<channels>] "
                 + "[+<command>|-<command>|+@<category>|-@<category>] [reset|resetkeys|resetchannels] [(<rules>)] ...",
@@ -20,18 +25,33 @@ internal static class SubcommandHelp
         [
             "CACHING YES|NO", "GETNAME", "GETREDIR", "ID", "INFO", "KILL <address>",
             "KILL [ID <id>] [TYPE <type>] [ADDR <address>] [USER <name>] [SKIPME YES|NO] [MAXAGE <seconds>]",
-            "LIST [TYPE <type>] [ID <id> ...]", "NO-EVICT ON|OFF", "NO-TOUCH ON|OFF", "REPLY ON|OFF|SKIP", "SETINFO LIB-NAME|LIB-VER <text>",
-            "SETNAME <name>", "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]", "TRACKINGINFO",
+            "LIST [TYPE <type>] [ID <id> ...]",
+            "NO-EVICT ON|OFF",
+            "NO-TOUCH ON|OFF",
+            "REPLY ON|OFF|SKIP",
+            "SETINFO LIB-NAME|LIB-VER <text>",
+            "SETNAME <name>",
+            "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
+            "TRACKINGINFO",
             "UNBLOCK <id> [TIMEOUT|ERROR]",
         ],
         ["command"] =
         [
-            "COUNT", "DOCS", "GETKEYS <command>", "GETKEYSANDFLAGS <command>", "INFO [<name> ...]", "LIST [FILTERBY PATTERN <pattern>]",
+            "COUNT",
+            "DOCS",
+            "GETKEYS <command>",
+            "GETKEYSANDFLAGS <command>",
+            "INFO [<name> ...]",
+            "LIST [FILTERBY PATTERN <pattern>]",
         ],
         ["config"] = ["GET <pattern> ...", "RESETSTAT", "SET <name> <value> ..."],
         ["function"] =
         [
-            "DELETE <library>", "DUMP", "FLUSH [ASYNC|SYNC]", "LIST [LIBRARYNAME <pattern>] [WITHCODE]", "LOAD [REPLACE] <code>",
+            "DELETE <library>",
+            "DUMP",
+            "FLUSH [ASYNC|SYNC]",
+            "LIST [LIBRARYNAME <pattern>] [WITHCODE]",
+            "LOAD [REPLACE] <code>",
             "RESTORE <payload> [FLUSH|APPEND|REPLACE]", "STATS",
         ],
         ["latency"] = ["DOCTOR", "HISTOGRAM", "HISTORY", "LATEST", "RESET"],
@@ -39,20 +59,30 @@ internal static class SubcommandHelp
         ["object"] = ["ENCODING <key>", "FREQ <key>", "IDLETIME <key>", "REFCOUNT <key>"],
         ["pubsub"] =
         [
-            "CHANNELS [<pattern>]", "NUMPAT", "NUMSUB [<channel> ...]", "SHARDCHANNELS [<pattern>]", "SHARDNUMSUB [<channel> ...]",
+            "CHANNELS [<pattern>]",
+            "NUMPAT",
+            "NUMSUB [<channel> ...]",
+            "SHARDCHANNELS [<pattern>]",
+            "SHARDNUMSUB [<channel> ...]",
         ],
         ["script"] = ["EXISTS <sha1> ...", "FLUSH [ASYNC|SYNC]", "KILL", "LOAD <code>"],
         ["slowlog"] = ["GET [<count>]", "LEN", "RESET"],
         ["xgroup"] =
         [
             "CREATE <key> <group> <id>|$ [MKSTREAM] [ENTRIESREAD <count>]", "CREATECONSUMER <key> <group> <consumer>",
-            "DELCONSUMER <key> <group> <consumer>", "DESTROY <key> <group>", "SETID <key> <group> <id>|$ [ENTRIESREAD <count>]",
+            "DELCONSUMER <key> <group> <consumer>",
+            "DESTROY <key> <group>",
+            "SETID <key> <group> <id>|$ [ENTRIESREAD <count>]",
         ],
         ["xinfo"] = ["CONSUMERS <key> <group>", "GROUPS <key>", "STREAM <key> [FULL [COUNT <count>]]"],
     }.ToFrozenDictionary(help => help.Key, help => (Reply)
-        ((string[])[$"{help.Key.ToUpperInvariant()} <subcommand> [<arg> ...]. Subcommands are:", .. help.Value]).Select(Reply.Status).ToArray());
+        ((string[])[$"{help.Key.ToUpperInvariant()} <subcommand> [<arg> ...]. Subcommands are:", .. help.Value])
+            .Select(Reply.Status)
+            .ToArray());
 
     /// <summary>What a request is told that asks for help; null when it does not, or there is none.</summary>
     public static Reply? Find(string command, Arguments request) =>
-        request.Count == 2 && request.Is(1, "HELP"u8) && ByCommand.TryGetValue(command, out var help) ? help : (Reply?)null;
+        request.Count == 2 && request.Is(1, "HELP"u8) && ByCommand.TryGetValue(command, out var help)
+            ? help
+            : (Reply?)null;
 }

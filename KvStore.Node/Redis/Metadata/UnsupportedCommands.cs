@@ -7,9 +7,12 @@ internal static class UnsupportedCommands
 {
     private static readonly FrozenDictionary<string, string> Advice = ((IEnumerable<(string[] Names, string Advice)>)
     [
-        (["save", "bgsave", "bgrewriteaof"], "every write is on disk already, and 'KvStore.Node snapshot save' makes a backup"),
-        (["sync", "psync", "replconf"], "a Redis cannot follow this store: 'KvStore.Node import' copies to it what this one holds"),
-        (["replicaof", "slaveof", "failover"], "the nodes elect who leads, and POST /admin/handover/NODE by HTTP chooses one"),
+        (["save", "bgsave", "bgrewriteaof"],
+            "every write is on disk already, and 'KvStore.Node snapshot save' makes a backup"),
+        (["sync", "psync", "replconf"],
+            "a Redis cannot follow this store: 'KvStore.Node import' copies to it what this one holds"),
+        (["replicaof", "slaveof", "failover"],
+            "the nodes elect who leads, and POST /admin/handover/NODE by HTTP chooses one"),
         (["shutdown"], "end the process of the node"),
         (["swapdb"], "there is one database"),
         (["asking", "restore-asking", "trimslots"], "every node has all keys"),

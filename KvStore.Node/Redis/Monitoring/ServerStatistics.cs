@@ -15,17 +15,20 @@ internal enum Counter
 }
 
 /// <summary>
-/// Numbers for <c>INFO</c>. Each processor has its own ones, so that threads which count do not wait for each other; who asks adds them up.
+/// Numbers for <c>INFO</c>. Each processor has its own ones, so that threads which count do not wait for each other;
+/// who asks adds them up.
 /// </summary>
 internal sealed class ServerStatistics : IDisposable
 {
     private const int ErrorsMax = 128; // Scripts make up words of their own.
 
     private static readonly int CountersEnd = Enum.GetValues<Counter>().Length;
-    private static readonly int End = CountersEnd + (2 * Command.All.Count); // For each command its calls, and the time that they took.
+    // For each command its calls, and the time that they took.
+    private static readonly int End = CountersEnd + (2 * Command.All.Count);
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly long[][] _byProcessor = [.. Enumerable.Range(0, Environment.ProcessorCount).Select(_ => new long[End])];
+    private readonly long[][] _byProcessor =
+        [.. Enumerable.Range(0, Environment.ProcessorCount).Select(_ => new long[End])];
     private readonly ConcurrentDictionary<string, long> _errors = [];
     private readonly ITimer _timer;
     private long[] _before = new long[End]; // When the counting began.
@@ -42,7 +45,8 @@ internal sealed class ServerStatistics : IDisposable
     /// <summary>The commands that were called, how often, and for how many ticks of the clock they ran.</summary>
     public IReadOnlyList<(Command Command, long Calls, long Ticks)> Calls =>
     [
-        .. Command.All.Select(command => (command, Total(PlaceOf(command)), Total(PlaceOf(command) + 1))).Where(call => call.Item2 > 0),
+        .. Command.All.Select(command => (command, Total(PlaceOf(command)), Total(PlaceOf(command) + 1)))
+            .Where(call => call.Item2 > 0),
     ];
 
     public long this[Counter counter] => Total((int)counter);
@@ -66,7 +70,8 @@ internal sealed class ServerStatistics : IDisposable
     /// <summary>A command was called so often, and ran for so many ticks of the clock.</summary>
     public void Called(Command command, long calls, long ticks)
     {
-        var (counts, place) = (OfThisProcessor(), PlaceOf(command));
+        var counts = OfThisProcessor();
+        var place = PlaceOf(command);
         Interlocked.Add(ref counts[place], calls);
         Interlocked.Add(ref counts[place + 1], ticks);
     }
@@ -100,7 +105,10 @@ internal sealed class ServerStatistics : IDisposable
     private void CountSecond()
     {
         var now = (Calls.Sum(call => call.Calls), this[Counter.BytesIn], this[Counter.BytesOut]);
-        Rates = (Math.Max(0, now.Item1 - _last.Calls), Math.Max(0, now.Item2 - _last.BytesIn), Math.Max(0, now.Item3 - _last.BytesOut));
+        Rates = (
+            Math.Max(0, now.Item1 - _last.Calls),
+            Math.Max(0, now.Item2 - _last.BytesIn),
+            Math.Max(0, now.Item3 - _last.BytesOut));
         _last = now;
     }
 }

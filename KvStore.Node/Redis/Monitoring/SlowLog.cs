@@ -5,7 +5,9 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Monitoring;
 
-/// <summary>The newest commands that took long, without what they waited for: neither disks nor other nodes count.</summary>
+/// <summary>
+/// The newest commands that took long, without what they waited for: neither disks nor other nodes count.
+/// </summary>
 internal sealed class SlowLog(ReplicationLoop loop)
 {
     /// <summary>The setting that says from how many microseconds on a command is slow; below 0 none is.</summary>
@@ -27,12 +29,16 @@ internal sealed class SlowLog(ReplicationLoop loop)
     public void Add(RedisConnection connection, Arguments request, long ticks)
     {
         var shown = Enumerable.Range(0, Math.Min(request.Count, ArgumentsMax)).Select(i => (Reply)(
-            i == ArgumentsMax - 1 && request.Count > ArgumentsMax ? Encoding.UTF8.GetBytes($"... ({request.Count - i} more arguments)")
+            i == ArgumentsMax - 1 && request.Count > ArgumentsMax
+                ? Encoding.UTF8.GetBytes($"... ({request.Count - i} more arguments)")
             : request[i].Length > ArgumentBytesMax ? Shorten(request[i].Span)
             : request[i].ToArray()));
         _slow.Enqueue(new Reply[]
         {
-            Interlocked.Increment(ref _lastId), loop.ClusterTimeMs / 1_000, (long)loop.ToTimeSpan(ticks).TotalMicroseconds, shown.ToArray(),
+            Interlocked.Increment(ref _lastId),
+            loop.ClusterTimeMs / 1_000,
+            (long)loop.ToTimeSpan(ticks).TotalMicroseconds,
+            shown.ToArray(),
             connection.Address, connection.Name,
         });
         while (_slow.Count > LengthMax && _slow.TryDequeue(out _))
@@ -47,7 +53,9 @@ internal sealed class SlowLog(ReplicationLoop loop)
         switch (request.GetString(1).ToUpperInvariant(), request.Count)
         {
             case ("GET", 2 or 3):
-                var count = request.Count == 2 ? 10 : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
+                var count = request.Count == 2
+                    ? 10
+                    : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
                 return _slow.Reverse().Take(count < 0 ? LengthMax : (int)Math.Min(count, LengthMax)).ToArray();
             case ("LEN", 2):
                 return _slow.Count;

@@ -6,12 +6,14 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis.PubSub;
 
 /// <summary>
-/// Redis's keyspace notifications: which keys change, as messages on channels. Every node reads them from its own log, for its own
-/// subscribers, and only while there are any.
+/// Redis's keyspace notifications: which keys change, as messages on channels. Every node reads them from its own log,
+/// for its own subscribers, and only while there are any.
 /// </summary>
 internal static class KeyspaceNotifications
 {
-    /// <summary>Whether a channel or a pattern is for these messages. Who subscribes to all channels does not get them.</summary>
+    /// <summary>
+    /// Whether a channel or a pattern is for these messages. Who subscribes to all channels does not get them.
+    /// </summary>
     public static bool AreMeant(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
 
     /// <summary>Tells the subscribers, until the node stops.</summary>
@@ -20,14 +22,19 @@ internal static class KeyspaceNotifications
         var next = long.MaxValue;
         while (true)
         {
-            var read = await loop.ReadWhenAsync(HasCome, RedisListener.Forever, replica => replica.CreateChangeReader(next)).WaitAsync(stopping);
+            var read = await loop
+                .ReadWhenAsync(HasCome, RedisListener.Forever, replica => replica.CreateChangeReader(next))
+                .WaitAsync(stopping);
             var entries = read();
-            next = entries is [.., var last] ? last.Index + 1 : long.MaxValue; // What the log no longer has is lost, as messages may be.
+            // What the log no longer has is lost, as messages may be.
+            next = entries is [.., var last] ? last.Index + 1 : long.MaxValue;
             foreach (var write in (entries ?? []).SelectMany(ElementRow.GetTopLevelWrites))
             {
                 var name = (write.IsExpiration ? "expired"u8 : write.IsDelete ? "del"u8 : "set"u8).ToArray();
-                channels.Hand(new Publication(PublicationKind.Plain, (byte[])[.. "__keyspace@0__:"u8, .. write.Key.Span], name));
-                channels.Hand(new Publication(PublicationKind.Plain, (byte[])[.. "__keyevent@0__:"u8, .. name], write.Key.Memory));
+                channels.Hand(
+                    new Publication(PublicationKind.Plain, (byte[])[.. "__keyspace@0__:"u8, .. write.Key.Span], name));
+                channels.Hand(new Publication(
+                    PublicationKind.Plain, (byte[])[.. "__keyevent@0__:"u8, .. name], write.Key.Memory));
             }
         }
 

@@ -57,7 +57,8 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
             Interlocked.Add(ref _keyListeners, KeyspaceNotifications.AreMeant(name.Span) ? -1 : 0);
             Interlocked.Add(ref _monitors, kind == ChannelKind.Monitor ? -1 : 0);
             var all = _subscribers[(int)kind];
-            all.AddOrUpdate(name, [], (_, before) => before.Length == 1 ? [] : Array.FindAll(before, other => other != subscriber));
+            all.AddOrUpdate(
+                name, [], (_, before) => before.Length == 1 ? [] : Array.FindAll(before, other => other != subscriber));
             all.TryRemove(new(name, [])); // If there is nobody left: all empty arrays are the same one.
         }
     }
@@ -99,7 +100,8 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
                 case PublicationKind.CountRequest:
                     Answer(publication);
                     break;
-                case PublicationKind.CountResponse when _questions.TryGetValue(new Guid(publication.Channel.Span), out var answers):
+                case PublicationKind.CountResponse
+                    when _questions.TryGetValue(new Guid(publication.Channel.Span), out var answers):
                     answers.TryWrite(publication.Body);
                     break;
                 case PublicationKind.CountResponse:
@@ -115,7 +117,9 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
     /// <param name="request"><c>PUBSUB NUMSUB</c> or <c>SHARDNUMSUB</c>.</param>
     public async Task<long[]> CountAsync(Arguments request)
     {
-        var (counts, question, answers) = (Count(request), Guid.NewGuid(), Channel.CreateUnbounded<ReadOnlyMemory<byte>>());
+        var counts = Count(request);
+        var question = Guid.NewGuid();
+        var answers = Channel.CreateUnbounded<ReadOnlyMemory<byte>>();
         using var patience = new CancellationTokenSource(AnswerPatience);
         _questions[question] = answers.Writer;
         try
@@ -161,7 +165,8 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
     /// <returns>How many there are.</returns>
     public int Hand(Publication publication)
     {
-        var (channel, text) = (publication.Channel, publication.Body);
+        var channel = publication.Channel;
+        var text = publication.Body;
         var kind = publication.Kind == PublicationKind.Sharded ? ChannelKind.Sharded : ChannelKind.Plain;
         var subscribers = Find(kind, channel.Span, out var name);
         var count = Hand(kind, name, subscribers, channel, text);
@@ -190,10 +195,12 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
     }
 
     /// <summary>Those who have subscribed to a channel on this node.</summary>
-    public IReadOnlyCollection<Subscriber> SubscribersOf(ReadOnlySpan<byte> channel) => Find(ChannelKind.Plain, channel, out _);
+    public IReadOnlyCollection<Subscriber> SubscribersOf(ReadOnlySpan<byte> channel) =>
+        Find(ChannelKind.Plain, channel, out _);
 
     // The message is put into words once, for all of them.
-    private static int Hand(ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> parts)
+    private static int Hand(
+        ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> parts)
     {
         if (subscribers.Length > 0)
         {
@@ -209,7 +216,8 @@ internal sealed class PubSubBroker(PubSubRelay broadcast)
     }
 
     private Subscriber[] Find(ChannelKind kind, ReadOnlySpan<byte> name, out ByteString found) =>
-        _subscribers[(int)kind].GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(name, out found!, out var subscribers)
+        _subscribers[(int)kind].GetAlternateLookup<ReadOnlySpan<byte>>()
+                .TryGetValue(name, out found!, out var subscribers)
             ? subscribers
             : [];
 }

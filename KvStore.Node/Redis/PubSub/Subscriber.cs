@@ -4,8 +4,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis.PubSub;
 
 /// <summary>
-/// A client that has subscribed to channels. What they bring waits here until its connection writes it between two replies: whoever
-/// publishes never waits for it, and when too much waits it is cut off (BOUNDED).
+/// A client that has subscribed to channels. What they bring waits here until its connection writes it between two
+/// replies: whoever publishes never waits for it, and when too much waits it is cut off (BOUNDED).
 /// </summary>
 internal sealed class Subscriber(RedisConnection connection)
 {
@@ -95,7 +95,8 @@ internal sealed class Subscriber(RedisConnection connection)
         lock (_gate)
         {
             var taken = _waiting;
-            (_waiting, _waitingBytes) = (taken.Count > 0 ? [] : taken, 0);
+            _waiting = taken.Count > 0 ? [] : taken;
+            _waitingBytes = 0;
             return taken;
         }
     }

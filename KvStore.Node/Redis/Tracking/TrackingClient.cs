@@ -4,8 +4,8 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Tracking;
 
 /// <summary>
-/// A client that keeps what it reads in a memory of its own, and is told when that changes: <c>CLIENT TRACKING</c>. Its connection changes
-/// it, and any thread reads it.
+/// A client that keeps what it reads in a memory of its own, and is told when that changes: <c>CLIENT TRACKING</c>. Its
+/// connection changes it, and any thread reads it.
 /// </summary>
 internal sealed class TrackingClient(RedisConnection connection)
 {
@@ -40,9 +40,13 @@ internal sealed class TrackingClient(RedisConnection connection)
 
     /// <summary>Tells it to forget a key; any thread.</summary>
     /// <param name="key">Null for all.</param>
-    public void Forget(ByteString? key) => (IsRedirectBroken ? _connection : Redirect ?? _connection)?.Forgotten.Add(key);
+    public void Forget(ByteString? key) =>
+        (IsRedirectBroken ? _connection : Redirect ?? _connection)?.Forgotten.Add(key);
 
-    /// <summary>Has it forget all that it keeps before it waits: until its next reply it hears of no change. On its connection's thread.</summary>
+    /// <summary>
+    /// Has it forget all that it keeps before it waits: until its next reply it hears of no change. On its connection's
+    /// thread.
+    /// </summary>
     public void ForgetKept()
     {
         if (Redirect is null && (HasKept || Prefixes is not null))
@@ -57,7 +61,8 @@ internal sealed class TrackingClient(RedisConnection connection)
     public void End()
     {
         Redirect?.Forgotten.Add(null);
-        (_connection, Redirect) = (null, null);
+        _connection = null;
+        Redirect = null;
     }
 }
 
@@ -107,7 +112,8 @@ internal sealed class InvalidationQueue(Action wake)
         lock (_gate)
         {
             keys = _isAll ? Reply.Null : _keys.Select(key => (Reply)key.Memory).ToArray();
-            (_keys, _isAll) = ([], false);
+            _keys = [];
+            _isAll = false;
         }
 
         if (connection.Replies.IsResp3)

@@ -5,8 +5,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis.Tracking;
 
 /// <summary>
-/// Which clients of this node keep which keys. A key is noted before it is read, and whoever has it is told when the node shows a change: so
-/// nobody keeps a value that is older than what the node shows.
+/// Which clients of this node keep which keys. A key is noted before it is read, and whoever has it is told when the
+/// node shows a change: so nobody keeps a value that is older than what the node shows.
 /// </summary>
 internal sealed class TrackingTable
 {
@@ -113,7 +113,8 @@ internal sealed class TrackingTable
         }
 
         var listeners = _listeners.Where(tracker => tracker.Prefixes!.Any(prefix => key.Span.StartsWith(prefix.Span)));
-        foreach (var tracker in listeners.Concat(readers ?? []).Where(tracker => !tracker.IsNoLoop || tracker != writer))
+        foreach (var tracker in listeners.Concat(readers ?? [])
+            .Where(tracker => !tracker.IsNoLoop || tracker != writer))
         {
             tracker.Forget(key);
         }

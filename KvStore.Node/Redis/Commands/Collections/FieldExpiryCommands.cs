@@ -19,15 +19,20 @@ internal static class FieldExpiryCommands
     [
         new("httl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Seconds)),
         new("hpttl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Milliseconds)),
-        new("hexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.SecondsSince1970)),
-        new("hpexpiretime", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.MillisecondsSince1970)),
+        new("hexpiretime", -5, "readonly fast", 1, (keys, request) =>
+            Tell(keys, request, ExpiryFormat.SecondsSince1970)),
+        new("hpexpiretime", -5, "readonly fast", 1, (keys, request) =>
+            Tell(keys, request, ExpiryFormat.MillisecondsSince1970)),
         new("hexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Seconds)),
         new("hpexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Milliseconds)),
         new("hexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.SecondsSince1970)),
-        new("hpexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
+        new("hpexpireat", -6, "write fast", 1, (keys, request) =>
+            Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
         new("hpersist", -5, "write fast", 1, Persist),
         new("hgetdel", -5, "write fast", 1, (keys, request) =>
-            Find(keys, request) is var hash ? Take(hash, Fields(request), (field, _) => hash!.Remove(field.Span)) : default),
+            Find(keys, request) is var hash
+                ? Take(hash, Fields(request), (field, _) => hash!.Remove(field.Span))
+                : default),
         new("hsetex", -6, StringCommands.Writes, 1, Set),
         new("hgetex", -5, "write fast", 1, Get),
     ];
@@ -38,7 +43,8 @@ internal static class FieldExpiryCommands
     {
         var hash = Find(keys, request);
         return Reply.Array(Fields(request).Select(field => (Reply)(hash?.Get(field.Span) is null ? -2
-            : hash.GetExpiry(field.Span) is > 0 and var endsAtMs ? (endsAtMs - (unit.IsFromNow ? keys.NowMs : 0) + unit.UnitMs - 1) / unit.UnitMs
+            : hash.GetExpiry(field.Span) is > 0 and var endsAtMs
+                ? (endsAtMs - (unit.IsFromNow ? keys.NowMs : 0) + unit.UnitMs - 1) / unit.UnitMs
             : -1)));
     }
 
@@ -59,7 +65,9 @@ internal static class FieldExpiryCommands
 
     private static Reply Expire(Transaction keys, Arguments request, ExpiryFormat unit)
     {
-        var (hash, endsAtMs, condition) = (Find(keys, request), ReadEnd(keys, request, 2, unit), "");
+        var hash = Find(keys, request);
+        var endsAtMs = ReadEnd(keys, request, 2, unit);
+        var condition = "";
         var fields = Fields(request, 3, fieldLength: 1, "ERR Parameter `numFields` should be greater than 0", i =>
         {
             var word = request.GetString(i).ToUpperInvariant();
@@ -68,7 +76,8 @@ internal static class FieldExpiryCommands
                 return 0;
             }
 
-            CommandException.ThrowIf(condition.Length > 0 && condition != word, "ERR Multiple condition flags specified");
+            CommandException.ThrowIf(
+                condition.Length > 0 && condition != word, "ERR Multiple condition flags specified");
             condition = word;
             return 1;
         });
@@ -89,12 +98,16 @@ internal static class FieldExpiryCommands
 
     private static Reply Set(Transaction keys, Arguments request)
     {
-        var (end, mustBeNew, mustExist) = (new EndOption(keys, request, "KEEPTTL"), false, false);
+        var end = new EndOption(keys, request, "KEEPTTL");
+        var mustBeNew = false;
+        var mustExist = false;
         var fields = Fields(request, 2, fieldLength: 2, NoFieldCount, i =>
         {
-            var (isNew, exists) = (request.Is(i, "FNX"u8), request.Is(i, "FXX"u8));
+            var isNew = request.Is(i, "FNX"u8);
+            var exists = request.Is(i, "FXX"u8);
             CommandException.ThrowIf((isNew || exists) && (mustBeNew || mustExist), TwoConditions);
-            (mustBeNew, mustExist) = (mustBeNew || isNew, mustExist || exists);
+            mustBeNew = mustBeNew || isNew;
+            mustExist = mustExist || exists;
             return isNew || exists ? 1 : end.Read(i);
         });
         var hash = RedisHash.FindOrCreate(keys, request[1]);
@@ -113,7 +126,8 @@ internal static class FieldExpiryCommands
 
     private static Reply Get(Transaction keys, Arguments request)
     {
-        var (hash, end) = (Find(keys, request), new EndOption(keys, request, "PERSIST"));
+        var hash = Find(keys, request);
+        var end = new EndOption(keys, request, "PERSIST");
         var fields = Fields(request, 2, fieldLength: 1, NoFieldCount, end.Read);
         return Take(hash, [.. fields.Select(at => request[at])], (field, value) =>
         {
@@ -124,8 +138,10 @@ internal static class FieldExpiryCommands
         });
     }
 
-    // Replies with the values of fields, and then changes each, unless the reply is an error. One may stand there twice, and be gone then.
-    private static Reply Take(RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> change)
+    // Replies with the values of fields, and then changes each, unless the reply is an error. One may stand there
+    // twice, and be gone then.
+    private static Reply Take(
+        RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> change)
     {
         var reply = Reply.Array(fields.Select(field => (Reply)hash?.Get(field.Span)));
         for (var i = 0; reply.Kind == ReplyKind.Array && i < fields.Length; i++)
@@ -144,7 +160,8 @@ internal static class FieldExpiryCommands
     }
 
     // An end that has passed deletes the field.
-    private static bool Put(Transaction keys, RedisHash hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long endsAtMs)
+    private static bool Put(
+        Transaction keys, RedisHash hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long endsAtMs)
     {
         if (endsAtMs > 0 && endsAtMs <= keys.NowMs)
         {
@@ -166,15 +183,19 @@ internal static class FieldExpiryCommands
     // Here FIELDS stands behind the key, and nothing behind the fields.
     private static ReadOnlyMemory<byte>[] Fields(Arguments request)
     {
-        CommandException.ThrowIf(!request.Is(2, "FIELDS"u8), "ERR Mandatory argument FIELDS is missing or not at the right position");
+        CommandException.ThrowIf(
+            !request.Is(2, "FIELDS"u8), "ERR Mandatory argument FIELDS is missing or not at the right position");
         var count = request.GetInteger(3, "ERR Number of fields must be a positive integer", min: 1);
-        CommandException.ThrowIf(count != request.Count - 4, "ERR The `numfields` parameter must match the number of arguments");
+        CommandException.ThrowIf(
+            count != request.Count - 4, "ERR The `numfields` parameter must match the number of arguments");
         return [.. request.Rest.Skip(3)];
     }
 
     /// <summary>Reads <c>FIELDS</c>, with their number and the fields, among options of any order.</summary>
     /// <param name="fieldLength">How many arguments each field has.</param>
-    /// <param name="readOption">Reads the one at a place; returns how many arguments it has, or 0 when it is none.</param>
+    /// <param name="readOption">
+    /// Reads the one at a place; returns how many arguments it has, or 0 when it is none.
+    /// </param>
     /// <returns>Where the fields stand.</returns>
     private static int[] Fields(Arguments request, int from, int fieldLength, string noCount, Func<int, int> readOption)
     {
@@ -214,7 +235,8 @@ internal static class FieldExpiryCommands
         /// <returns>How many arguments it has; 0 when there is none at this place.</returns>
         public int Read(int index)
         {
-            var (isOther, unit) = (request.Is(index, Encoding.ASCII.GetBytes(other)), ExpiryFormat.Of(request, index));
+            var isOther = request.Is(index, Encoding.ASCII.GetBytes(other));
+            var unit = ExpiryFormat.Of(request, index);
             CommandException.ThrowIf(
                 (isOther || unit is not null) && (IsOther || AtMs > 0),
                 $"ERR Only one of EX, PX, EXAT, PXAT or {other} arguments can be specified");

@@ -15,7 +15,8 @@ internal static class GeoCommands
     [
         new("geoadd", -5, "write denyoom", 1, Add),
         new("geopos", -2, "readonly", 1, (keys, request) => Tell(keys, request, Reply.NullArray, ReplyOf)),
-        new("geohash", -2, "readonly", 1, (keys, request) => Tell(keys, request, Reply.Null, static point => point.ToGeohash())),
+        new("geohash", -2, "readonly", 1, (keys, request) =>
+            Tell(keys, request, Reply.Null, static point => point.ToGeohash())),
         new("geodist", -4, "readonly", 1, TellDistance),
         new("geosearch", -7, "readonly", 1, (keys, request) => Search(keys, request, keyAt: 1, mayStore: false)),
         new("geosearchstore", -8, "write denyoom", 2, (keys, request) => Search(keys, request, keyAt: 2)),
@@ -29,18 +30,24 @@ internal static class GeoCommands
         new(name, arity, "write denyoom movablekeys", 1, (keys, request) => Search(keys, request, keyAt: 1, radiusAt))
         {
             FindMoreKeys = request => new RequestOptions(request, radiusAt + 2, WordsBehindRadius).All
-                .Where(static option => option.Word.StartsWith("STORE", StringComparison.Ordinal)).Select(option => request[option.At]),
+                .Where(static option => option.Word.StartsWith("STORE", StringComparison.Ordinal))
+                .Select(option => request[option.At]),
         },
-        new($"{name}_ro", arity, "readonly", 1, (keys, request) => Search(keys, request, keyAt: 1, radiusAt, mayStore: false)),
+        new($"{name}_ro", arity, "readonly", 1, (keys, request) =>
+            Search(keys, request, keyAt: 1, radiusAt, mayStore: false)),
     ];
 
     private static Reply Add(Transaction keys, Arguments request)
     {
         var options = new RequestOptions(request, 2, "NX", "XX", "CH");
         var at = options.NextIndex;
-        CommandException.ThrowIf(at == request.Count || (request.Count - at) % 3 != 0 || (options.Has("NX") && options.Has("XX")));
+        CommandException.ThrowIf(
+            at == request.Count || (request.Count - at) % 3 != 0 || (options.Has("NX") && options.Has("XX")));
         return SortedSetCommands.AddAll(
-            keys, request[1], [.. Enumerable.Range(0, (request.Count - at) / 3).Select(i => MemberAt(at + (3 * i)))], options);
+            keys,
+            request[1],
+            [.. Enumerable.Range(0, (request.Count - at) / 3).Select(i => MemberAt(at + (3 * i)))],
+            options);
 
         ScoredMember MemberAt(int i) => new(request[i + 2], PointAt(request, i).Score);
     }
@@ -55,7 +62,8 @@ internal static class GeoCommands
     private static Reply TellDistance(Transaction keys, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 5);
-        var (unit, set) = (request.Count == 5 ? UnitAt(request, 4) : 1, RedisSortedSet.Find(keys, request[1]));
+        var unit = request.Count == 5 ? UnitAt(request, 4) : 1;
+        var set = RedisSortedSet.Find(keys, request[1]);
         return set?.GetScore(request[2].Span) is { } from && set.GetScore(request[3].Span) is { } to
             ? ReplyOfDistance(GeoPoint.FromScore(from).DistanceTo(GeoPoint.FromScore(to)) / unit) : Reply.Null;
     }
@@ -63,7 +71,9 @@ internal static class GeoCommands
     // The old commands have the radius at a place of its own, behind the center. The new ones have words for both.
     private static Reply Search(Transaction keys, Arguments request, int keyAt, int radiusAt = 0, bool mayStore = true)
     {
-        var (isOld, name, set) = (radiusAt > 0, request.GetString(0), RedisSortedSet.Find(keys, request[keyAt]));
+        var isOld = radiusAt > 0;
+        var name = request.GetString(0);
+        var set = RedisSortedSet.Find(keys, request[keyAt]);
         var options = isOld
             ? request.ParseOptions(radiusAt + 2, WordsBehindRadius)
             : request.ParseOptions(
@@ -81,22 +91,32 @@ internal static class GeoCommands
         var member = radiusAt == 3 ? request[2] : options["FROMMEMBER"];
         CommandException.ThrowIf(center is not null && member is not null);
         CommandException.ThrowIf(
-            center is null && member is null, $"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}");
+            center is null && member is null,
+            $"ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}");
 
-        var (radius, box) = (isOld ? radiusAt : options.ArgumentIndex("BYRADIUS"), options.ArgumentIndex("BYBOX"));
+        var radius = isOld ? radiusAt : options.ArgumentIndex("BYRADIUS");
+        var box = options.ArgumentIndex("BYBOX");
         CommandException.ThrowIf(radius > 0 && box > 0);
-        CommandException.ThrowIf(radius + box == 0, $"ERR exactly one of BYRADIUS and BYBOX can be specified for {name}");
+        CommandException.ThrowIf(
+            radius + box == 0, $"ERR exactly one of BYRADIUS and BYBOX can be specified for {name}");
         var isNowhere = set is null && radiusAt == 3; // Then nobody asks how far that is.
         var unit = isNowhere ? 1 : UnitAt(request, box > 0 ? box + 2 : radius + 1);
-        var width = isNowhere ? 0 : unit * (box > 0 ? LengthAt(request, box, "width") : 2 * LengthAt(request, radius, "radius"));
+        var width = isNowhere
+            ? 0
+            : unit * (box > 0 ? LengthAt(request, box, "width") : 2 * LengthAt(request, radius, "radius"));
         var height = box > 0 ? unit * LengthAt(request, box + 1, "height") : width;
 
         var count = options.GetInteger("COUNT") ?? int.MaxValue;
         CommandException.ThrowIf(count < 1, "ERR COUNT must be > 0");
-        CommandException.ThrowIf(options.Has("ANY") && !options.Has("COUNT"), "ERR the ANY argument requires COUNT argument");
+        CommandException.ThrowIf(
+            options.Has("ANY") && !options.Has("COUNT"), "ERR the ANY argument requires COUNT argument");
 
         var found = set is null ? []
-            : Find(set, new GeoArea(center ?? PointOf(set, member!.Value), width, height, IsCircle: box == 0), options, count);
+            : Find(
+                set,
+                new GeoArea(center ?? PointOf(set, member!.Value), width, height, IsCircle: box == 0),
+                options,
+                count);
         return target is null ? Reply.Array(found.Select(one => Tell(one, options, unit)))
             : SortedSetCommands.Store(keys, target.Value, [.. found.Select(one =>
                 options.Has("STOREDIST") ? one.Member with { Score = one.Distance / unit } : one.Member)]);
@@ -107,13 +127,16 @@ internal static class GeoCommands
     {
         var found =
             from range in area.GetScoreRanges()
-            from member in set.Range(new MemberRange(RedisSortedSet.ScoreBound(range.From, false), RedisSortedSet.ScoreBound(range.End, false)))
+            from member in set.Range(new MemberRange(
+                RedisSortedSet.ScoreBound(range.From, false), RedisSortedSet.ScoreBound(range.End, false)))
             let point = GeoPoint.FromScore(member.Score)
             where GeoPoint.IsValidScore(member.Score) && area.Contains(point)
             select new Found(member, point, area.Center.DistanceTo(point));
-        var (count, isAny) = ((int)Math.Min(countMax, int.MaxValue), options.Has("ANY"));
+        var count = (int)Math.Min(countMax, int.MaxValue);
+        var isAny = options.Has("ANY");
         found = isAny ? found.Take(count) : found;
-        return options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC") ? found.OrderByDescending(one => one.Distance).Take(count)
+        return options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC")
+                ? found.OrderByDescending(one => one.Distance).Take(count)
             : options.Has("ASC") || (count < int.MaxValue && !isAny) ? found.OrderBy(one => one.Distance).Take(count)
             : found;
     }
@@ -139,12 +162,14 @@ internal static class GeoCommands
         var point = new GeoPoint(SortedSetCommands.ScoreAt(request, at), SortedSetCommands.ScoreAt(request, at + 1));
         return point.IsValid ? point
             : throw new CommandException(string.Create(
-                CultureInfo.InvariantCulture, $"ERR invalid longitude,latitude pair {point.Longitude:F6},{point.Latitude:F6}"));
+                CultureInfo.InvariantCulture,
+                $"ERR invalid longitude,latitude pair {point.Longitude:F6},{point.Latitude:F6}"));
     }
 
     private static double LengthAt(Arguments request, int at, string name) =>
         SortedSetCommands.ScoreAt(request, at, $"ERR need numeric {name}") is >= 0 and var length ? length
-            : throw new CommandException(name == "radius" ? "ERR radius cannot be negative" : "ERR height or width cannot be negative");
+            : throw new CommandException(
+                name == "radius" ? "ERR radius cannot be negative" : "ERR height or width cannot be negative");
 
     // In metres.
     private static double UnitAt(Arguments request, int at) => request.GetString(at).ToUpperInvariant() switch

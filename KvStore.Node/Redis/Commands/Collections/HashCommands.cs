@@ -16,9 +16,13 @@ internal static class HashCommands
     [
         new("hget", 3, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Get(request[2].Span)),
         new("hmget", -3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request) is var hash ? Reply.Array(request.Rest.Skip(1).Select(field => (Reply)hash?.Get(field.Span))) : default),
-        new("hexists", 3, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Get(request[2].Span) is null ? 0 : 1),
-        new("hstrlen", 3, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Get(request[2].Span)?.Length ?? 0),
+            Find(keys, request) is var hash
+                ? Reply.Array(request.Rest.Skip(1).Select(field => (Reply)hash?.Get(field.Span)))
+                : default),
+        new("hexists", 3, StringCommands.Reads, 1, (keys, request) =>
+            Find(keys, request)?.Get(request[2].Span) is null ? 0 : 1),
+        new("hstrlen", 3, StringCommands.Reads, 1, (keys, request) =>
+            Find(keys, request)?.Get(request[2].Span)?.Length ?? 0),
         new("hlen", 2, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Count ?? 0),
         new("hkeys", 2, "readonly", 1, (keys, request) => Tell(keys, request, static field => [field.Element])),
         new("hvals", 2, "readonly", 1, (keys, request) => Tell(keys, request, static field => [field.Value])),
@@ -43,20 +47,25 @@ internal static class HashCommands
 
     private static RedisHash? Find(Transaction keys, Arguments request) => RedisHash.Find(keys, request[1]);
 
-    private static RedisHash FindOrMake(Transaction keys, Arguments request) => RedisHash.FindOrCreate(keys, request[1]);
+    private static RedisHash FindOrMake(Transaction keys, Arguments request) =>
+        RedisHash.FindOrCreate(keys, request[1]);
 
-    private static IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Fields(Transaction keys, Arguments request) =>
+    private static IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Fields(
+        Transaction keys, Arguments request) =>
         Find(keys, request)?.Collection.Elements() ?? [];
 
     private static Reply Tell(
-        Transaction keys, Arguments request, Func<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value), Reply[]> tell) =>
+        Transaction keys,
+        Arguments request,
+        Func<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value), Reply[]> tell) =>
         Reply.Array(Fields(keys, request).SelectMany(tell));
 
     private static long Set(Transaction keys, Arguments request)
     {
         CommandException.ThrowIfWrongArity(request.Count % 2 != 0, request);
         var hash = FindOrMake(keys, request);
-        return Enumerable.Range(1, (request.Count / 2) - 1).Count(i => hash.Put(request[2 * i].Span, request[(2 * i) + 1]));
+        return Enumerable.Range(1, (request.Count / 2) - 1)
+            .Count(i => hash.Put(request[2 * i].Span, request[(2 * i) + 1]));
     }
 
     private static Reply Delete(Transaction keys, Arguments request)
@@ -67,7 +76,8 @@ internal static class HashCommands
 
     private static Reply Add(Transaction keys, Arguments request)
     {
-        var (by, hash) = (request.GetInteger(3), FindOrMake(keys, request));
+        var by = request.GetInteger(3);
+        var hash = FindOrMake(keys, request);
         var sum = StringCommands.AddIntegers(hash.Get(request[2].Span), by, "ERR hash value is not an integer");
         hash.Put(request[2].Span, Encoding.ASCII.GetBytes($"{sum}"), hash.GetExpiry(request[2].Span));
         return sum;
@@ -85,7 +95,9 @@ internal static class HashCommands
     /// <summary>Replies with elements picked at random, as many as a request says.</summary>
     /// <param name="withValuesWord">With which it asks for their values too.</param>
     public static Reply Pick(
-        Arguments request, IEnumerable<(ReadOnlyMemory<byte> Element, Reply Value)> elements, ReadOnlySpan<byte> withValuesWord)
+        Arguments request,
+        IEnumerable<(ReadOnlyMemory<byte> Element, Reply Value)> elements,
+        ReadOnlySpan<byte> withValuesWord)
     {
         var withValues = request.Count == 4 && request.Is(3, withValuesWord);
         CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
@@ -106,7 +118,8 @@ internal static class HashCommands
         var picked = count >= 0 ? all.Take((int)Math.Min(count, all.Length))
             : all.Length == 0 ? []
             : Random.Shared.GetItems(all, (int)-count);
-        return withValues ? Reply.Array(picked.SelectMany(element => new[] { element.Element, element.Value })).As(ReplyKind.Pairs)
+        return withValues
+            ? Reply.Array(picked.SelectMany(element => new[] { element.Element, element.Value })).As(ReplyKind.Pairs)
             : Reply.Array(picked.Select(element => (Reply)element.Element));
     }
 }

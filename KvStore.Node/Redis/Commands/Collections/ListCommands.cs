@@ -22,8 +22,10 @@ internal static class ListCommands
             Push(RedisList.FindOrCreate(keys, request[1]), request, isLeft: true)),
         new("rpush", -3, StringCommands.Writes, 1, (keys, request) =>
             Push(RedisList.FindOrCreate(keys, request[1]), request, isLeft: false)),
-        new("lpushx", -3, StringCommands.Writes, 1, (keys, request) => Push(Find(keys, request), request, isLeft: true)),
-        new("rpushx", -3, StringCommands.Writes, 1, (keys, request) => Push(Find(keys, request), request, isLeft: false)),
+        new("lpushx", -3, StringCommands.Writes, 1, (keys, request) =>
+            Push(Find(keys, request), request, isLeft: true)),
+        new("rpushx", -3, StringCommands.Writes, 1, (keys, request) =>
+            Push(Find(keys, request), request, isLeft: false)),
         new("lset", 4, "write denyoom", 1, Set),
         new("linsert", 5, "write denyoom", 1, Insert),
         new("lrem", 4, "write", 1, Remove),
@@ -31,17 +33,33 @@ internal static class ListCommands
         new("lpop", -2, "write fast", 1, (keys, request) => Pop(keys, request, isLeft: true)),
         new("rpop", -2, "write fast", 1, (keys, request) => Pop(keys, request, isLeft: false)),
         new("lmpop", -4, "write movablekeys", 2, (keys, request) => PopSome(keys, request, keysAt: 1)) { FirstKey = 2 },
-        new("lmove", 5, "write denyoom", 2, (keys, request) => Move(keys, request, IsLeft(request, 3), IsLeft(request, 4))),
+        new("lmove", 5, "write denyoom", 2, (keys, request) =>
+            Move(keys, request, IsLeft(request, 3), IsLeft(request, 4))),
         new("rpoplpush", 3, "write denyoom", 2, (keys, request) => Move(keys, request, fromLeft: false, toLeft: true)),
         new BlockingCommand("blpop", -3, Waits, -2, (keys, request) => PopFirst(keys, request, isLeft: true),
             static request => KeyWait.ForKeys(DataType.List, request)),
         new BlockingCommand("brpop", -3, Waits, -2, (keys, request) => PopFirst(keys, request, isLeft: false),
             static request => KeyWait.ForKeys(DataType.List, request)),
-        new BlockingCommand("blmpop", -5, $"{Waits} movablekeys", 3, (keys, request) => PopSome(keys, request, keysAt: 2),
+        new BlockingCommand(
+            "blmpop",
+            -5,
+            $"{Waits} movablekeys",
+            3,
+            (keys, request) => PopSome(keys, request, keysAt: 2),
             static request => KeyWait.ForCountedKeys(DataType.List, request)) { FirstKey = 3 },
-        new BlockingCommand("blmove", 6, Waits, 2, (keys, request) => Move(keys, request, IsLeft(request, 3), IsLeft(request, 4)),
+        new BlockingCommand(
+            "blmove",
+            6,
+            Waits,
+            2,
+            (keys, request) => Move(keys, request, IsLeft(request, 3), IsLeft(request, 4)),
             static request => KeyWait.ForKeys(DataType.List, request, count: 1)),
-        new BlockingCommand("brpoplpush", 4, Waits, 2, (keys, request) => Move(keys, request, fromLeft: false, toLeft: true),
+        new BlockingCommand(
+            "brpoplpush",
+            4,
+            Waits,
+            2,
+            (keys, request) => Move(keys, request, fromLeft: false, toLeft: true),
             static request => KeyWait.ForKeys(DataType.List, request, count: 1)),
     ];
 
@@ -55,13 +73,17 @@ internal static class ListCommands
         (index < 0 ? index + list.Count : index) is >= 0 and var place && place < list.Count ? place : null;
 
     private static Reply GetOne(Transaction keys, Arguments request) =>
-        Find(keys, request) is { } list && IndexOf(list, request.GetInteger(2)) is { } at ? list.Range(at, 1).First() : Reply.Null;
+        Find(keys, request) is { } list && IndexOf(list, request.GetInteger(2)) is { } at
+            ? list.Range(at, 1).First()
+            : Reply.Null;
 
     private static Reply GetRange(Transaction keys, Arguments request)
     {
-        var (range, list) = (request.GetRange(2), Find(keys, request));
+        var range = request.GetRange(2);
+        var list = Find(keys, request);
         var (from, to) = range.Resolve(list?.Count ?? 0);
-        return Reply.Array((from <= to && list is not null ? list.Range(from, to - from + 1) : []).Select(value => (Reply)value));
+        return Reply.Array(
+            (from <= to && list is not null ? list.Range(from, to - from + 1) : []).Select(value => (Reply)value));
     }
 
     private static Reply FindPlaces(Transaction keys, Arguments request)
@@ -74,13 +96,16 @@ internal static class ListCommands
             + "or use negative to start from the end of the list");
         var count = options.GetInteger("COUNT", "ERR COUNT can't be negative", min: 0);
         var comparedMax = options.GetInteger("MAXLEN", "ERR MAXLEN can't be negative", min: 0) ?? 0;
-        var (list, isReverse) = (Find(keys, request), rank < 0);
-        var (last, compared) = ((list?.Count ?? 0) - 1, comparedMax == 0 ? long.MaxValue : comparedMax);
+        var list = Find(keys, request);
+        var isReverse = rank < 0;
+        var last = (list?.Count ?? 0) - 1;
+        var compared = comparedMax == 0 ? long.MaxValue : comparedMax;
         var places = (list?.Range(isReverse ? last : 0, Math.Min(compared, last + 1), isReverse) ?? []).Index()
             .Where(element => element.Item.Span.SequenceEqual(request[2].Span))
             .Select(element => (Reply)(isReverse ? last - element.Index : element.Index))
             .Skip((int)Math.Min(Math.Abs(Math.Max(rank, -int.MaxValue)) - 1, int.MaxValue));
-        return count is { } some ? Reply.Array(places.Take(some == 0 ? int.MaxValue : (int)Math.Min(some, int.MaxValue)))
+        return count is { } some
+            ? Reply.Array(places.Take(some == 0 ? int.MaxValue : (int)Math.Min(some, int.MaxValue)))
             : places.FirstOrDefault(Reply.Null);
     }
 
@@ -97,7 +122,8 @@ internal static class ListCommands
     private static Reply Set(Transaction keys, Arguments request)
     {
         var list = Find(keys, request) ?? throw new CommandException("ERR no such key");
-        list.Set(IndexOf(list, request.GetInteger(2)) ?? throw new CommandException("ERR index out of range"), request[3]);
+        list.Set(
+            IndexOf(list, request.GetInteger(2)) ?? throw new CommandException("ERR index out of range"), request[3]);
         return Reply.Ok;
     }
 
@@ -105,7 +131,9 @@ internal static class ListCommands
     {
         var isBefore = request.Is(2, "BEFORE"u8);
         CommandException.ThrowIf(!isBefore && !request.Is(2, "AFTER"u8));
-        return Find(keys, request) is not { } list ? 0 : list.Insert(request[3], request[4], isBefore) ? list.Count : -1;
+        return Find(keys, request) is not { } list ? 0
+            : list.Insert(request[3], request[4], isBefore) ? list.Count
+            : -1;
     }
 
     private static Reply Remove(Transaction keys, Arguments request)
@@ -116,7 +144,8 @@ internal static class ListCommands
 
     private static Reply Trim(Transaction keys, Arguments request)
     {
-        var (range, list) = (request.GetRange(2), Find(keys, request));
+        var range = request.GetRange(2);
+        var list = Find(keys, request);
         var (from, to) = range.Resolve(list?.Count ?? 0);
         list?.Trim(from <= to ? from : 0, from <= to ? to - from + 1 : 0);
         return Reply.Ok;
@@ -144,7 +173,8 @@ internal static class ListCommands
         var named = request.GetKeys(keysAt, CommandException.InvalidNumKeys);
         var at = keysAt + named.Length + 1;
         CommandException.ThrowIf(at == request.Count);
-        var (isLeft, count) = (IsLeft(request, at), request.ParseOptions(at + 1, "COUNT 1").GetInteger("COUNT", CommandException.InvalidCount, min: 1));
+        var isLeft = IsLeft(request, at);
+        var count = request.ParseOptions(at + 1, "COUNT 1").GetInteger("COUNT", CommandException.InvalidCount, min: 1);
         return KeyWait.PopFromFirst(named, key => RedisList.Find(keys, key), (key, list) =>
         {
             var taken = Take(list, count ?? 1, isLeft);
@@ -156,7 +186,8 @@ internal static class ListCommands
     private static Reply Take(RedisList list, long count, bool isLeft)
     {
         count = Math.Min(count, list.Count);
-        var reply = Reply.Array(list.Range(isLeft ? 0 : list.Count - 1, count, isReverse: !isLeft).Select(value => (Reply)value));
+        var reply = Reply.Array(
+            list.Range(isLeft ? 0 : list.Count - 1, count, isReverse: !isLeft).Select(value => (Reply)value));
         if (reply.Kind != ReplyKind.Error && count > 0)
         {
             list.Trim(isLeft ? count : 0, list.Count - count);

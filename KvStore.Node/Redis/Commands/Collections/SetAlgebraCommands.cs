@@ -35,11 +35,12 @@ internal readonly record struct SetOperand(IScoredSet? Set, double Weight = 1, b
 
 /// <summary>Makes one set of several.</summary>
 /// <param name="aggregate">Makes one score of two.</param>
-internal delegate IEnumerable<ScoredMember> SetOperation(IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate);
+internal delegate IEnumerable<ScoredMember> SetOperation(
+    IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate);
 
 /// <summary>
-/// The commands that combine sets, or sorted sets with sets. What is read is read as it is asked for. Each is there twice: one replies, the
-/// other one puts what it has found under its first key.
+/// The commands that combine sets, or sorted sets with sets. What is read is read as it is asked for. Each is there
+/// twice: one replies, the other one puts what it has found under its first key.
 /// </summary>
 internal static class SetAlgebraCommands
 {
@@ -48,7 +49,8 @@ internal static class SetAlgebraCommands
         .. Combine("union", Unite), .. Combine("inter", Intersect), .. Combine("diff", Subtract, hasWeights: false),
         new("sintercard", -3, "readonly movablekeys", 2, (keys, request) =>
         {
-            var names = request.GetKeys(1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
+            var names = request.GetKeys(
+                1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
             return CountCommon(request, names.Length, names.Select(name => new SetOperand(RedisSet.Find(keys, name))));
         }) { FirstKey = 2 },
         new("zintercard", -3, "readonly movablekeys", 2, (keys, request) =>
@@ -57,7 +59,8 @@ internal static class SetAlgebraCommands
 
     private static DataCommand[] Combine(string name, SetOperation combine, bool hasWeights = true) =>
     [
-        new($"s{name}", -2, "readonly", -1, (keys, request) => SetCommands.ReplyOf(CombineSets(keys, request.Rest, combine))),
+        new($"s{name}", -2, "readonly", -1, (keys, request) =>
+            SetCommands.ReplyOf(CombineSets(keys, request.Rest, combine))),
         new($"s{name}store", -3, "write denyoom", -1, (keys, request) =>
         {
             var members = CombineSets(keys, request.Rest.Skip(1), combine).ToList();
@@ -74,14 +77,16 @@ internal static class SetAlgebraCommands
         },
     ];
 
-    private static IEnumerable<ScoredMember> CombineSets(Transaction keys, IEnumerable<ReadOnlyMemory<byte>> names, SetOperation combine) =>
+    private static IEnumerable<ScoredMember> CombineSets(
+        Transaction keys, IEnumerable<ReadOnlyMemory<byte>> names, SetOperation combine) =>
         combine([.. names.Select(name => new SetOperand(RedisSet.Find(keys, name)))], Math.Max);
 
     private static IOrderedEnumerable<ScoredMember> CombineSorted(
         Transaction keys, Arguments request, int countAt, SetOperation combine, bool hasWeights, out bool withScores)
     {
         var sets = FindAll(keys, request, countAt);
-        var options = request.ParseOptions(countAt + sets.Length + 1, $"WEIGHTS {sets.Length}", "AGGREGATE 1", "WITHSCORES");
+        var options =
+            request.ParseOptions(countAt + sets.Length + 1, $"WEIGHTS {sets.Length}", "AGGREGATE 1", "WITHSCORES");
         var weightsAt = options.ArgumentIndex("WEIGHTS");
         withScores = options.Has("WITHSCORES");
         CommandException.ThrowIf(withScores && countAt != 1); // Nobody stores without.
@@ -90,7 +95,9 @@ internal static class SetAlgebraCommands
         return combine([.. sets.Select((set, i) => set with
         {
             IsCounted = aggregate == "COUNT",
-            Weight = weightsAt > 0 ? SortedSetCommands.ScoreAt(request, weightsAt + i, "ERR weight value is not a float") : 1,
+            Weight = weightsAt > 0
+                ? SortedSetCommands.ScoreAt(request, weightsAt + i, "ERR weight value is not a float")
+                : 1,
         })], aggregate switch
         {
             null or "SUM" or "COUNT" => static (a, b) => SetOperand.OrNothing(a + b),
@@ -102,23 +109,31 @@ internal static class SetAlgebraCommands
 
     private static Reply CountCommon(Arguments request, int count, IEnumerable<SetOperand> sets)
     {
-        var limit = request.ParseOptions(count + 2, "LIMIT 1").GetInteger("LIMIT", "ERR LIMIT can't be negative", min: 0) ?? 0;
-        return Intersect([.. sets], Math.Max).Take(limit == 0 ? int.MaxValue : (int)Math.Min(limit, int.MaxValue)).Count();
+        var limit =
+            request.ParseOptions(count + 2, "LIMIT 1").GetInteger("LIMIT", "ERR LIMIT can't be negative", min: 0) ?? 0;
+        return Intersect([.. sets], Math.Max)
+            .Take(limit == 0 ? int.MaxValue : (int)Math.Min(limit, int.MaxValue))
+            .Count();
     }
 
     private static SetOperand[] FindAll(Transaction keys, Arguments request, int countAt) => Array.ConvertAll(
-        request.GetKeys(countAt, $"ERR at least 1 input key is needed for '{request.GetString(0).ToLowerInvariant()}' command"),
+        request.GetKeys(
+            countAt, $"ERR at least 1 input key is needed for '{request.GetString(0).ToLowerInvariant()}' command"),
         key => SetOperand.Find(keys, key));
 
     // The smaller sets come first, which decides how sums of fractions are rounded.
-    private static IEnumerable<ScoredMember> Unite(IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) => sets
+    private static IEnumerable<ScoredMember> Unite(
+        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) => sets
         .OrderBy(set => set.Count).SelectMany(set => set.Members())
         .AggregateBy(
-            member => UnsafeByteOperations.UnsafeWrap(member.Member), (double?)null,
-            (score, member) => score is { } before ? aggregate(before, member.Score) : member.Score, KeyComparer.Instance)
+            member => UnsafeByteOperations.UnsafeWrap(member.Member),
+            (double?)null,
+            (score, member) => score is { } before ? aggregate(before, member.Score) : member.Score,
+            KeyComparer.Instance)
         .Select(member => new ScoredMember(member.Key.Memory, member.Value!.Value));
 
-    private static IEnumerable<ScoredMember> Intersect(IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate)
+    private static IEnumerable<ScoredMember> Intersect(
+        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate)
     {
         SetOperand[] all = [.. sets.OrderBy(set => set.Count)];
         return
@@ -130,6 +145,7 @@ internal static class SetAlgebraCommands
     }
 
     // The members of the first set that no other has.
-    private static IEnumerable<ScoredMember> Subtract(IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) =>
+    private static IEnumerable<ScoredMember> Subtract(
+        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) =>
         sets[0].Members().Where(member => !sets.Skip(1).Any(other => other.ScoreOf(member.Member.Span) is not null));
 }

@@ -19,13 +19,16 @@ internal static class SetCommands
         new("smembers", 2, "readonly", 1, (keys, request) => ReplyOf(Find(keys, request)?.Members() ?? [])),
         new("sismember", 3, StringCommands.Reads, 1, (keys, request) => Has(Find(keys, request), request[2])),
         new("smismember", -3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request) is var set ? Reply.Array(request.Rest.Skip(1).Select(member => Has(set, member))) : default),
+            Find(keys, request) is var set
+                ? Reply.Array(request.Rest.Skip(1).Select(member => Has(set, member)))
+                : default),
         new("scard", 2, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Count ?? 0),
         new("spop", -2, "write fast", 1, Pop),
         new("srandmember", -2, "readonly", 1, Pick),
         new("smove", 4, "write fast", 2, Move),
         new("sscan", -3, "readonly", 1, (keys, request) =>
-            ScanRequest.Scan(() => Find(keys, request)?.Collection, request, static (member, _) => [member], RedisSet.MemberPrefix)),
+            ScanRequest.Scan(
+                () => Find(keys, request)?.Collection, request, static (member, _) => [member], RedisSet.MemberPrefix)),
     ];
 
     private static RedisSet? Find(Transaction keys, Arguments request) => RedisSet.Find(keys, request[1]);
@@ -55,7 +58,8 @@ internal static class SetCommands
             return 0;
         }
 
-        var (to, isSame) = (RedisSet.Find(keys, request[2]), request[1].Span.SequenceEqual(request[2].Span));
+        var to = RedisSet.Find(keys, request[2]);
+        var isSame = request[1].Span.SequenceEqual(request[2].Span);
         if (isSame || !from.Contains(request[3].Span))
         {
             return Has(from, request[3]);
@@ -69,7 +73,8 @@ internal static class SetCommands
     private static Reply Pop(Transaction keys, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var (count, set) = (request.Count == 3 ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1, Find(keys, request));
+        var count = request.Count == 3 ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        var set = Find(keys, request);
         var picked = set?.GetRandomMembers(count) ?? [];
         var reply = request.Count == 3 ? ReplyOf(picked.Select(member => new ScoredMember(member, 1)))
             : picked.Count == 0 ? Reply.Null
@@ -99,7 +104,9 @@ internal static class SetCommands
         // Below zero one may come several times.
         var count = request.GetInteger(2);
         CommandException.ThrowIf(count < -RepeatedMax, "ERR value is out of range");
-        return Reply.Array((set is null ? [] : count >= 0 ? set.GetRandomMembers(count) : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember()))
+        return Reply.Array((set is null ? []
+            : count >= 0 ? set.GetRandomMembers(count)
+            : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember()))
             .Select(member => (Reply)member));
     }
 }

@@ -16,7 +16,8 @@ internal static class SortedSetCommands
         new("zadd", -4, StringCommands.Writes, 1, Add),
         new("zincrby", 4, StringCommands.Writes, 1, (keys, request) => AddOne(keys, request, 2, options: default)),
         new("zrem", -3, "write fast", 1, Remove),
-        new("zscore", 3, StringCommands.Reads, 1, (keys, request) => ReplyOf(Find(keys, request)?.GetScore(request[2].Span))),
+        new("zscore", 3, StringCommands.Reads, 1, (keys, request) =>
+            ReplyOf(Find(keys, request)?.GetScore(request[2].Span))),
         new("zmscore", -3, StringCommands.Reads, 1, (keys, request) =>
             Find(keys, request) is var set
                 ? Reply.Array(request.Rest.Skip(1).Select(member => ReplyOf(set?.GetScore(member.Span)))) : default),
@@ -24,13 +25,16 @@ internal static class SortedSetCommands
         new("zrank", -3, StringCommands.Reads, 1, (keys, request) => PlaceOf(keys, request, isReverse: false)),
         new("zrevrank", -3, StringCommands.Reads, 1, (keys, request) => PlaceOf(keys, request, isReverse: true)),
         new("zcount", 4, StringCommands.Reads, 1, (keys, request) => InRange(keys, request, RangeKind.Scores).Count()),
-        new("zlexcount", 4, StringCommands.Reads, 1, (keys, request) => InRange(keys, request, RangeKind.Names).Count()),
+        new("zlexcount", 4, StringCommands.Reads, 1, (keys, request) =>
+            InRange(keys, request, RangeKind.Names).Count()),
         new("zrange", -4, "readonly", 1, (keys, request) => Range(keys, request)),
         new("zrevrange", -4, "readonly", 1, (keys, request) => Range(keys, request, RangeKind.Places, isReverse: true)),
         new("zrangebyscore", -4, "readonly", 1, (keys, request) => Range(keys, request, RangeKind.Scores)),
-        new("zrevrangebyscore", -4, "readonly", 1, (keys, request) => Range(keys, request, RangeKind.Scores, isReverse: true)),
+        new("zrevrangebyscore", -4, "readonly", 1, (keys, request) =>
+            Range(keys, request, RangeKind.Scores, isReverse: true)),
         new("zrangebylex", -4, "readonly", 1, (keys, request) => Range(keys, request, RangeKind.Names)),
-        new("zrevrangebylex", -4, "readonly", 1, (keys, request) => Range(keys, request, RangeKind.Names, isReverse: true)),
+        new("zrevrangebylex", -4, "readonly", 1, (keys, request) =>
+            Range(keys, request, RangeKind.Names, isReverse: true)),
         new("zrangestore", -5, "write denyoom", 2, StoreRange),
         new("zremrangebyrank", 4, "write", 1, (keys, request) => RemoveRange(keys, request, RangeKind.Places)),
         new("zremrangebyscore", 4, "write", 1, (keys, request) => RemoveRange(keys, request, RangeKind.Scores)),
@@ -38,31 +42,53 @@ internal static class SortedSetCommands
         new("zpopmin", -2, "write fast", 1, (keys, request) => Pop(keys, request, isReverse: false)),
         new("zpopmax", -2, "write fast", 1, (keys, request) => Pop(keys, request, isReverse: true)),
         new("zmpop", -4, "write movablekeys", 2, (keys, request) => PopSome(keys, request, keysAt: 1)) { FirstKey = 2 },
-        new BlockingCommand("bzpopmin", -3, $"{ListCommands.Waits} fast", -2, (keys, request) => PopFirst(keys, request, isReverse: false),
+        new BlockingCommand(
+            "bzpopmin",
+            -3,
+            $"{ListCommands.Waits} fast",
+            -2,
+            (keys, request) => PopFirst(keys, request, isReverse: false),
             static request => KeyWait.ForKeys(DataType.SortedSet, request)),
-        new BlockingCommand("bzpopmax", -3, $"{ListCommands.Waits} fast", -2, (keys, request) => PopFirst(keys, request, isReverse: true),
+        new BlockingCommand(
+            "bzpopmax",
+            -3,
+            $"{ListCommands.Waits} fast",
+            -2,
+            (keys, request) => PopFirst(keys, request, isReverse: true),
             static request => KeyWait.ForKeys(DataType.SortedSet, request)),
-        new BlockingCommand("bzmpop", -5, $"{ListCommands.Waits} movablekeys", 3, (keys, request) => PopSome(keys, request, keysAt: 2),
+        new BlockingCommand(
+            "bzmpop",
+            -5,
+            $"{ListCommands.Waits} movablekeys",
+            3,
+            (keys, request) => PopSome(keys, request, keysAt: 2),
             static request => KeyWait.ForCountedKeys(DataType.SortedSet, request)) { FirstKey = 3 },
         new("zrandmember", -2, "readonly", 1, (keys, request) =>
             HashCommands.Pick(
-                request, (Find(keys, request)?.Members() ?? []).Select(one => (one.Member, ReplyOf(one.Score))), "WITHSCORES"u8)),
+                request,
+                (Find(keys, request)?.Members() ?? []).Select(one => (one.Member, ReplyOf(one.Score))),
+                "WITHSCORES"u8)),
         new("zscan", -3, "readonly", 1, (keys, request) =>
             ScanRequest.Scan(
-                () => Find(keys, request)?.Collection, request, static (member, score) => [member, Score.Format(Score.Read(score.Span))],
+                () => Find(keys, request)?.Collection,
+                request,
+                static (member, score) => [member, Score.Format(Score.Read(score.Span))],
                 RedisSortedSet.MemberPrefix)),
     ];
 
     /// <summary>Replies with members, and with their scores if a client asks for them.</summary>
     public static Reply ReplyOf(IEnumerable<ScoredMember> members, bool withScores) =>
-        withScores ? Reply.Array(members.SelectMany(member => new[] { member.Member, ReplyOf(member.Score) })).As(ReplyKind.Pairs)
+        withScores
+            ? Reply.Array(members.SelectMany(member => new[] { member.Member, ReplyOf(member.Score) }))
+                .As(ReplyKind.Pairs)
             : Reply.Array(members.Select(member => (Reply)member.Member));
 
     public static double ScoreAt(Arguments request, int at, string fault = CommandException.NotAFloat) =>
         Score.TryParse(request[at].Span, out var score) ? score : throw new CommandException(fault);
 
     /// <summary>Adds members, or gives them other scores.</summary>
-    public static Reply AddAll(Transaction keys, ReadOnlyMemory<byte> key, List<ScoredMember> members, RequestOptions options)
+    public static Reply AddAll(
+        Transaction keys, ReadOnlyMemory<byte> key, List<ScoredMember> members, RequestOptions options)
     {
         var set = RedisSortedSet.FindOrCreate(keys, key);
         var before = set.Count;
@@ -80,16 +106,21 @@ internal static class SortedSetCommands
         return members.Count;
     }
 
-    private static Reply ReplyOf(double? score) => score is { } number ? Reply.Double(Score.Format(number)) : Reply.Null;
+    private static Reply ReplyOf(double? score) =>
+        score is { } number ? Reply.Double(Score.Format(number)) : Reply.Null;
 
     private static RedisSortedSet? Find(Transaction keys, Arguments request) => RedisSortedSet.Find(keys, request[1]);
 
     private static Reply Add(Transaction keys, Arguments request)
     {
         var options = new RequestOptions(request, 2, "NX", "XX", "GT", "LT", "CH", "INCR");
-        var (at, isNew, isGreater, isLess) = (options.NextIndex, options.Has("NX"), options.Has("GT"), options.Has("LT"));
+        var at = options.NextIndex;
+        var isNew = options.Has("NX");
+        var isGreater = options.Has("GT");
+        var isLess = options.Has("LT");
         CommandException.ThrowIf(at == request.Count || (request.Count - at) % 2 != 0);
-        CommandException.ThrowIf(isNew && options.Has("XX"), "ERR XX and NX options at the same time are not compatible");
+        CommandException.ThrowIf(
+            isNew && options.Has("XX"), "ERR XX and NX options at the same time are not compatible");
         CommandException.ThrowIf(
             (isGreater && isLess) || (isNew && (isGreater || isLess)),
             "ERR GT, LT, and/or NX options at the same time are not compatible");
@@ -103,7 +134,8 @@ internal static class SortedSetCommands
 
     private static Reply AddOne(Transaction keys, Arguments request, int at, RequestOptions options)
     {
-        var (by, set) = (ScoreAt(request, at), RedisSortedSet.FindOrCreate(keys, request[1]));
+        var by = ScoreAt(request, at);
+        var set = RedisSortedSet.FindOrCreate(keys, request[1]);
         var (_, score) = Put(set, request[at + 1].Span, by, options, isIncrement: true);
         return ReplyOf(score);
     }
@@ -114,7 +146,9 @@ internal static class SortedSetCommands
     {
         var old = set.GetScore(member);
         score += isIncrement ? old ?? 0 : 0;
-        if (options.Has(old is null ? "XX" : "NX") || (options.Has("GT") && score <= old) || (options.Has("LT") && score >= old))
+        if (options.Has(old is null ? "XX" : "NX")
+            || (options.Has("GT") && score <= old)
+            || (options.Has("LT") && score >= old))
         {
             return (old, null);
         }
@@ -136,7 +170,8 @@ internal static class SortedSetCommands
 
     private static Reply PlaceOf(Transaction keys, Arguments request, bool isReverse)
     {
-        var (withScore, set) = (request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE"), Find(keys, request));
+        var withScore = request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE");
+        var set = Find(keys, request);
         return set?.GetRank(request[2].Span, isReverse) is not { } place ? withScore ? Reply.NullArray : Reply.Null
             : withScore ? new[] { place, ReplyOf(set.GetScore(request[2].Span)) }
             : place;
@@ -171,7 +206,8 @@ internal static class SortedSetCommands
         var set = Find(keys, request);
         var members = set?.Range(RedisSortedSet.All, isReverse, count).ToList() ?? [];
         var reply = ReplyOf(members, withScores: true);
-        return RemoveAll(set, members, request.Count == 2 ? reply.Items! : reply); // One that was not counted is no pair.
+        // One that was not counted is no pair.
+        return RemoveAll(set, members, request.Count == 2 ? reply.Items! : reply);
     }
 
     private static Reply PopFirst(Transaction keys, Arguments request, bool isReverse) => KeyWait.PopFromFirst(
@@ -188,7 +224,8 @@ internal static class SortedSetCommands
         CommandException.ThrowIf(at == request.Count);
         var isReverse = request.Is(at, "MAX"u8);
         CommandException.ThrowIf(!isReverse && !request.Is(at, "MIN"u8));
-        var count = request.ParseOptions(at + 1, "COUNT 1").GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
+        var count =
+            request.ParseOptions(at + 1, "COUNT 1").GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
         return KeyWait.PopFromFirst(names, key => RedisSortedSet.Find(keys, key), (key, set) =>
         {
             var members = set.Range(RedisSortedSet.All, isReverse, count).ToList();
@@ -226,9 +263,11 @@ internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnum
     /// <exception cref="CommandException">It is none.</exception>
     public static RangeRequest Parse(Arguments request, int boundsAt, RangeKind? kind = null, bool isReverse = false)
     {
-        var options = kind is null ? request.ParseOptions(boundsAt + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
+        var options = kind is null
+            ? request.ParseOptions(boundsAt + 2, "WITHSCORES", "LIMIT 2", "BYSCORE", "BYLEX", "REV")
             : request.ParseOptions(boundsAt + 2, "WITHSCORES", "LIMIT 2");
-        var (withScores, limit) = (options.Has("WITHSCORES"), options.ArgumentIndex("LIMIT"));
+        var withScores = options.Has("WITHSCORES");
+        var limit = options.ArgumentIndex("LIMIT");
         isReverse |= options.Has("REV");
         kind ??= options.Has("BYLEX") ? RangeKind.Names : options.Has("BYSCORE") ? RangeKind.Scores : RangeKind.Places;
         var (skipped, count) = limit > 0 ? (request.GetInteger(limit), request.GetInteger(limit + 1)) : (0, -1);
@@ -236,16 +275,20 @@ internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnum
             count != -1 && kind == RangeKind.Places,
             "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
         CommandException.ThrowIf(
-            withScores && kind == RangeKind.Names, "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+            withScores && kind == RangeKind.Names,
+            "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
         if (kind == RangeKind.Places)
         {
-            var (first, last) = (request.GetInteger(boundsAt), request.GetInteger(boundsAt + 1));
+            var first = request.GetInteger(boundsAt);
+            var last = request.GetInteger(boundsAt + 1);
             return new(withScores, set => set?.RangeByRank(first, last, isReverse) ?? []);
         }
 
         // Backwards the greater one comes first.
-        var (from, to) = (request[boundsAt + (isReverse ? 1 : 0)], request[boundsAt + (isReverse ? 0 : 1)]);
-        var range = new MemberRange(BorderOf(from.Span, kind.Value, isEnd: false), BorderOf(to.Span, kind.Value, isEnd: true));
+        var from = request[boundsAt + (isReverse ? 1 : 0)];
+        var to = request[boundsAt + (isReverse ? 0 : 1)];
+        var range =
+            new MemberRange(BorderOf(from.Span, kind.Value, isEnd: false), BorderOf(to.Span, kind.Value, isEnd: true));
         var end = count < 0 || skipped > long.MaxValue - count ? long.MaxValue : skipped + count;
         return new(withScores, set =>
             skipped < 0 ? [] : set?.Range(range, isReverse, end).Skip((int)Math.Min(skipped, int.MaxValue)) ?? []);
@@ -256,7 +299,8 @@ internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnum
         var isOpen = text is [(byte)'(', ..];
         if (kind == RangeKind.Scores)
         {
-            return Score.TryParse(isOpen ? text[1..] : text, out var score) ? RedisSortedSet.ScoreBound(score, isAfter: isOpen != isEnd)
+            return Score.TryParse(isOpen ? text[1..] : text, out var score)
+                ? RedisSortedSet.ScoreBound(score, isAfter: isOpen != isEnd)
                 : throw new CommandException("ERR min or max is not a float");
         }
 

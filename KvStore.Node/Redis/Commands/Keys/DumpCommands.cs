@@ -30,7 +30,8 @@ internal static class DumpCommands
         }
 
         var payload = keys.IsTooLarge ? [] : RdbPayload.Write(value);
-        CommandException.ThrowIf(payload.Length > DumpedMax, $"ERR the value would come to more than {DumpedMax} bytes");
+        CommandException.ThrowIf(
+            payload.Length > DumpedMax, $"ERR the value would come to more than {DumpedMax} bytes");
         return payload;
     }
 
@@ -38,10 +39,13 @@ internal static class DumpCommands
     {
         var options = request.ParseOptions(4, "REPLACE", "ABSTTL", "IDLETIME 1", "FREQ 1");
         options.GetInteger("IDLETIME", "ERR Invalid IDLETIME value, must be >= 0", min: 0);
-        CommandException.ThrowIf(options.GetInteger("FREQ") is < 0 or > 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
-        var (key, payload) = (request[1], request[3]);
         CommandException.ThrowIf(
-            !options.Has("REPLACE") && keys.Read(key.Span).Value is not null, "BUSYKEY Target key name already exists.");
+            options.GetInteger("FREQ") is < 0 or > 255, "ERR Invalid FREQ value, must be >= 0 and <= 255");
+        var key = request[1];
+        var payload = request[3];
+        CommandException.ThrowIf(
+            !options.Has("REPLACE") && keys.Read(key.Span).Value is not null,
+            "BUSYKEY Target key name already exists.");
         var ttlMs = request.GetInteger(2);
         CommandException.ThrowIf(ttlMs < 0, "ERR Invalid TTL value, must be >= 0");
         var isOld = LegacyDumpPayload.IsOne(payload.Span);
@@ -71,10 +75,12 @@ internal static class DumpCommands
         try
         {
             var value = RdbPayload.Read(payload, Transaction.MaxWrittenBytes);
-            var isLong = value.Elements.Exists(element => Math.Max(element.Name.Length, element.Value.Length) > Limits.MaxValueBytes)
+            var isLong = value.Elements.Exists(element =>
+                    Math.Max(element.Name.Length, element.Value.Length) > Limits.MaxValueBytes)
                 || value.Stream?.Entries.Exists(entry => entry.Entry.CalculateSize() > Limits.MaxValueBytes) == true
                 || value.Stream?.Groups.Exists(group =>
-                    group.Consumers.Exists(consumer => consumer.Name.Length > NameBytesMax) || group.Name.Length > NameBytesMax) == true;
+                    group.Consumers.Exists(consumer => consumer.Name.Length > NameBytesMax)
+                    || group.Name.Length > NameBytesMax) == true;
             return isLong ? throw new CommandException(CommandException.StringTooLong) : value;
         }
         catch (RdbException e)
@@ -85,16 +91,17 @@ internal static class DumpCommands
 }
 
 /// <summary>
-/// What <c>DUMP</c> gave up to version 1.0: the rows that a value stands in, the first of them that under its key, and behind them a
-/// version (8 bits) and the XxHash3 of all that (64 bits).
+/// What <c>DUMP</c> gave up to version 1.0: the rows that a value stands in, the first of them that under its key, and
+/// behind them a version (8 bits) and the XxHash3 of all that (64 bits).
 /// </summary>
 internal static class LegacyDumpPayload
 {
     private const byte Version = 1;
     private const int HashBytes = sizeof(ulong);
 
-    public static bool IsOne(ReadOnlySpan<byte> payload) => payload.Length > HashBytes && payload[^(HashBytes + 1)] == Version
-        && XxHash3.Hash(payload[..^HashBytes]).AsSpan().SequenceEqual(payload[^HashBytes..]);
+    public static bool IsOne(ReadOnlySpan<byte> payload) =>
+        payload.Length > HashBytes && payload[^(HashBytes + 1)] == Version
+            && XxHash3.Hash(payload[..^HashBytes]).AsSpan().SequenceEqual(payload[^HashBytes..]);
 
     public static void Restore(Transaction keys, ReadOnlyMemory<byte> key, ReadOnlySpan<byte> payload, long endsAtMs)
     {

@@ -27,9 +27,11 @@ internal readonly record struct ExpiryFormat(long UnitMs, bool IsFromNow)
     /// <returns>When the value ends, in milliseconds since 1970.</returns>
     public long Read(Transaction keys, Arguments request, int index, long numberMin = 1, long endMsMax = long.MaxValue)
     {
-        var (number, fromMs) = (request.GetInteger(index), IsFromNow ? keys.NowMs : 0);
+        var number = request.GetInteger(index);
+        var fromMs = IsFromNow ? keys.NowMs : 0;
         return number >= numberMin && number <= (endMsMax - fromMs) / UnitMs ? fromMs + (number * UnitMs)
-            : throw new CommandException($"ERR invalid expire time in '{request.GetString(0).ToLowerInvariant()}' command");
+            : throw new CommandException(
+                $"ERR invalid expire time in '{request.GetString(0).ToLowerInvariant()}' command");
     }
 
     /// <summary>What a client is told that asks for it.</summary>
@@ -50,11 +52,13 @@ internal static class ExpiryCommands
         new("ttl", 2, "readonly fast", 1, (keys, request) => ExpiryFormat.Seconds.Tell(keys, request)),
         new("pttl", 2, "readonly fast", 1, (keys, request) => ExpiryFormat.Milliseconds.Tell(keys, request)),
         new("expiretime", 2, "readonly fast", 1, (keys, request) => ExpiryFormat.SecondsSince1970.Tell(keys, request)),
-        new("pexpiretime", 2, "readonly fast", 1, (keys, request) => ExpiryFormat.MillisecondsSince1970.Tell(keys, request)),
+        new("pexpiretime", 2, "readonly fast", 1, (keys, request) =>
+            ExpiryFormat.MillisecondsSince1970.Tell(keys, request)),
         new("expire", -3, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Seconds)),
         new("pexpire", -3, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Milliseconds)),
         new("expireat", -3, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.SecondsSince1970)),
-        new("pexpireat", -3, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
+        new("pexpireat", -3, "write fast", 1, (keys, request) =>
+            Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
         new("persist", 2, "write fast", 1, Persist),
         new("setex", 4, "write denyoom", 1, (keys, request) => PutFor(keys, request, ExpiryFormat.Seconds)),
         new("psetex", 4, "write denyoom", 1, (keys, request) => PutFor(keys, request, ExpiryFormat.Milliseconds)),
@@ -73,9 +77,13 @@ internal static class ExpiryCommands
     private static Reply GetAndExpire(Transaction keys, Arguments request)
     {
         var end = request.Count == 4 ? ExpiryFormat.Of(request, 2) : null;
-        CommandException.ThrowIf(request.Count > 2 && end is null && !(request.Count == 3 && request.Is(2, "PERSIST"u8)));
+        CommandException.ThrowIf(
+            request.Count > 2 && end is null && !(request.Count == 3 && request.Is(2, "PERSIST"u8)));
         var old = StringCommands.Text(keys, request);
-        if (old.Value is not null && request.Count > 2 && (end?.Read(keys, request, 3) ?? 0) is var endsAtMs && endsAtMs != old.ExpiresAtMs)
+        if (old.Value is not null
+            && request.Count > 2
+            && (end?.Read(keys, request, 3) ?? 0) is var endsAtMs
+            && endsAtMs != old.ExpiresAtMs)
         {
             keys.SetExpiry(request[1], old, endsAtMs);
         }
@@ -86,16 +94,21 @@ internal static class ExpiryCommands
     private static Reply Expire(Transaction keys, Arguments request, ExpiryFormat end)
     {
         var options = new RequestOptions(request, 3, "NX", "XX", "GT", "LT");
-        var (isFirst, isLater, isEarlier) = (options.Has("NX"), options.Has("GT"), options.Has("LT"));
+        var isFirst = options.Has("NX");
+        var isLater = options.Has("GT");
+        var isEarlier = options.Has("LT");
         var fault = options.NextIndex < request.Count ? $"Unsupported option {request.GetString(options.NextIndex)}"
-            : isFirst && (isLater || isEarlier || options.Has("XX")) ? "NX and XX, GT or LT options at the same time are not compatible"
+            : isFirst && (isLater || isEarlier || options.Has("XX"))
+                ? "NX and XX, GT or LT options at the same time are not compatible"
             : isLater && isEarlier ? "GT and LT options at the same time are not compatible"
             : null;
         CommandException.ThrowIf(fault is not null, $"ERR {fault}");
-        var (endsAtMs, old) = (end.Read(keys, request, 2, long.MinValue / end.UnitMs), keys.Read(request[1].Span));
+        var endsAtMs = end.Read(keys, request, 2, long.MinValue / end.UnitMs);
+        var old = keys.Read(request[1].Span);
         var isEndless = old.ExpiresAtMs == 0; // That is later than any end.
         return old.Value is null || (isFirst && !isEndless) || (options.Has("XX") && isEndless)
-            || (isLater && (isEndless || endsAtMs <= old.ExpiresAtMs)) || (isEarlier && !isEndless && endsAtMs >= old.ExpiresAtMs) ? 0
+            || (isLater && (isEndless || endsAtMs <= old.ExpiresAtMs))
+            || (isEarlier && !isEndless && endsAtMs >= old.ExpiresAtMs) ? 0
             : endsAtMs > keys.NowMs ? PutEnd(keys, request, old, endsAtMs)
             : keys.Delete(request[1]) ? 1 : 0;
     }

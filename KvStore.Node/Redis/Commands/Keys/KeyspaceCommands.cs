@@ -26,7 +26,9 @@ internal static class KeyspaceCommands
 
     private static Reply List(Transaction keys, Arguments request)
     {
-        var found = KeysLike(keys, request[1]).Where(row => Glob.IsMatch(request[1].Span, row.Key.Span)).Take(ListedMax + 1)
+        var found = KeysLike(keys, request[1])
+            .Where(row => Glob.IsMatch(request[1].Span, row.Key.Span))
+            .Take(ListedMax + 1)
             .Select(row => (Reply)row.Key).ToArray();
         return found.Length <= ListedMax ? found : Reply.Error($"ERR KEYS lists at most {ListedMax} keys: use SCAN");
     }
@@ -54,7 +56,8 @@ internal static class KeyspaceCommands
         do
         {
             deleted = [];
-            var deletion = new SubmittedCommand(connection, "flushall", isWrite: true, key: default, DeleteSome, request: default);
+            var deletion =
+                new SubmittedCommand(connection, "flushall", isWrite: true, key: default, DeleteSome, request: default);
             await deletion.SubmitAsync();
             reply = await deletion.GetReplyAsync();
             last = deleted.LastOrDefault();
@@ -72,7 +75,8 @@ internal static class KeyspaceCommands
     }
 
     // No more of them than the pattern needs.
-    private static IEnumerable<StateRow> KeysLike(Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> from = default)
+    private static IEnumerable<StateRow> KeysLike(
+        Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> from = default)
     {
         var prefix = Glob.GetLiteralPrefix(pattern);
         return keys.ScanKeys(from.Span.SequenceCompareTo(prefix.Span) > 0 ? from : prefix)

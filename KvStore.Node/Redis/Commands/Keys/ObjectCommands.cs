@@ -22,7 +22,8 @@ internal static class ObjectCommands
     {
         var subcommand = request.GetString(1).ToUpperInvariant();
         CommandException.ThrowIf(
-            subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"), ServerCommands.UnknownSubcommand(request).Message);
+            subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"),
+            ServerCommands.UnknownSubcommand(request).Message);
         return keys.Read(request[2].Span) is not { Value: { } value, Type: var kind } ? Reply.Null
             : subcommand == "REFCOUNT" ? 1
             : subcommand == "IDLETIME" ? throw new CommandException("ERR idle time is not tracked")
@@ -39,11 +40,19 @@ internal static class ObjectCommands
         var collection = StoredCollection.Find(keys, key, kind)!;
         return kind switch
         {
-            DataType.Hash => collection.Count <= 512 && collection.Elements().All(field => IsShort(field.Element) && IsShort(field.Value))
-                ? "listpack" : "hashtable",
-            DataType.Set => collection.Count <= 512 && CollectionElements.Enumerate(keys, key).All(member => Arguments.TryParseInteger(member.Span, out _))
-                ? "intset" : "hashtable",
-            DataType.SortedSet => collection.Count <= 128 && CollectionElements.Enumerate(keys, key).All(IsShort) ? "listpack" : "skiplist",
+            DataType.Hash =>
+                collection.Count <= 512
+                        && collection.Elements().All(field => IsShort(field.Element) && IsShort(field.Value))
+                    ? "listpack" : "hashtable",
+            DataType.Set =>
+                collection.Count <= 512
+                        && CollectionElements.Enumerate(keys, key)
+                            .All(member => Arguments.TryParseInteger(member.Span, out _))
+                    ? "intset" : "hashtable",
+            DataType.SortedSet =>
+                collection.Count <= 128 && CollectionElements.Enumerate(keys, key).All(IsShort)
+                    ? "listpack"
+                    : "skiplist",
             DataType.List => "quicklist",
             _ => "stream",
         };
@@ -56,7 +65,8 @@ internal static class ObjectCommands
         "DOCTOR" => Reply.Verbatim(
             "All data is on disk, and memory holds what was written and read last: there is nothing to mend here. INFO memory says how "
             + "much this node uses.\n"),
-        "STATS" => Reply.Map("total.allocated", Environment.WorkingSet, "dataset.bytes", GC.GetTotalMemory(forceFullCollection: false)),
+        "STATS" => Reply.Map(
+            "total.allocated", Environment.WorkingSet, "dataset.bytes", GC.GetTotalMemory(forceFullCollection: false)),
         "MALLOC-STATS" => Reply.Verbatim("The memory is .NET's: GET /metrics of this node has its figures.\n"),
         "PURGE" => Reply.Ok, // That happens by itself.
         _ => throw ServerCommands.UnknownSubcommand(request),

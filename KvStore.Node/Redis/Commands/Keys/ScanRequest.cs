@@ -4,10 +4,13 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary>What <c>SCAN</c>, <c>HSCAN</c>, <c>SSCAN</c> and <c>ZSCAN</c> are told: a cursor and options behind it.</summary>
+/// <summary>
+/// What <c>SCAN</c>, <c>HSCAN</c>, <c>SSCAN</c> and <c>ZSCAN</c> are told: a cursor and options behind it.
+/// </summary>
 /// <param name="Type">Null for all.</param>
 /// <param name="HasNamesOnly">Whether the client wants fields without their values.</param>
-internal readonly record struct ScanRequest(long Cursor, ReadOnlyMemory<byte> Pattern, int Count, string? Type, bool HasNamesOnly)
+internal readonly record struct ScanRequest(
+    long Cursor, ReadOnlyMemory<byte> Pattern, int Count, string? Type, bool HasNamesOnly)
 {
     private const int CountMax = 10_000;
 
@@ -21,7 +24,10 @@ internal readonly record struct ScanRequest(long Cursor, ReadOnlyMemory<byte> Pa
         CommandException.ThrowIf(
             options.Has("NOVALUES") && !request.Is(0, "HSCAN"u8), "ERR NOVALUES option can only be used in HSCAN");
         return new(
-            cursor, options["MATCH"] ?? "*"u8.ToArray(), (int)Math.Min(count, CountMax), options.GetString("TYPE")?.ToLowerInvariant(),
+            cursor,
+            options["MATCH"] ?? "*"u8.ToArray(),
+            (int)Math.Min(count, CountMax),
+            options.GetString("TYPE")?.ToLowerInvariant(),
             options.Has("NOVALUES"));
     }
 
@@ -44,21 +50,28 @@ internal readonly record struct ScanRequest(long Cursor, ReadOnlyMemory<byte> Pa
         var scan = Parse(request, cursorAt: 2);
         var from = ScanCursor.Find(scan.Cursor, collection.Elements(prefix).Select(element => element.Element));
         return scan.Page(
-            collection.Elements(prefix, from.IsEmpty ? null : from), scan.HasNamesOnly ? static (name, _) => [name] : tell, prefix.Length);
+            collection.Elements(prefix, from.IsEmpty ? null : from),
+            scan.HasNamesOnly ? static (name, _) => [name] : tell,
+            prefix.Length);
     }
 
     /// <summary>Replies with as many as it asks for, and with the cursor for the next ones.</summary>
     /// <param name="found">What comes from its cursor on, by name.</param>
     /// <param name="tell">What the client is told of one; nothing if it does not want it.</param>
     public Reply Page<T>(
-        IEnumerable<(ReadOnlyMemory<byte> Name, T Value)> found, Func<ReadOnlyMemory<byte>, T, Reply[]> tell, int prefixLength = 0)
+        IEnumerable<(ReadOnlyMemory<byte> Name, T Value)> found,
+        Func<ReadOnlyMemory<byte>, T, Reply[]> tell,
+        int prefixLength = 0)
     {
-        var (pattern, page) = (Pattern, found.Take(Count + 1).ToList());
+        var pattern = Pattern;
+        var page = found.Take(Count + 1).ToList();
         return new Reply[]
         {
             $"{ScanCursor.Note(page.Count > Count ? page[Count].Name : default)}",
             page.Take(Count).Select(one => (Name: one.Name[prefixLength..], one.Value))
-                .Where(one => Glob.IsMatch(pattern.Span, one.Name.Span)).SelectMany(one => tell(one.Name, one.Value)).ToArray(),
+                .Where(one => Glob.IsMatch(pattern.Span, one.Name.Span))
+                .SelectMany(one => tell(one.Name, one.Value))
+                .ToArray(),
         };
     }
 }

@@ -17,7 +17,8 @@ internal static class SortCommands
     [
         new("sort", -2, "write denyoom movablekeys", 1, (keys, request) => Sort(keys, request, mayStore: true))
         {
-            FindMoreKeys = static request => new RequestOptions(request, 2, Words)["STORE"] is { } target ? [target] : [],
+            FindMoreKeys =
+                static request => new RequestOptions(request, 2, Words)["STORE"] is { } target ? [target] : [],
         },
         new("sort_ro", -2, "readonly movablekeys", 1, (keys, request) => Sort(keys, request, mayStore: false)),
     ];
@@ -27,11 +28,15 @@ internal static class SortCommands
         var options = request.ParseOptions(2, Words);
         CommandException.ThrowIf(options.Has("STORE") && !mayStore);
         CommandException.ThrowIfInvalidKey((options["STORE"] ?? request[1]).Span);
-        var (from, count) = options.ArgumentIndex("LIMIT") is > 0 and var limit ? (request.GetInteger(limit), request.GetInteger(limit + 1)) : (0, -1);
-        var (by, isDescending) = (options["BY"], options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC"));
+        var (from, count) = options.ArgumentIndex("LIMIT") is > 0 and var limit
+            ? (request.GetInteger(limit), request.GetInteger(limit + 1))
+            : (0, -1);
+        var by = options["BY"];
+        var isDescending = options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC");
         var patterns = options.All.Where(option => option.Word == "GET").Select(option => request[option.At]).ToList();
 
-        var isInOrder = by is { } pattern && !pattern.Span.Contains((byte)'*'); // Who wants them so names a pattern that is none.
+        // Who wants them so names a pattern that is none.
+        var isInOrder = by is { } pattern && !pattern.Span.Contains((byte)'*');
         var isLimited = AclSession.Of(keys)?.User?.CanReadAllKeys == false; // Nobody knows which keys the patterns are.
         CommandException.ThrowIf(
             isLimited && ((by is not null && !isInOrder) || patterns.Count > 0),
@@ -39,7 +44,8 @@ internal static class SortCommands
 
         var elements = CollectionElements.Enumerate(keys, request[1], isReverse: isDescending).ToList();
         var lookUps = (long)elements.Count * (patterns.Count + (by is null ? 0 : 1));
-        CommandException.ThrowIf(lookUps > LookUpsMax, $"ERR SORT looks up at most {LookUpsMax} values: sort fewer elements");
+        CommandException.ThrowIf(
+            lookUps > LookUpsMax, $"ERR SORT looks up at most {LookUpsMax} values: sort fewer elements");
         keys.Steps += lookUps;
 
         var sorted = isInOrder ? elements : Order(keys, elements, by, isDescending, isText: options.Has("ALPHA"));
@@ -77,7 +83,8 @@ internal static class SortCommands
     }
 
     // By a pattern such as weight_* for a key, or user_*->age for a field of a hash; # is the element itself.
-    private static ReadOnlyMemory<byte>? LookUp(Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> element)
+    private static ReadOnlyMemory<byte>? LookUp(
+        Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> element)
     {
         var text = pattern.Span;
         var star = text.IndexOf((byte)'*');
@@ -91,7 +98,8 @@ internal static class SortCommands
         byte[] key = [.. text[..star], .. element.Span, .. text[(star + 1)..(hasField ? star + arrow : text.Length)]];
         return !Limits.IsValidKey(key) ? null
             : keys.Read(key) is not { Value: { } value, Type: var kind } ? null
-            : kind == DataType.Hash && hasField ? StoredCollection.Find(keys, key, kind)!.Get(text[(star + arrow + 2)..])
+            : kind == DataType.Hash && hasField
+                ? StoredCollection.Find(keys, key, kind)!.Get(text[(star + arrow + 2)..])
             : kind == DataType.String && !hasField ? value
             : (ReadOnlyMemory<byte>?)null;
     }

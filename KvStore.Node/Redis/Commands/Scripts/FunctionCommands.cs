@@ -7,7 +7,9 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Commands.Scripts;
 
-/// <summary>The commands for functions: scripts that clients call by name. Those that belong together are a library, and stay.</summary>
+/// <summary>
+/// The commands for functions: scripts that clients call by name. Those that belong together are a library, and stay.
+/// </summary>
 internal static class FunctionCommands
 {
     public static ScriptCommand[] All { get; } =
@@ -30,25 +32,34 @@ internal static class FunctionCommands
     private static Reply Call(Transaction keys, Arguments request, bool isReadOnly)
     {
         var keyCount = ScriptCommands.KeyCountOf(request, "ERR Bad number of keys provided");
-        var source = FunctionLibraries.FindByFunction(keys, request.GetString(1)) ?? throw new CommandException("ERR Function not found");
+        var source = FunctionLibraries.FindByFunction(keys, request.GetString(1))
+            ?? throw new CommandException("ERR Function not found");
         return ScriptEngine.Run(
-            Script.GetOrCompile(source.Span, keys, isLibrary: true), ScriptCommands.Execute, keys, request, keyCount, isReadOnly, request.GetString(1));
+            Script.GetOrCompile(source.Span, keys, isLibrary: true),
+            ScriptCommands.Execute,
+            keys,
+            request,
+            keyCount,
+            isReadOnly,
+            request.GetString(1));
     }
 
-    private static Reply Manage(Transaction keys, Arguments request) => (request.GetString(1).ToUpperInvariant(), request.Count) switch
-    {
-        ("LOAD", 3) => FunctionLibraries.Add(keys, [request[2]], replaces: false)[0],
-        ("LOAD", 4) when request.Is(2, "REPLACE"u8) => FunctionLibraries.Add(keys, [request[3]], replaces: true)[0],
-        ("LOAD", > 3) => Reply.Error($"ERR Unknown option given: {request.GetString(2)}"),
-        ("DELETE", 3) => FunctionLibraries.Delete(keys, request.GetString(2)) ? Reply.Ok : Reply.Error("ERR Library not found"),
-        ("FLUSH", 2 or 3) => Flush(keys, request),
-        ("LIST", _) => List(keys, request),
-        ("DUMP", 2) => RdbPayload.WriteLibraries(FunctionLibraries.All(keys).Select(library => library.Source)),
-        ("RESTORE", 3 or 4) => Restore(keys, request),
-        ("STATS", 2) => Count(keys),
-        ("KILL", 2) => ScriptCommands.NotBusy,
-        _ => throw ServerCommands.UnknownSubcommand(request),
-    };
+    private static Reply Manage(Transaction keys, Arguments request) =>
+        (request.GetString(1).ToUpperInvariant(), request.Count) switch
+        {
+            ("LOAD", 3) => FunctionLibraries.Add(keys, [request[2]], replaces: false)[0],
+            ("LOAD", 4) when request.Is(2, "REPLACE"u8) => FunctionLibraries.Add(keys, [request[3]], replaces: true)[0],
+            ("LOAD", > 3) => Reply.Error($"ERR Unknown option given: {request.GetString(2)}"),
+            ("DELETE", 3) =>
+                FunctionLibraries.Delete(keys, request.GetString(2)) ? Reply.Ok : Reply.Error("ERR Library not found"),
+            ("FLUSH", 2 or 3) => Flush(keys, request),
+            ("LIST", _) => List(keys, request),
+            ("DUMP", 2) => RdbPayload.WriteLibraries(FunctionLibraries.All(keys).Select(library => library.Source)),
+            ("RESTORE", 3 or 4) => Restore(keys, request),
+            ("STATS", 2) => Count(keys),
+            ("KILL", 2) => ScriptCommands.NotBusy,
+            _ => throw ServerCommands.UnknownSubcommand(request),
+        };
 
     private static Reply Flush(Transaction keys, Arguments request)
     {
@@ -68,16 +79,18 @@ internal static class FunctionCommands
         }
 
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
-        return Reply.Array(FunctionLibraries.All(keys).Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
+        return Reply.Array(FunctionLibraries.All(keys)
+            .Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
             .Select(library => Reply.Map([
                 "library_name", library.Name, "engine", "LUA", "functions", Describe(keys, library.Source),
                 .. options.Has("WITHCODE") ? ["library_code", library.Source] : Array.Empty<Reply>()])));
     }
 
     private static Reply Describe(Transaction keys, ReadOnlyMemory<byte> source) =>
-        ScriptEngine.LoadLibrary(Script.GetOrCompile(source.Span, keys, isLibrary: true), keys).Select(function => Reply.Map(
-            "name", function.Name, "description", function.Description is { } text ? text : Reply.Null,
-            "flags", Reply.Set([.. function.Flags.Select(flag => Reply.Status(flag))]))).ToArray();
+        ScriptEngine.LoadLibrary(Script.GetOrCompile(source.Span, keys, isLibrary: true), keys)
+            .Select(function => Reply.Map(
+                "name", function.Name, "description", function.Description is { } text ? text : Reply.Null,
+                "flags", Reply.Set([.. function.Flags.Select(flag => Reply.Status(flag))]))).ToArray();
 
     private static Reply Restore(Transaction keys, Arguments request)
     {

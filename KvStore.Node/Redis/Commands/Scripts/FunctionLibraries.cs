@@ -6,8 +6,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Commands.Scripts;
 
 /// <summary>
-/// The libraries of functions. They stand among the rows of the state, so every node has them, also after a failover: each library by its
-/// name, and for each function the name of its library.
+/// The libraries of functions. They stand among the rows of the state, so every node has them, also after a failover:
+/// each library by its name, and for each function the name of its library.
 /// </summary>
 internal static class FunctionLibraries
 {
@@ -36,19 +36,22 @@ internal static class FunctionLibraries
     /// <param name="isAlone">Whether all others go.</param>
     /// <returns>Their names.</returns>
     /// <exception cref="CommandException">One is none, or what it has is there already.</exception>
-    public static List<string> Add(Transaction keys, List<ReadOnlyMemory<byte>> sources, bool replaces, bool isAlone = false)
+    public static List<string> Add(
+        Transaction keys, List<ReadOnlyMemory<byte>> sources, bool replaces, bool isAlone = false)
     {
         var before = Functions(keys);
         var functions = isAlone ? [] : new Dictionary<string, string>(before);
         var names = sources.ConvertAll(source =>
         {
             var library = Script.GetOrCompile(source.Span, keys, isLibrary: true);
-            CommandException.ThrowIf(Remove(functions, library.Name) && !replaces, $"ERR Library '{library.Name}' already exists");
+            CommandException.ThrowIf(
+                Remove(functions, library.Name) && !replaces, $"ERR Library '{library.Name}' already exists");
             var named = ScriptEngine.LoadLibrary(library, keys).ConvertAll(function => function.Name);
             CommandException.ThrowIf(named.Count == 0, "ERR No functions registered");
             foreach (var name in named)
             {
-                CommandException.ThrowIf(!functions.TryAdd(name.ToLowerInvariant(), library.Name), $"ERR Function {name} already exists");
+                CommandException.ThrowIf(
+                    !functions.TryAdd(name.ToLowerInvariant(), library.Name), $"ERR Function {name} already exists");
             }
 
             return library.Name;
@@ -103,7 +106,8 @@ internal static class FunctionLibraries
         keys.PutRow(CountRow, Encoding.ASCII.GetBytes($"{now.Count}"), DataType.String);
     }
 
-    private static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> Scan(Transaction keys, byte kind) =>
+    private static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> Scan(
+        Transaction keys, byte kind) =>
         keys.Scan(CountRow, ElementRow.GetRange(ElementRow.FunctionsId, [kind]))
             .Select(row => (ElementRow.GetElement(row.Key)[1..], row.Value));
 

@@ -9,8 +9,8 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Commands.Scripts;
 
 /// <summary>
-/// The commands for scripts in Lua. A script is a command like any other: it decides what changes, perhaps several times, and that alone is
-/// logged.
+/// The commands for scripts in Lua. A script is a command like any other: it decides what changes, perhaps several
+/// times, and that alone is logged.
 /// </summary>
 internal static class ScriptCommands
 {
@@ -22,27 +22,42 @@ internal static class ScriptCommands
 
     public static ScriptCommand[] All { get; } =
     [
-        new("eval", -3, Writes, (keys, request) => Evaluate(keys, request, isKept: false, isReadOnly: false)) { FindMoreKeys = KeysOf },
-        new("evalsha", -3, Writes, (keys, request) => Evaluate(keys, request, isKept: true, isReadOnly: false)) { FindMoreKeys = KeysOf },
-        new("eval_ro", -3, Reads, (keys, request) => Evaluate(keys, request, isKept: false, isReadOnly: true)) { FindMoreKeys = KeysOf },
-        new("evalsha_ro", -3, Reads, (keys, request) => Evaluate(keys, request, isKept: true, isReadOnly: true)) { FindMoreKeys = KeysOf },
+        new("eval", -3, Writes, (keys, request) => Evaluate(keys, request, isKept: false, isReadOnly: false))
+        {
+            FindMoreKeys = KeysOf
+        },
+        new("evalsha", -3, Writes, (keys, request) => Evaluate(keys, request, isKept: true, isReadOnly: false))
+        {
+            FindMoreKeys = KeysOf
+        },
+        new("eval_ro", -3, Reads, (keys, request) => Evaluate(keys, request, isKept: false, isReadOnly: true))
+        {
+            FindMoreKeys = KeysOf
+        },
+        new("evalsha_ro", -3, Reads, (keys, request) => Evaluate(keys, request, isKept: true, isReadOnly: true))
+        {
+            FindMoreKeys = KeysOf
+        },
         new("script", -2, "write noscript", Manage) { Questions = ["EXISTS"] },
     ];
 
     /// <summary>The keys that a client says its script needs.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>> KeysOf(Arguments request) => Command.CountedKeys(request, countAt: 2);
+    public static IEnumerable<ReadOnlyMemory<byte>> KeysOf(Arguments request) =>
+        Command.CountedKeys(request, countAt: 2);
 
     /// <summary>Carries out a command for a script.</summary>
     /// <param name="isReadOnly">Whether it may change nothing.</param>
     public static Reply Execute(Transaction keys, Arguments request, bool isReadOnly)
     {
-        var found = Command.Find(request[0].Span) ?? throw new CommandException("ERR Unknown Redis command called from script");
+        var found =
+            Command.Find(request[0].Span) ?? throw new CommandException("ERR Unknown Redis command called from script");
         var command = found as DataCommand;
         CommandException.ThrowIf(command?.IsForScripts != true, "ERR This Redis command is not allowed from script");
         CommandException.ThrowIf(
             isReadOnly && (found.IsWrite || found.Flags.StartsWith("pubsub", StringComparison.Ordinal)),
             "ERR Write commands are not allowed from read-only scripts.");
-        CommandException.ThrowIf(!found.Takes(request.Count), "ERR Wrong number of args calling Redis command from script");
+        CommandException.ThrowIf(
+            !found.Takes(request.Count), "ERR Wrong number of args calling Redis command from script");
         AclSession.Of(keys)?.Check(found, request, "lua");
         found.Check(request);
         return command!.RunAtOnce(keys, request);
@@ -71,14 +86,18 @@ internal static class ScriptCommands
         return (int)count;
     }
 
-    private static Reply Manage(Transaction keys, Arguments request) => (request.GetString(1).ToUpperInvariant(), request.Count) switch
-    {
-        ("LOAD", 3) => ScriptCache.Add(keys, Script.GetOrCompile(request[2].Span, keys).Name, request[2]),
-        ("EXISTS", > 2) => request.Rest.Skip(1).Select(sha => (Reply)(ScriptCache.Find(keys, sha) is null ? 0 : 1)).ToArray(),
-        ("FLUSH", _) => Flush(keys, request),
-        ("KILL", 2) => NotBusy,
-        _ => throw ServerCommands.UnknownSubcommand(request),
-    };
+    private static Reply Manage(Transaction keys, Arguments request) =>
+        (request.GetString(1).ToUpperInvariant(), request.Count) switch
+        {
+            ("LOAD", 3) => ScriptCache.Add(keys, Script.GetOrCompile(request[2].Span, keys).Name, request[2]),
+            ("EXISTS", > 2) => request.Rest
+                .Skip(1)
+                .Select(sha => (Reply)(ScriptCache.Find(keys, sha) is null ? 0 : 1))
+                .ToArray(),
+            ("FLUSH", _) => Flush(keys, request),
+            ("KILL", 2) => NotBusy,
+            _ => throw ServerCommands.UnknownSubcommand(request),
+        };
 
     private static Reply Flush(Transaction keys, Arguments request)
     {
@@ -91,7 +110,8 @@ internal static class ScriptCommands
 }
 
 /// <summary>
-/// A command for scripts. All go by way of the leader's loop, if this node leads, since a script names its keys to nobody else.
+/// A command for scripts. All go by way of the leader's loop, if this node leads, since a script names its keys to
+/// nobody else.
 /// </summary>
 internal sealed record ScriptCommand(string Name, int Arity, string Flags, DataHandler Run)
     : DataCommand(Name, Arity, Flags, LastKey: 0, Run)
@@ -101,8 +121,10 @@ internal sealed record ScriptCommand(string Name, int Arity, string Flags, DataH
 
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
-        var (copy, isWrite) = (request.Copy(), IsWrite && !Questions.Contains(request.GetString(1), StringComparer.OrdinalIgnoreCase));
-        return connection.Replies.AddAsync(new SubmittedCommand(connection, Name, isWrite, copy.Count > 3 ? copy[3] : default, Run, copy)
+        var copy = request.Copy();
+        var isWrite = IsWrite && !Questions.Contains(request.GetString(1), StringComparer.OrdinalIgnoreCase);
+        return connection.Replies.AddAsync(new SubmittedCommand(
+            connection, Name, isWrite, copy.Count > 3 ? copy[3] : default, Run, copy)
         {
             Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.ReadBytes),
         });
@@ -110,7 +132,8 @@ internal sealed record ScriptCommand(string Name, int Arity, string Flags, DataH
 }
 
 /// <summary>
-/// The scripts that clients call by their SHA1. They stand among the rows of the state, so every node has them, also after a failover.
+/// The scripts that clients call by their SHA1. They stand among the rows of the state, so every node has them, also
+/// after a failover.
 /// </summary>
 internal static class ScriptCache
 {
@@ -123,7 +146,9 @@ internal static class ScriptCache
 
     /// <param name="name">Its SHA1, in capitals or not.</param>
     public static ReadOnlyMemory<byte>? Find(Transaction keys, ReadOnlyMemory<byte> name) =>
-        name.Length == NameLength ? keys.Read(RowOf(Encoding.Latin1.GetString(name.Span).ToLowerInvariant())).Value : null;
+        name.Length == NameLength
+            ? keys.Read(RowOf(Encoding.Latin1.GetString(name.Span).ToLowerInvariant())).Value
+            : null;
 
     /// <summary>Keeps a script. If they are too many then, the others go: whoever needs one sends it again.</summary>
     /// <returns>Its name.</returns>
@@ -155,5 +180,6 @@ internal static class ScriptCache
         }
     }
 
-    private static byte[] RowOf(string name) => ElementRow.CreateKey(ElementRow.ScriptsId, Encoding.UTF8.GetBytes(name));
+    private static byte[] RowOf(string name) =>
+        ElementRow.CreateKey(ElementRow.ScriptsId, Encoding.UTF8.GetBytes(name));
 }

@@ -17,7 +17,8 @@ internal static class AclCommands
 
     private static Task<Reply> AnswerAsync(RedisConnection connection, Arguments request)
     {
-        var (listener, users) = (connection.Listener, connection.Listener.Users.Current);
+        var listener = connection.Listener;
+        var users = connection.Listener.Users.Current;
         var subcommand = request.GetString(1).ToUpperInvariant();
         return (subcommand, request.Count) switch
         {
@@ -33,13 +34,15 @@ internal static class AclCommands
                 ("LIST", 2) => Each(users, static user => $"user {user.Name} {user}"),
                 ("USERS", 2) => Each(users, static user => user.Name),
                 ("WHOAMI", 2) => connection.Login.User!.Name,
-                ("CAT", 2) => CommandRule.AllCategories.Select(category => (Reply)CommandRule.NameOf(category)).ToArray(),
+                ("CAT", 2) =>
+                    CommandRule.AllCategories.Select(category => (Reply)CommandRule.NameOf(category)).ToArray(),
                 ("CAT", 3) => ListCommands(request.GetString(2)),
                 ("DRYRUN", > 3) => Try(users, request),
                 ("GENPASS", 2 or 3) => MakePassword(request),
                 ("LOG", 2 or 3) => listener.Users.Log.Answer(request),
                 ("SAVE", 2) => Reply.Ok, // They are in the log.
-                ("LOAD", 2) => Reply.Error("ERR there is no file with users: the log has them, and every node knows them already"),
+                ("LOAD", 2) =>
+                    Reply.Error("ERR there is no file with users: the log has them, and every node knows them already"),
                 _ => throw Misused(request),
             }),
         };
@@ -54,13 +57,21 @@ internal static class AclCommands
         Enumerable.Range(from, request.Count - from).Select(request.GetString);
 
     private static Reply Each(UserSnapshot users, Func<User, string> tell) =>
-        users.ByName.Values.OrderBy(static user => user.Name, StringComparer.Ordinal).Select(user => (Reply)tell(user)).ToArray();
+        users.ByName.Values
+            .OrderBy(static user => user.Name, StringComparer.Ordinal)
+            .Select(user => (Reply)tell(user))
+            .ToArray();
 
     private static async Task<Reply> ChangeAsync(RedisConnection connection, Func<Transaction, Reply> change)
     {
         connection.Login.Keep();
         var write = new SubmittedCommand(
-            connection, "acl", isWrite: true, key: default, DataCommand.WithFlushAndErrorReplies((keys, _) => change(keys)), request: default);
+            connection,
+            "acl",
+            isWrite: true,
+            key: default,
+            DataCommand.WithFlushAndErrorReplies((keys, _) => change(keys)),
+            request: default);
         await write.SubmitAsync();
         var reply = await write.GetReplyAsync();
         _ = connection.Listener.Users.Current; // From here on every client of this node is held to it.
@@ -82,16 +93,19 @@ internal static class AclCommands
         var category = CommandRule.CategoryOf(name);
         CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{name}'");
         return Command.All.Where(command => command.Categories.HasFlag(category)).Select(command => (Reply)command.Name)
-            .Concat(Command.All.SelectMany(command => command.Subcommands.Where(part => part.Categories.HasFlag(category))
+            .Concat(Command.All.SelectMany(command => command.Subcommands.Where(part =>
+                part.Categories.HasFlag(category))
                 .Select(part => (Reply)$"{command.Name}|{part.Name}")))
             .ToArray();
     }
 
     private static Reply Try(UserSnapshot users, Arguments request)
     {
-        var user = users.Find(request.GetString(2)) ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
+        var user = users.Find(request.GetString(2))
+            ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
         var tried = request.Slice(3);
-        var command = Command.Find(tried[0].Span) ?? throw new CommandException($"ERR Command '{tried.GetString(0)}' not found");
+        var command =
+            Command.Find(tried[0].Span) ?? throw new CommandException($"ERR Command '{tried.GetString(0)}' not found");
         CommandException.ThrowIfWrongArity(!command.Takes(tried.Count), tried);
         return user.Check(command, tried) is { } denial ? denial.Describe(user) : Reply.Ok;
     }

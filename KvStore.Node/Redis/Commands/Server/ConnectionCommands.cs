@@ -22,8 +22,10 @@ internal static class ConnectionCommands
         new PingCommand { IsForSubscribers = true },
         new DataCommand("echo", 2, "fast", LastKey: 0, (_, request) => request[1].ToArray()),
         new DataCommand("select", 2, "loading stale fast", LastKey: 0, Select),
-        new AsyncCommand("hello", -1, AtAnyTime, static (connection, request) => Task.FromResult(Hello(connection, request))),
-        new AsyncCommand("auth", -2, AtAnyTime, static (connection, request) => Task.FromResult(Authenticate(connection, request))),
+        new AsyncCommand(
+            "hello", -1, AtAnyTime, static (connection, request) => Task.FromResult(Hello(connection, request))),
+        new AsyncCommand(
+            "auth", -2, AtAnyTime, static (connection, request) => Task.FromResult(Authenticate(connection, request))),
         new ConnectionCommand("client", -2, "noscript loading stale", Client),
         new ConnectionCommand("quit", -1, AtAnyTime, static (connection, _) => connection.End(Reply.Ok))
         {
@@ -52,7 +54,8 @@ internal static class ConnectionCommands
         CommandException.ThrowIf(version is not (2 or 3), "NOPROTO unsupported protocol version");
         for (var i = 2; i < request.Count; i += 2)
         {
-            _ = request.Is(i, "AUTH"u8) && i + 2 < request.Count ? Show(connection, request.GetString(i + 1), request[++i + 1], "hello")
+            _ = request.Is(i, "AUTH"u8) && i + 2 < request.Count
+                    ? Show(connection, request.GetString(i + 1), request[++i + 1], "hello")
                 : request.Is(i, "SETNAME"u8) && i + 1 < request.Count ? PutName(connection, request.GetString(i + 1))
                 : throw new CommandException($"ERR Syntax error in HELLO option '{request.GetString(i)}'");
         }
@@ -63,8 +66,10 @@ internal static class ConnectionCommands
             + "option can be used to authenticate the client and select the RESP protocol version at the same time");
         connection.Replies.IsResp3 = version == 3;
         return Reply.Map(
-            "server", "redis", "version", Reply.RedisVersion, "proto", version, "id", connection.Id, "mode", "standalone",
-            "role", connection.Listener.Loop.Status.IsWritableLeader ? "master" : "replica", "modules", Array.Empty<Reply>());
+            "server", "redis", "version", Reply.RedisVersion, "proto", version, "id", connection.Id, "mode",
+            "standalone",
+            "role", connection.Listener.Loop.Status.IsWritableLeader ? "master" : "replica", "modules",
+            Array.Empty<Reply>());
     }
 
     private static Reply Authenticate(RedisConnection connection, Arguments request) => request.Count switch
@@ -90,10 +95,13 @@ internal static class ConnectionCommands
         return Reply.Ok;
     }
 
-    /// <summary>A client in a line, as <c>CLIENT LIST</c> shows it. The zeros are not counted, and some clients need them.</summary>
+    /// <summary>
+    /// A client in a line, as <c>CLIENT LIST</c> shows it. The zeros are not counted, and some clients need them.
+    /// </summary>
     public static string Describe(RedisConnection connection)
     {
-        var (loop, calls) = (connection.Listener.Loop, connection.Calls);
+        var loop = connection.Listener.Loop;
+        var calls = connection.Calls;
         var flags = (connection.Subscriber?.IsActive == true ? "P" : "") + (connection.Multi is null ? "" : "x")
             + (connection.Waiting is null ? "" : "b");
         return $"id={connection.Id} addr={connection.Address} laddr={connection.OwnAddress} fd=-1 name={connection.Name} "
@@ -110,12 +118,16 @@ internal static class ConnectionCommands
     {
         connection.Unsubscribe();
         connection.StopTracking();
-        (connection.Multi, connection.Watched, connection.Name, connection.Replies.IsResp3) = (null, [], "", false);
+        connection.Multi = null;
+        connection.Watched = [];
+        connection.Name = "";
+        connection.Replies.IsResp3 = false;
         connection.Login.Begin();
         return Reply.Status("RESET");
     }
 
-    private static Reply RefuseHttp(RedisConnection connection, Arguments request) => connection.End(Reply.Error("ERR this is no HTTP"));
+    private static Reply RefuseHttp(RedisConnection connection, Arguments request) =>
+        connection.End(Reply.Error("ERR this is no HTTP"));
 
     private static Reply Client(RedisConnection connection, Arguments request) =>
         (request.GetString(1).ToUpperInvariant(), request.Count) switch
@@ -126,11 +138,14 @@ internal static class ConnectionCommands
             ("SETINFO", 4) => PutLibrary(connection, request),
             ("INFO", 2) => Reply.Verbatim(Describe(connection)),
             ("LIST", _) => Reply.Verbatim(string.Concat(Choose(connection, request).Select(Describe))),
-            ("KILL", 3) => End(connection.Listener.Connections.Where(client => client.Address == request.GetString(2))) > 0 ? Reply.Ok
-                : Reply.Error("ERR No such client"),
+            ("KILL", 3) =>
+                End(connection.Listener.Connections.Where(client => client.Address == request.GetString(2))) > 0
+                    ? Reply.Ok
+                    : Reply.Error("ERR No such client"),
             ("KILL", > 3) => End(Choose(connection, request)),
             ("UNBLOCK", 3 or 4) => EndWait(connection, request),
-            ("NO-EVICT" or "NO-TOUCH", 3) => Switch(request, Reply.Ok, Reply.Ok), // Nothing is evicted, and no use is noted.
+            // Nothing is evicted, and no use is noted.
+            ("NO-EVICT" or "NO-TOUCH", 3) => Switch(request, Reply.Ok, Reply.Ok),
             ("REPLY", 3) => SetSilence(connection, request),
             ("TRACKING", > 2) => TrackingCommands.Track(connection, request),
             ("TRACKINGINFO", 2) => TrackingCommands.Describe(connection.Tracker),
@@ -141,8 +156,10 @@ internal static class ConnectionCommands
 
     private static Reply PutLibrary(RedisConnection connection, Arguments request)
     {
-        var (isName, value) = (request.Is(2, "LIB-NAME"u8), request.GetString(3));
-        CommandException.ThrowIf(!isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{request.GetString(2)}'");
+        var isName = request.Is(2, "LIB-NAME"u8);
+        var value = request.GetString(3);
+        CommandException.ThrowIf(
+            !isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{request.GetString(2)}'");
         CommandException.ThrowIf(
             value.Length > NameLengthMax || !value.All(IsOfName),
             $"ERR {request.GetString(2).ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
@@ -153,7 +170,9 @@ internal static class ConnectionCommands
     private static bool IsOfName(char c) => c is > ' ' and <= '~';
 
     private static Reply Switch(Arguments request, Reply on, Reply off) =>
-        request.Is(2, "ON"u8) ? on : request.Is(2, "OFF"u8) || request.Is(2, "SKIP"u8) ? off : throw new CommandException();
+        request.Is(2, "ON"u8) ? on
+            : request.Is(2, "OFF"u8) || request.Is(2, "SKIP"u8) ? off
+            : throw new CommandException();
 
     private static Reply SetSilence(RedisConnection connection, Arguments request)
     {
@@ -179,9 +198,11 @@ internal static class ConnectionCommands
 
     private static Reply EndWait(RedisConnection connection, Arguments request)
     {
-        var (id, isError) = (request.GetInteger(2), request.Count == 4 && request.Is(3, "ERROR"u8));
+        var id = request.GetInteger(2);
+        var isError = request.Count == 4 && request.Is(3, "ERROR"u8);
         CommandException.ThrowIf(
-            request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8), "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+            request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8),
+            "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
         var reply = isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray;
         var waiting = connection.Listener.Connections.FirstOrDefault(other => other.Id == id)?.Waiting;
         waiting?.EndWait(reply);
@@ -193,30 +214,41 @@ internal static class ConnectionCommands
     {
         if (request.Count > 3 && request.Is(1, "LIST"u8) && request.Is(2, "ID"u8))
         {
-            var ids = request.Rest.Skip(2).Select(text => Arguments.ParseInteger(text.Span, "ERR Invalid client ID")).ToHashSet();
+            var ids = request.Rest
+                .Skip(2)
+                .Select(text => Arguments.ParseInteger(text.Span, "ERR Invalid client ID"))
+                .ToHashSet();
             return connection.Listener.Connections.Where(client => ids.Contains(client.Id));
         }
 
         var isKill = request.Is(1, "KILL"u8);
-        var options = isKill ? request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1") : request.ParseOptions(2, "TYPE 1");
+        var options = isKill
+            ? request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1")
+            : request.ParseOptions(2, "TYPE 1");
         var id = options.GetInteger("ID", "ERR client-id should be greater than 0", min: 1);
-        var (type, address) = (options.GetString("TYPE"), options.GetString("ADDR"));
+        var type = options.GetString("TYPE");
+        var address = options.GetString("ADDR");
         var ageSeconds = options.GetInteger("MAXAGE", "ERR maxage is not an integer or out of range") ?? 0;
         CommandException.ThrowIf(options.Has("MAXAGE") && ageSeconds < 1, "ERR maxage should be greater than 0");
-        var (user, skipsMe) = (options.GetString("USER"), options.GetString("SKIPME")?.ToUpperInvariant() ?? (isKill ? "YES" : "NO"));
-        CommandException.ThrowIf(type is not null && !ClientTypes.Contains(type.ToLowerInvariant()), $"ERR Unknown client type '{type}'");
+        var user = options.GetString("USER");
+        var skipsMe = options.GetString("SKIPME")?.ToUpperInvariant() ?? (isKill ? "YES" : "NO");
+        CommandException.ThrowIf(
+            type is not null && !ClientTypes.Contains(type.ToLowerInvariant()), $"ERR Unknown client type '{type}'");
         CommandException.ThrowIf(
             user is not null && connection.Listener.Users.Current.Find(user) is null, $"ERR No such user '{user}'");
         CommandException.ThrowIf(skipsMe is not ("YES" or "NO"));
         return connection.Listener.Connections.Where(client => (id is null || client.Id == id)
-            && (type is null || type.Equals(client.Subscriber?.IsActive == true ? "pubsub" : "normal", StringComparison.OrdinalIgnoreCase))
+            && (type is null
+                || type.Equals(
+                    client.Subscriber?.IsActive == true ? "pubsub" : "normal", StringComparison.OrdinalIgnoreCase))
             && (user is null || client.Login.User?.Name == user)
             && (address is null || client.Address == address) && (skipsMe == "NO" || client != connection)
             && connection.Listener.Loop.ElapsedSince(client.Since).TotalSeconds >= ageSeconds);
     }
 
     // While the client hears messages, the reply looks like one of them.
-    private sealed record PingCommand() : DataCommand("ping", -1, "fast", LastKey: 0, static (_, request) => Ping(request))
+    private sealed record PingCommand()
+        : DataCommand("ping", -1, "fast", LastKey: 0, static (_, request) => Ping(request))
     {
         public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {

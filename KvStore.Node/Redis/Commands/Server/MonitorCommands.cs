@@ -13,9 +13,13 @@ internal static class MonitorCommands
 
     public static Command[] All { get; } =
     [
-        new AsyncCommand("monitor", 1, "admin noscript loading stale", static (connection, _) => Task.FromResult(Monitor(connection))),
+        new AsyncCommand("monitor", 1, "admin noscript loading stale", static (connection, _) =>
+            Task.FromResult(Monitor(connection))),
         new ConnectionCommand(
-            "slowlog", -2, "noscript loading stale", static (connection, request) => connection.Listener.SlowLog.Answer(request)),
+            "slowlog",
+            -2,
+            "noscript loading stale",
+            static (connection, request) => connection.Listener.SlowLog.Answer(request)),
     ];
 
     /// <summary>A command in a line, as <c>MONITOR</c> shows it.</summary>
@@ -48,7 +52,8 @@ internal static class MonitorCommands
     // What is before it has its reply first. Like messages, what others do waits for this client, and never they.
     private static Reply Monitor(RedisConnection connection)
     {
-        connection.Listener.Channels.Add(ChannelKind.Monitor, ByteString.Empty, connection.Subscriber ??= new Subscriber(connection));
+        connection.Listener.Channels.Add(
+            ChannelKind.Monitor, ByteString.Empty, connection.Subscriber ??= new Subscriber(connection));
         return Reply.Ok;
     }
 }

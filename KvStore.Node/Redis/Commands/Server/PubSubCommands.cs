@@ -12,16 +12,27 @@ internal static class PubSubCommands
     private const int ChannelsMax = 200_000;
     private const int PatternsMax = 1_000; // Each is held against every message.
 
-    private static readonly string TooMany = $"ERR a client subscribes to at most {ChannelsMax} channels and {PatternsMax} patterns";
+    private static readonly string TooMany =
+        $"ERR a client subscribes to at most {ChannelsMax} channels and {PatternsMax} patterns";
     private static readonly string TooLong = $"ERR a client subscribes to names of at most {Limits.MaxKeyBytes} bytes";
 
     public static Command[] All { get; } =
     [
-        .. CommandsOf(ChannelKind.Plain, ""), .. CommandsOf(ChannelKind.Pattern, "p"), .. CommandsOf(ChannelKind.Sharded, "s"),
+        .. CommandsOf(ChannelKind.Plain, ""),
+        .. CommandsOf(ChannelKind.Pattern, "p"),
+        .. CommandsOf(ChannelKind.Sharded, "s"),
         new DataCommand(
-            "publish", 3, "pubsub loading stale fast", LastKey: 0, static (_, request) => Publish(PublicationKind.Plain, request)),
+            "publish",
+            3,
+            "pubsub loading stale fast",
+            LastKey: 0,
+            static (_, request) => Publish(PublicationKind.Plain, request)),
         new DataCommand(
-            "spublish", 3, "pubsub loading stale fast", LastKey: 0, static (_, request) => Publish(PublicationKind.Sharded, request)),
+            "spublish",
+            3,
+            "pubsub loading stale fast",
+            LastKey: 0,
+            static (_, request) => Publish(PublicationKind.Sharded, request)),
         new AsyncCommand("pubsub", -2, "pubsub loading stale", DescribeAsync),
     ];
 
@@ -32,7 +43,10 @@ internal static class PubSubCommands
         // What is before them has its replies first, and so messages never come before the reply to their subscription.
         Command Of(string name, int arity, Func<RedisConnection, ChannelKind, Arguments, Reply> run) =>
             new AsyncCommand(
-                name, arity, "pubsub noscript loading stale", (connection, request) => Task.FromResult(run(connection, kind, request)))
+                name,
+                arity,
+                "pubsub noscript loading stale",
+                (connection, request) => Task.FromResult(run(connection, kind, request)))
             {
                 IsForSubscribers = true,
             };
@@ -41,7 +55,10 @@ internal static class PubSubCommands
     private static Reply Publish(PublicationKind kind, Arguments request)
     {
         CommandException.ThrowIf(request[1].Length > Limits.MaxKeyBytes, TooLong);
-        return new Reply(ReplyKind.ReceiverCount) { Publications = [new Publication(kind, request[1].ToArray(), request[2].ToArray())] };
+        return new Reply(ReplyKind.ReceiverCount)
+        {
+            Publications = [new Publication(kind, request[1].ToArray(), request[2].ToArray())]
+        };
     }
 
     private static Reply Subscribe(RedisConnection connection, ChannelKind kind, Arguments request)
@@ -49,7 +66,8 @@ internal static class PubSubCommands
         var max = kind == ChannelKind.Pattern ? PatternsMax : ChannelsMax;
         CommandException.ThrowIf(connection.CountOf(kind) + request.Count - 1 > max, TooMany);
         CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxKeyBytes), TooLong);
-        var (channels, subscriber) = (connection.Listener.Channels, connection.Subscriber ??= new Subscriber(connection));
+        var channels = connection.Listener.Channels;
+        var subscriber = connection.Subscriber ??= new Subscriber(connection);
         return Several(NamesIn(request).Select(name =>
         {
             channels.Add(kind, name, subscriber);
@@ -69,15 +87,17 @@ internal static class PubSubCommands
         return names.Count > 0 ? replies : Confirm(connection, kind, request, Reply.Null);
     }
 
-    private static List<ByteString> NamesIn(Arguments request) => [.. request.Rest.Select(name => ByteString.CopyFrom(name.Span))];
+    private static List<ByteString> NamesIn(Arguments request) =>
+        [.. request.Rest.Select(name => ByteString.CopyFrom(name.Span))];
 
     private static Reply Several(IEnumerable<Reply> replies) => new(ReplyKind.Sequence, Items: [.. replies]);
 
     // Redis counts patterns along with channels.
-    private static Reply Confirm(RedisConnection connection, ChannelKind kind, Arguments request, Reply name) => Reply.Push(
-        request.GetString(0).ToLowerInvariant(), name, kind == ChannelKind.Sharded
-            ? connection.CountOf(kind)
-            : connection.CountOf(ChannelKind.Plain) + connection.CountOf(ChannelKind.Pattern));
+    private static Reply Confirm(RedisConnection connection, ChannelKind kind, Arguments request, Reply name) =>
+        Reply.Push(
+            request.GetString(0).ToLowerInvariant(), name, kind == ChannelKind.Sharded
+                ? connection.CountOf(kind)
+                : connection.CountOf(ChannelKind.Plain) + connection.CountOf(ChannelKind.Pattern));
 
     private static async Task<Reply> DescribeAsync(RedisConnection connection, Arguments request)
     {
@@ -93,6 +113,8 @@ internal static class PubSubCommands
         };
 
         Reply List(ChannelKind kind) => channels.NamesOf(kind)
-            .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span)).Select(name => (Reply)name.Memory).ToArray();
+            .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span))
+            .Select(name => (Reply)name.Memory)
+            .ToArray();
     }
 }

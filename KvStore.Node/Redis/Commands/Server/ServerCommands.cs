@@ -29,20 +29,23 @@ internal static class ServerCommands
                 static (_, _) => Reply.Error("ERR This instance has cluster support disabled"))),
         new ConnectionCommand("module", -2, AtAnyTime, static (_, request) =>
             request.Is(1, "LIST"u8) ? Array.Empty<Reply>() : Reply.Error("ERR there are no modules here")),
-        new DataCommand("lastsave", 1, "loading stale fast", LastKey: 0, static (keys, _) => keys.NowMs / 1_000), // All is on disk.
+        // All is on disk.
+        new DataCommand("lastsave", 1, "loading stale fast", LastKey: 0, static (keys, _) => keys.NowMs / 1_000),
     ];
 
     public static CommandException UnknownSubcommand(Arguments request) =>
         new($"ERR unknown subcommand '{request.GetString(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
 
     private static Reply Info(Transaction keys, Arguments request) => Reply.Verbatim(
-        keys.Caller?.Describe(keys, request.Rest.Select(section => Encoding.UTF8.GetString(section.Span).ToLowerInvariant()).ToHashSet())
+        keys.Caller?.Describe(
+            keys, request.Rest.Select(section => Encoding.UTF8.GetString(section.Span).ToLowerInvariant()).ToHashSet())
         ?? "");
 
     // How many followers have confirmed the connection's last write.
     private static async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
     {
-        var (followers, patienceMs) = (request.GetInteger(1), request.GetInteger(2, "ERR timeout is not an integer or out of range"));
+        var followers = request.GetInteger(1);
+        var patienceMs = request.GetInteger(2, "ERR timeout is not an integer or out of range");
         var (loop, (version, replicatedTo)) = (connection.Listener.Loop, connection.LastWrite);
         CommandException.ThrowIf(patienceMs < 0, "ERR timeout is negative");
         CommandException.ThrowIf(!loop.Status.IsWritableLeader, "ERR WAIT cannot be used with replica instances.");
@@ -51,15 +54,20 @@ internal static class ServerCommands
             return replicatedTo; // The write has waited for them already.
         }
 
-        var patience = patienceMs == 0 ? WaitMax : TimeSpan.FromMilliseconds(Math.Min(patienceMs, WaitMax.TotalMilliseconds));
+        var patience = patienceMs == 0
+            ? WaitMax
+            : TimeSpan.FromMilliseconds(Math.Min(patienceMs, WaitMax.TotalMilliseconds));
         return await loop.ReadWhenAsync(
-            raft => raft.CountAcknowledgements(version) >= followers, patience, replica => replica.Raft.CountAcknowledgements(version));
+            raft => raft.CountAcknowledgements(version) >= followers,
+            patience,
+            replica => replica.Raft.CountAcknowledgements(version));
     }
 
     // What is answered is on the leader's disk, and a follower confirms nothing that is not on its own.
     private static async Task<Reply> WaitForDisksAsync(RedisConnection connection, Arguments request)
     {
-        CommandException.ThrowIf(request.GetInteger(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
+        CommandException.ThrowIf(
+            request.GetInteger(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
         request.GetInteger(2, CommandException.NotPositive, min: 0);
         return new Reply[] { 1, await WaitAsync(connection, request.Slice(1)) };
     }
@@ -75,13 +83,16 @@ internal static class ServerCommands
             "LIST" => ListCommands(request),
             "GETKEYS" when request.Count > 2 => FindKeys(request, static (key, _) => key.ToArray()),
             "GETKEYSANDFLAGS" when request.Count > 2 => FindKeys(
-                request, static (key, access) => new Reply[] { key.ToArray(), Reply.Set([.. FlagsOf(access).Select(Reply.Status)]) }),
+                request,
+                static (key, access) =>
+                    new Reply[] { key.ToArray(), Reply.Set([.. FlagsOf(access).Select(Reply.Status)]) }),
             _ => throw UnknownSubcommand(request),
         };
 
     private static Reply ListCommands(Arguments request)
     {
-        CommandException.ThrowIf(request.Count != 2 && !(request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8)));
+        CommandException.ThrowIf(
+            request.Count != 2 && !(request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8)));
         var pattern = request.Count == 2 ? "*"u8.ToArray() : request[4];
         return Command.All.Where(command => Glob.IsMatch(pattern.Span, Encoding.ASCII.GetBytes(command.Name)))
             .Select(command => (Reply)command.Name).ToArray();
@@ -92,9 +103,11 @@ internal static class ServerCommands
     {
         var command = Command.Find(request[2].Span) ?? throw new CommandException("ERR Invalid command specified");
         var count = request.Count - 2;
-        CommandException.ThrowIf(command.LastKey == 0 && command.FindMoreKeys is null, "ERR The command has no key arguments");
         CommandException.ThrowIf(
-            command.Arity > 0 ? count != command.Arity : count < -command.Arity, "ERR Invalid number of arguments specified for command");
+            command.LastKey == 0 && command.FindMoreKeys is null, "ERR The command has no key arguments");
+        CommandException.ThrowIf(
+            command.Arity > 0 ? count != command.Arity : count < -command.Arity,
+            "ERR Invalid number of arguments specified for command");
         Reply[] keys = [.. KeyAccesses.Of(command, request.Slice(2)).Select(found => tell(found.Key, found.Access))];
         return keys.Length > 0 || command.FindMoreKeys is not null ? keys
             : throw new CommandException("ERR Invalid arguments specified for command");

@@ -13,7 +13,8 @@ internal static class TrackingCommands
     public static Reply Track(RedisConnection connection, Arguments request)
     {
         var options = request.ParseOptions(3, "REDIRECT 1", "PREFIX 1", "BCAST", "OPTIN", "OPTOUT", "NOLOOP");
-        var (isOn, tracker) = (request.Is(2, "ON"u8), connection.Tracker);
+        var isOn = request.Is(2, "ON"u8);
+        var tracker = connection.Tracker;
         CommandException.ThrowIf(!isOn && !request.Is(2, "OFF"u8));
         if (!isOn)
         {
@@ -21,32 +22,39 @@ internal static class TrackingCommands
             return Reply.Ok;
         }
 
-        var (id, isBroadcast, isOptIn, isOptOut) =
-            (options.GetInteger("REDIRECT"), options.Has("BCAST"), options.Has("OPTIN"), options.Has("OPTOUT"));
+        var id = options.GetInteger("REDIRECT");
+        var isBroadcast = options.Has("BCAST");
+        var isOptIn = options.Has("OPTIN");
+        var isOptOut = options.Has("OPTOUT");
         var redirect = id is null ? null : connection.Listener.Connections.FirstOrDefault(other => other.Id == id)
             ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
         var fault = options.Has("PREFIX") && !isBroadcast ? "PREFIX option requires BCAST mode to be enabled"
             : tracker is not null && isBroadcast != tracker.Prefixes is not null ? Switching("BCAST mode on/off")
             : isBroadcast && (isOptIn || isOptOut) ? "OPTIN and OPTOUT are not compatible with BCAST"
             : isOptIn && isOptOut ? "You can't specify both OPTIN mode and OPTOUT mode"
-            : (isOptIn && tracker?.IsOptOut == true) || (isOptOut && tracker?.IsOptIn == true) ? Switching("OPTIN/OPTOUT mode")
+            : (isOptIn && tracker?.IsOptOut == true) || (isOptOut && tracker?.IsOptIn == true)
+                ? Switching("OPTIN/OPTOUT mode")
             : null;
         CommandException.ThrowIf(fault is not null, $"ERR {fault}");
         var prefixes = isBroadcast ? PrefixesIn(request, options, tracker?.Prefixes ?? []) : null;
 
         tracker = connection.Tracker ??= new TrackingClient(connection);
         (tracker.Redirect, tracker.Prefixes, tracker.IsNoLoop) = (redirect, prefixes, options.Has("NOLOOP"));
-        (tracker.IsOptIn, tracker.IsOptOut, tracker.NextIsKept) = (isOptIn, isOptOut, null);
+        tracker.IsOptIn = isOptIn;
+        tracker.IsOptOut = isOptOut;
+        tracker.NextIsKept = null;
         connection.Listener.Tracking.Add(tracker);
         return Reply.Ok;
 
-        static string Switching(string what) => $"You can't switch {what} before disabling tracking for this client, and then "
-            + "re-enabling it with a different mode.";
+        static string Switching(string what) =>
+            $"You can't switch {what} before disabling tracking for this client, and then "
+                + "re-enabling it with a different mode.";
     }
 
     public static Reply KeepNext(RedisConnection connection, Arguments request)
     {
-        var (isKept, tracker) = (request.Is(2, "YES"u8), connection.Tracker);
+        var isKept = request.Is(2, "YES"u8);
+        var tracker = connection.Tracker;
         CommandException.ThrowIf(!isKept && !request.Is(2, "NO"u8));
         CommandException.ThrowIf(
             tracker is null,
@@ -68,8 +76,12 @@ internal static class TrackingCommands
             ("noloop", tracker?.IsNoLoop == true), ("broken_redirect", tracker?.IsRedirectBroken == true),
         ];
         return Reply.Map(
-            "flags", Reply.Set([.. flags.Where(flag => flag.Has).Select(flag => (Reply)flag.Flag)]), "redirect", RedirectOf(tracker),
-            "prefixes", (tracker?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
+            "flags",
+            Reply.Set([.. flags.Where(flag => flag.Has).Select(flag => (Reply)flag.Flag)]),
+            "redirect",
+            RedirectOf(tracker),
+            "prefixes",
+            (tracker?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
     }
 
     public static Reply RedirectOf(TrackingClient? tracker) => tracker is null ? -1 : tracker.Redirect?.Id ?? 0;
@@ -84,7 +96,8 @@ internal static class TrackingCommands
             $"ERR a client has at most {PrefixesMax} prefixes, each of up to {Limits.MaxKeyBytes} bytes");
         foreach (var prefix in added.Count == 0 && old.Count == 0 ? [default] : added)
         {
-            var other = prefixes.FindIndex(other => other.Span.StartsWith(prefix.Span) || prefix.Span.StartsWith(other.Span));
+            var other =
+                prefixes.FindIndex(other => other.Span.StartsWith(prefix.Span) || prefix.Span.StartsWith(other.Span));
             CommandException.ThrowIf(
                 other >= 0, $"ERR Prefix '{Encoding.UTF8.GetString(prefix.Span)}' overlaps with an existing prefix "
                     + $"'{(other < 0 ? "" : prefixes[other].ToStringUtf8())}'. Prefixes for a single client must not overlap.");

@@ -5,14 +5,17 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>The commands between <c>MULTI</c> and <c>EXEC</c>, which become one entry of the log: all of them, or none.</summary>
+/// <summary>
+/// The commands between <c>MULTI</c> and <c>EXEC</c>, which become one entry of the log: all of them, or none.
+/// </summary>
 internal sealed class MultiState
 {
     private const int CommandsMax = 10_000;
     private const int BytesMax = 8 << 20;
     private const int LongFrom = 1_000;
 
-    private static readonly string TooMuch = $"ERR a transaction has at most {CommandsMax} commands and {BytesMax} bytes";
+    private static readonly string TooMuch =
+        $"ERR a transaction has at most {CommandsMax} commands and {BytesMax} bytes";
 
     private readonly List<(DataCommand Command, Arguments Request)> _commands = [];
     private int _sent;
@@ -33,10 +36,13 @@ internal sealed class MultiState
 
     /// <summary>A key that stands for all; empty when there is none.</summary>
     public ReadOnlyMemory<byte> Key =>
-        _commands.Find(queued => queued.Command.LastKey != 0) is ({ } command, var request) ? request[command.FirstKey] : default;
+        _commands.Find(queued => queued.Command.LastKey != 0) is ({ } command, var request)
+            ? request[command.FirstKey]
+            : default;
 
     /// <inheritdoc cref="RedisConnection.Track"/>
-    public void Track(RedisConnection connection) => _commands.ForEach(queued => connection.Track(queued.Command, queued.Request));
+    public void Track(RedisConnection connection) =>
+        _commands.ForEach(queued => connection.Track(queued.Command, queued.Request));
 
     /// <summary>Adds a command. If it is refused, all are.</summary>
     /// <exception cref="CommandException">The client cannot have it, or not here.</exception>
@@ -89,7 +95,8 @@ internal static class TransactionCommands
         new ExecCommand { IsNeverQueued = true },
         new ConnectionCommand("discard", 1, "noscript loading stale fast", Discard) { IsNeverQueued = true },
         new AsyncCommand("watch", -2, "noscript loading stale fast", Watch, LastKey: -1) { IsNeverQueued = true },
-        new ConnectionCommand("unwatch", 1, "noscript loading stale fast", static (connection, _) => Unwatch(connection)),
+        new ConnectionCommand(
+            "unwatch", 1, "noscript loading stale fast", static (connection, _) => Unwatch(connection)),
     ];
 
     private static Reply Begin(RedisConnection connection, Arguments request)
@@ -109,11 +116,13 @@ internal static class TransactionCommands
     private static Task<Reply> Watch(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
-        CommandException.ThrowIf(connection.Watched.Count + request.Count > WatchedMax, $"ERR at most {WatchedMax} keys can be watched");
+        CommandException.ThrowIf(
+            connection.Watched.Count + request.Count > WatchedMax, $"ERR at most {WatchedMax} keys can be watched");
         return connection.ReadConsistentAsync(
             (keys, _) =>
             {
-                var watched = request.Rest.Select(key => (key.ToArray(), VersionOf(keys, key.Span), keys.StartSequence)).ToList();
+                var watched =
+                    request.Rest.Select(key => (key.ToArray(), VersionOf(keys, key.Span), keys.StartSequence)).ToList();
                 connection.Watched.AddRange(keys.IsTooLarge ? [] : watched);
                 return Reply.Ok;
             },
@@ -138,8 +147,10 @@ internal static class TransactionCommands
     {
         public override async ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
         {
-            var (multi, watched) = (connection.Multi ?? throw new CommandException("ERR EXEC without MULTI"), connection.Watched);
-            (connection.Multi, connection.Watched) = (null, []);
+            var multi = connection.Multi ?? throw new CommandException("ERR EXEC without MULTI");
+            var watched = connection.Watched;
+            connection.Multi = null;
+            connection.Watched = [];
             CommandException.ThrowIf(multi.HasErrors, "EXECABORT Transaction discarded because of previous errors.");
             multi.Track(connection);
             if (multi.Bytes > RedisConnection.KeysInTurnMax * ReplyQueue.ReadBytes)
@@ -148,10 +159,16 @@ internal static class TransactionCommands
             }
 
             await connection.Replies.AddAsync(
-                new SubmittedCommand(connection, Name, multi.IsWrite, multi.Key, Run, request: default) { Bytes = multi.Bytes, IsLong = multi.IsLong });
+                new SubmittedCommand(connection, Name, multi.IsWrite, multi.Key, Run, request: default)
+                {
+                    Bytes = multi.Bytes,
+                    IsLong = multi.IsLong
+                });
 
             Reply Run(Transaction keys, Arguments _) =>
-                watched.Exists(key => HasChanged(keys, key.Key, key.Version, key.Since)) ? Reply.NullArray : multi.Run(keys);
+                watched.Exists(key => HasChanged(keys, key.Key, key.Version, key.Since))
+                    ? Reply.NullArray
+                    : multi.Run(keys);
         }
     }
 }

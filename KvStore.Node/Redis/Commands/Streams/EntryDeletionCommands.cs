@@ -6,7 +6,9 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Streams;
 
-/// <summary>The commands that delete entries of streams with a look at who has yet to acknowledge them, or give them back.</summary>
+/// <summary>
+/// The commands that delete entries of streams with a look at who has yet to acknowledge them, or give them back.
+/// </summary>
 internal static class EntryDeletionCommands
 {
     public static DataCommand[] All { get; } =
@@ -51,7 +53,8 @@ internal static class EntryDeletionCommands
     // IDS has their number and the ids, and the policy stands before or behind them.
     private static (List<ReadOnlyMemory<byte>> Ids, StreamDeletePolicy Policy) Parse(Arguments request, int from)
     {
-        var (ids, policy) = ((List<ReadOnlyMemory<byte>>?)null, (StreamDeletePolicy?)null);
+        var ids = (List<ReadOnlyMemory<byte>>?)null;
+        var policy = (StreamDeletePolicy?)null;
         for (var i = from; i < request.Count; i++)
         {
             if (ids is null && request.Is(i, "IDS"u8))
@@ -73,7 +76,9 @@ internal static class EntryDeletionCommands
     private static List<ReadOnlyMemory<byte>> IdsAt(Arguments request, ref int index, string noCount, string tooFew)
     {
         var from = index + 2;
-        var count = from <= request.Count ? request.GetInteger(index + 1, noCount, min: 1) : throw new CommandException(noCount);
+        var count = from <= request.Count
+            ? request.GetInteger(index + 1, noCount, min: 1)
+            : throw new CommandException(noCount);
         CommandException.ThrowIf(count > request.Count - from, tooFew);
         index = from + (int)count - 1;
         return [.. Enumerable.Range(from, (int)count).Select(i => request[i])];
@@ -83,19 +88,24 @@ internal static class EntryDeletionCommands
     private static Reply GiveBack(Transaction keys, Arguments request)
     {
         var (stream, group) = ConsumerGroupCommands.Find(keys, request[1], request[2]);
-        var (mode, ids, i) = (request.GetString(3).ToUpperInvariant(), new List<ReadOnlyMemory<byte>>(), 4);
-        CommandException.ThrowIf(mode is not ("SILENT" or "FAIL" or "FATAL"), "ERR mode must be SILENT, FAIL, or FATAL");
+        var mode = request.GetString(3).ToUpperInvariant();
+        var ids = new List<ReadOnlyMemory<byte>>();
+        var i = 4;
+        CommandException.ThrowIf(
+            mode is not ("SILENT" or "FAIL" or "FATAL"), "ERR mode must be SILENT, FAIL, or FATAL");
         var before = new RequestOptions(request, i, "FORCE", "RETRYCOUNT 1");
         i = before.NextIndex;
         if (i < request.Count && request.Is(i, "IDS"u8))
         {
-            ids = IdsAt(request, ref i, "ERR numids must be a positive integer", "ERR number of IDs doesn't match numids");
+            ids = IdsAt(
+                request, ref i, "ERR numids must be a positive integer", "ERR number of IDs doesn't match numids");
             i++;
         }
 
         var behind = new RequestOptions(request, i, "FORCE", "RETRYCOUNT 1");
         CommandException.ThrowIf(
-            behind.NextIndex < request.Count, $"ERR Unrecognized XNACK option '{(behind.NextIndex < request.Count ? request.GetString(behind.NextIndex) : "")}'");
+            behind.NextIndex < request.Count,
+            $"ERR Unrecognized XNACK option '{(behind.NextIndex < request.Count ? request.GetString(behind.NextIndex) : "")}'");
         var times = behind.GetInteger("RETRYCOUNT") ?? before.GetInteger("RETRYCOUNT");
         CommandException.ThrowIf(times < 0, "ERR Invalid RETRYCOUNT value, must be >= 0");
         var isForced = before.Has("FORCE") || behind.Has("FORCE");

@@ -16,11 +16,14 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> Producer,
     /// <exception cref="CommandException">A part is missing.</exception>
     public static IdempotencyOption Parse(Arguments request, int index)
     {
-        var (word, hasName) = (request.GetString(index).ToUpperInvariant(), request.Is(index, "IDMP"u8));
+        var word = request.GetString(index).ToUpperInvariant();
+        var hasName = request.Is(index, "IDMP"u8);
         CommandException.ThrowIf(index + (hasName ? 2 : 1) >= request.Count);
-        var found = new IdempotencyOption(request[index + 1], hasName ? request[index + 2] : (ReadOnlyMemory<byte>?)null);
+        var found =
+            new IdempotencyOption(request[index + 1], hasName ? request[index + 2] : (ReadOnlyMemory<byte>?)null);
         CommandException.ThrowIf(found.Producer.IsEmpty, $"ERR syntax error, {word} requires a non-empty producer ID");
-        CommandException.ThrowIf(found.Name?.IsEmpty == true, $"ERR syntax error, {word} requires a non-empty idempotent ID");
+        CommandException.ThrowIf(
+            found.Name?.IsEmpty == true, $"ERR syntax error, {word} requires a non-empty idempotent ID");
         CommandException.ThrowIf(
             found.Producer.Length > Limits.MaxKeyBytes || found.Name?.Length > Limits.MaxKeyBytes,
             $"ERR a producer, and what it calls an entry, have up to {Limits.MaxKeyBytes} bytes");
@@ -35,8 +38,10 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> Producer,
             return name;
         }
 
-        var fields = entry.FieldsAndValues.Chunk(2).Select(field => XxHash128.Hash([.. XxHash128.Hash(field[0].Span), .. field[1].Span]));
-        return XxHash128.Hash([.. fields.OrderBy(Convert.ToHexString, StringComparer.Ordinal).SelectMany(field => field)]);
+        var fields = entry.FieldsAndValues.Chunk(2)
+            .Select(field => XxHash128.Hash([.. XxHash128.Hash(field[0].Span), .. field[1].Span]));
+        return XxHash128.Hash(
+            [.. fields.OrderBy(Convert.ToHexString, StringComparer.Ordinal).SelectMany(field => field)]);
     }
 }
 
@@ -59,11 +64,15 @@ internal static class IdempotencyCommands
         CommandException.ThrowIf(options.All.Count == 0, "ERR At least one parameter must be specified");
         var twice = options.All.GroupBy(option => option.Word).FirstOrDefault(same => same.Count() > 1)?.Key;
         CommandException.ThrowIf(twice is not null, $"ERR {twice} specified multiple times");
-        var (seconds, count) = (options.GetInteger("IDMP-DURATION"), options.GetInteger("IDMP-MAXSIZE"));
-        CommandException.ThrowIf(seconds is < 1 or > SecondsMax, $"ERR IDMP-DURATION must be between 1 and {SecondsMax} seconds");
-        CommandException.ThrowIf(count is < 1 or > CountMax, $"ERR IDMP-MAXSIZE must be between 1 and {CountMax} entries");
+        var seconds = options.GetInteger("IDMP-DURATION");
+        var count = options.GetInteger("IDMP-MAXSIZE");
+        CommandException.ThrowIf(
+            seconds is < 1 or > SecondsMax, $"ERR IDMP-DURATION must be between 1 and {SecondsMax} seconds");
+        CommandException.ThrowIf(
+            count is < 1 or > CountMax, $"ERR IDMP-MAXSIZE must be between 1 and {CountMax} entries");
         keys.RequireFormat(format: 1);
-        (rows.Metadata.IdmpDurationSeconds, rows.Metadata.IdmpMaxSize) = ((int?)seconds ?? rows.Metadata.IdmpDurationSeconds, (int?)count ?? rows.Metadata.IdmpMaxSize);
+        rows.Metadata.IdmpDurationSeconds = (int?)seconds ?? rows.Metadata.IdmpDurationSeconds;
+        rows.Metadata.IdmpMaxSize = (int?)count ?? rows.Metadata.IdmpMaxSize;
         rows.MarkModified();
         return Reply.Ok;
     }
@@ -73,7 +82,8 @@ internal static class IdempotencyCommands
 
     private static Reply Record(Transaction keys, Arguments request)
     {
-        var (id, stream) = (StreamCommands.IdOf(request[4]), Find(keys, request));
+        var id = StreamCommands.IdOf(request[4]);
+        var stream = Find(keys, request);
         CommandException.ThrowIf(stream.Get(id) is null, "ERR No such message in stream");
         new IdempotentProducers(stream, keys).Add(request[2], request[3], id);
         return Reply.Ok;

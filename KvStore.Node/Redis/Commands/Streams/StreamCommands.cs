@@ -30,9 +30,12 @@ internal static class StreamCommands
     ];
 
     /// <exception cref="CommandException">There is no id.</exception>
-    public static StreamId IdOf(ReadOnlyMemory<byte> text) => StreamId.Parse(text.Span) ?? throw new CommandException(NoId);
+    public static StreamId IdOf(ReadOnlyMemory<byte> text) =>
+        StreamId.Parse(text.Span) ?? throw new CommandException(NoId);
 
-    /// <summary>Reads the border of a range: - and + are its ends, and what stands behind a ( does not belong to it.</summary>
+    /// <summary>
+    /// Reads the border of a range: - and + are its ends, and what stands behind a ( does not belong to it.
+    /// </summary>
     public static StreamId BorderOf(Arguments request, int index, bool isEnd)
     {
         var text = request[index].Span;
@@ -42,9 +45,11 @@ internal static class StreamCommands
         }
 
         var isOutside = text is [(byte)'(', ..];
-        var id = StreamId.Parse(isOutside ? text[1..] : text, isEnd ? ulong.MaxValue : 0) ?? throw new CommandException(NoId);
+        var id = StreamId.Parse(isOutside ? text[1..] : text, isEnd ? ulong.MaxValue : 0)
+            ?? throw new CommandException(NoId);
         CommandException.ThrowIf(
-            isOutside && id == (isEnd ? StreamId.Min : StreamId.Max), $"ERR invalid {(isEnd ? "end" : "start")} ID for the interval");
+            isOutside && id == (isEnd ? StreamId.Min : StreamId.Max),
+            $"ERR invalid {(isEnd ? "end" : "start")} ID for the interval");
         return !isOutside ? id : isEnd ? id.Previous : id.Next;
     }
 
@@ -52,7 +57,10 @@ internal static class StreamCommands
     public static Reply Tell(IEnumerable<(StreamId Id, StreamEntry? Entry)> entries) =>
         Reply.Array(entries.Select(entry => (Reply)new Reply[]
         {
-            $"{entry.Id}", entry.Entry is { } found ? found.FieldsAndValues.Select(part => (Reply)part.Memory).ToArray() : Reply.NullArray,
+            $"{entry.Id}",
+            entry.Entry is { } found
+                ? found.FieldsAndValues.Select(part => (Reply)part.Memory).ToArray()
+                : Reply.NullArray,
         }));
 
     /// <summary>What a client is told that reads several streams: nil for nothing.</summary>
@@ -78,7 +86,10 @@ internal static class StreamCommands
         var trim = new StreamTrimOptions(request, isAdd: true);
         var parts = request.Count - trim.Next - 1;
         CommandException.ThrowIf(parts < 2 || parts % 2 != 0, "ERR wrong number of arguments for 'xadd' command");
-        var entry = new StreamEntry { FieldsAndValues = { request.Rest.Skip(trim.Next).Select(UnsafeByteOperations.UnsafeWrap) } };
+        var entry = new StreamEntry
+        {
+            FieldsAndValues = { request.Rest.Skip(trim.Next).Select(UnsafeByteOperations.UnsafeWrap) }
+        };
         CommandException.ThrowIf(entry.CalculateSize() > Limits.MaxValueBytes, CommandException.StringTooLong);
         var wanted = RequestedId.Parse(keys, request[trim.Next].Span);
         if (trim.MakesNone && RedisStream.Find(keys, request[1]) is null)
@@ -90,7 +101,8 @@ internal static class StreamCommands
         var id = wanted.Behind(stream.LastId);
         if (trim.Produced is { } produced)
         {
-            var (names, name) = (new IdempotentProducers(stream, keys), produced.NameOf(entry));
+            var names = new IdempotentProducers(stream, keys);
+            var name = produced.NameOf(entry);
             if (names.Find(produced.Producer, name) is { } earlier)
             {
                 return $"{earlier}";
@@ -106,17 +118,24 @@ internal static class StreamCommands
 
     private static Reply List(Transaction keys, Arguments request, bool isReverse)
     {
-        var (from, to) = (BorderOf(request, isReverse ? 3 : 2, isEnd: false), BorderOf(request, isReverse ? 2 : 3, isEnd: true));
-        var (count, stream) = (request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") ?? long.MaxValue, RedisStream.Find(keys, request[1]));
-        return stream is null ? Array.Empty<Reply>() : count <= 0 ? Reply.NullArray : Tell(stream.Entries(from, to, isReverse, count));
+        var from = BorderOf(request, isReverse ? 3 : 2, isEnd: false);
+        var to = BorderOf(request, isReverse ? 2 : 3, isEnd: true);
+        var count = request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") ?? long.MaxValue;
+        var stream = RedisStream.Find(keys, request[1]);
+        return stream is null ? Array.Empty<Reply>()
+            : count <= 0 ? Reply.NullArray
+            : Tell(stream.Entries(from, to, isReverse, count));
     }
 
     private static Reply Delete(Transaction keys, Arguments request) =>
-        RedisStream.Find(keys, request[1]) is { } stream ? request.Rest.Skip(1).Select(IdOf).ToList().Count(stream.Remove) : 0;
+        RedisStream.Find(keys, request[1]) is { } stream
+            ? request.Rest.Skip(1).Select(IdOf).ToList().Count(stream.Remove)
+            : 0;
 
     private static Reply Trim(Transaction keys, Arguments request)
     {
-        var (trim, stream) = (new StreamTrimOptions(request, isAdd: false), RedisStream.Find(keys, request[1]));
+        var trim = new StreamTrimOptions(request, isAdd: false);
+        var stream = RedisStream.Find(keys, request[1]);
         return stream is null ? 0 : trim.Trim(stream);
     }
 
@@ -126,45 +145,57 @@ internal static class StreamCommands
         return read.Wait(DataCommand.WithFlushAndErrorReplies((keys, _) => Read(keys, read)));
     }
 
-    private static Reply Read(Transaction keys, StreamReadRequest read) => TellAll(Enumerable.Range(0, read.Streams.Count).Select(i =>
-    {
-        var (key, from) = read.Streams[i];
-        var stream = RedisStream.Find(keys, key);
-        CommandException.ThrowIf(
-            from.Span is [(byte)'>'],
-            "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
-        if (from.Span is [(byte)'+'] && stream?.Count > 0)
+    private static Reply Read(Transaction keys, StreamReadRequest read) =>
+        TellAll(Enumerable.Range(0, read.Streams.Count).Select(i =>
         {
-            return (key, Tell(stream.Entries(isReverse: true, count: 1)), false);
-        }
+            var (key, from) = read.Streams[i];
+            var stream = RedisStream.Find(keys, key);
+            CommandException.ThrowIf(
+                from.Span is [(byte)'>'],
+                "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
+            if (from.Span is [(byte)'+'] && stream?.Count > 0)
+            {
+                return (key, Tell(stream.Entries(isReverse: true, count: 1)), false);
+            }
 
-        if (from.Span is [(byte)'$' or (byte)'+'])
-        {
-            // It is the last id as of now, however long the client waits.
-            from = Encoding.ASCII.GetBytes($"{stream?.LastId ?? StreamId.Min}");
-            read.Streams[i] = (key, from);
-        }
+            if (from.Span is [(byte)'$' or (byte)'+'])
+            {
+                // It is the last id as of now, however long the client waits.
+                from = Encoding.ASCII.GetBytes($"{stream?.LastId ?? StreamId.Min}");
+                read.Streams[i] = (key, from);
+            }
 
-        var last = IdOf(from);
-        return (key, Tell(last == StreamId.Max || stream is null ? [] : stream.Entries(last.Next, StreamId.Max, count: read.Count)), false);
-    }));
+            var last = IdOf(from);
+            return (
+                key,
+                Tell(
+                    last == StreamId.Max || stream is null
+                        ? []
+                        : stream.Entries(last.Next, StreamId.Max, count: read.Count)),
+                false);
+        }));
 
     private static Reply PutLastId(Transaction keys, Arguments request)
     {
         var options = request.ParseOptions(3, "ENTRIESADDED 1", "MAXDELETEDID 1");
-        var (id, added) = (IdOf(request[2]), options.GetInteger("ENTRIESADDED"));
+        var id = IdOf(request[2]);
+        var added = options.GetInteger("ENTRIESADDED");
         var deleted = options["MAXDELETEDID"] is { } last ? IdOf(last) : (StreamId?)null;
         CommandException.ThrowIf(added < 0, "ERR entries_added must be positive");
-        CommandException.ThrowIf(id < deleted, "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+        CommandException.ThrowIf(
+            id < deleted, "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
         var stream = RedisStream.Find(keys, request[1]) ?? throw new CommandException("ERR no such key");
         CommandException.ThrowIf(
             stream.Entries(isReverse: true, count: 1).Any(entry => id < entry.Id),
             "ERR The ID specified in XSETID is smaller than the target stream top item");
         CommandException.ThrowIf(
-            deleted is null && id < stream.MaxDeletedId, "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
+            deleted is null && id < stream.MaxDeletedId,
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
         CommandException.ThrowIf(
             added < stream.Count, "ERR The entries_added specified in XSETID is smaller than the target stream length");
-        (stream.LastId, stream.MaxDeletedId, stream.Collection.Metadata.EntriesAdded) = (id, deleted ?? stream.MaxDeletedId, added ?? stream.Collection.Metadata.EntriesAdded);
+        stream.LastId = id;
+        stream.MaxDeletedId = deleted ?? stream.MaxDeletedId;
+        stream.Collection.Metadata.EntriesAdded = added ?? stream.Collection.Metadata.EntriesAdded;
         stream.Collection.MarkModified();
         return Reply.Ok;
     }
@@ -185,24 +216,28 @@ internal readonly record struct RequestedId(StreamId Id, bool IsTime, bool IsFre
 
         var isTime = text is [.., (byte)'-', (byte)'*'];
         var id = StreamCommands.IdOf(isTime ? (byte[])[.. text[..^1], (byte)'0'] : text.ToArray());
-        CommandException.ThrowIf(!isTime && id == StreamId.Min, "ERR The ID specified in XADD must be greater than 0-0");
+        CommandException.ThrowIf(
+            !isTime && id == StreamId.Min, "ERR The ID specified in XADD must be greater than 0-0");
         return new(id, isTime, IsFree: false);
     }
 
     /// <summary>The id that comes of it behind the last one.</summary>
     public StreamId Behind(StreamId last)
     {
-        CommandException.ThrowIf(last == StreamId.Max, "ERR The stream has exhausted the last possible ID, unable to add more items");
+        CommandException.ThrowIf(
+            last == StreamId.Max, "ERR The stream has exhausted the last possible ID, unable to add more items");
         var id = Id > last || !(IsFree || IsTime) ? Id : last.Next;
         return id > last && (IsFree || id.Ms == Id.Ms) ? id
-            : throw new CommandException("ERR The ID specified in XADD is equal or smaller than the target stream top item");
+            : throw new CommandException(
+                "ERR The ID specified in XADD is equal or smaller than the target stream top item");
     }
 }
 
 /// <summary>What <c>XADD</c> and <c>XTRIM</c> are told to take away from the beginning of a stream.</summary>
 internal sealed class StreamTrimOptions
 {
-    private const int RemovedMax = 100_000; // At once, since each is a part of the log's entry. The rest goes with the next command.
+    // At once, since each is a part of the log's entry. The rest goes with the next command.
+    private const int RemovedMax = 100_000;
     private const int RoughStep = 100;
 
     private readonly StreamId? _first;
@@ -246,7 +281,8 @@ internal sealed class StreamTrimOptions
             }
             else if (isAdd && (request.Is(Next, "IDMP"u8) || request.Is(Next, "IDMPAUTO"u8)))
             {
-                CommandException.ThrowIf(Produced is not null, "ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+                CommandException.ThrowIf(
+                    Produced is not null, "ERR syntax error, IDMP/IDMPAUTO specified multiple times");
                 Produced = IdempotencyOption.Parse(request, Next);
                 Next += Produced.Value.Name is null ? 1 : 2;
             }
@@ -262,8 +298,10 @@ internal sealed class StreamTrimOptions
             Produced is not null && Next < request.Count && !request.Is(Next, "*"u8),
             "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
         CommandException.ThrowIf(
-            _limit is not null && !IsTrimming, "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
-        CommandException.ThrowIf(_limit is not null && !_isRough, "ERR syntax error, LIMIT cannot be used without the special ~ option");
+            _limit is not null && !IsTrimming,
+            "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+        CommandException.ThrowIf(
+            _limit is not null && !_isRough, "ERR syntax error, LIMIT cannot be used without the special ~ option");
     }
 
     /// <summary>Where the next argument stands that is no option.</summary>
@@ -277,7 +315,9 @@ internal sealed class StreamTrimOptions
 
     private bool IsTrimming => _countMax is not null || _first is not null;
 
-    /// <summary>Takes away what is too much; with ~ in whole hundreds or all of it, so that most writes need not.</summary>
+    /// <summary>
+    /// Takes away what is too much; with ~ in whole hundreds or all of it, so that most writes need not.
+    /// </summary>
     /// <returns>How many entries that were.</returns>
     public long Trim(RedisStream stream)
     {
@@ -288,14 +328,18 @@ internal sealed class StreamTrimOptions
             return 0;
         }
 
-        var (removal, kept) = (new StreamEntryRemover(stream, _policy), (StreamId?)null);
+        var removal = new StreamEntryRemover(stream, _policy);
+        var kept = (StreamId?)null;
         var lookedAt = _policy == StreamDeletePolicy.AcknowledgedOnly ? RemovedMax : Math.Min(excess, max);
         var removed = stream.Entries(StreamId.Min, _first?.Previous ?? StreamId.Max, count: lookedAt)
             .Select(entry => entry.Id).Where(IsFree).Take((int)Math.Min(excess, max)).ToList();
 
         // With another policy Redis looks at each entry, so only a limit makes it leave some.
-        var isInHundreds = _isRough && (_policy == StreamDeletePolicy.KeepReferences || max < Math.Min(stream.Count, excess + RoughStep - 1));
-        removed = isInHundreds && removed.Count < stream.Count ? removed[..(removed.Count / RoughStep * RoughStep)] : removed;
+        var isInHundreds = _isRough
+            && (_policy == StreamDeletePolicy.KeepReferences || max < Math.Min(stream.Count, excess + RoughStep - 1));
+        removed = isInHundreds && removed.Count < stream.Count
+            ? removed[..(removed.Count / RoughStep * RoughStep)]
+            : removed;
         removed.ForEach(removal.RemoveReferences);
         stream.Trim(removed, kept);
         return removed.Count;
@@ -317,7 +361,9 @@ internal sealed class StreamTrimOptions
 /// <param name="Count">How many entries of each stream at most.</param>
 /// <param name="IsAcknowledged">Whether a consumer need not say that it is done with an entry.</param>
 /// <param name="Streams">The keys, and behind which ids the client wants to read.</param>
-/// <param name="IdleMs">For how long entries of other consumers have to be idle that this one takes over; null when it takes none.</param>
+/// <param name="IdleMs">
+/// For how long entries of other consumers have to be idle that this one takes over; null when it takes none.
+/// </param>
 internal sealed record StreamReadRequest(
     long? PatienceMs, long Count, ReadOnlyMemory<byte> Group, ReadOnlyMemory<byte> Consumer, bool IsAcknowledged,
     List<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> From)> Streams, long? IdleMs)
@@ -348,7 +394,8 @@ internal sealed record StreamReadRequest(
             "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
         var group = options["GROUP"] ?? default;
         CommandException.ThrowIf(isGroup && group.IsEmpty, "ERR Missing GROUP option for XREADGROUP");
-        var named = Enumerable.Range(at + 1, streams).Select(i => (Key: request[i], From: request[i + streams])).ToList();
+        var named =
+            Enumerable.Range(at + 1, streams).Select(i => (Key: request[i], From: request[i + streams])).ToList();
         named.ForEach(stream => CommandException.ThrowIfInvalidKey(stream.Key.Span));
         return new StreamReadRequest(
             patienceMs, options.GetInteger("COUNT") is > 0 and var count ? count : long.MaxValue, group,
@@ -360,8 +407,8 @@ internal sealed record StreamReadRequest(
     /// <summary>What the client waits for while there is nothing; null when it does not wait.</summary>
     /// <param name="run">See <see cref="KeyWait.Handler"/>.</param>
     /// <remarks>
-    /// Who reads for a group is told when the stream is gone, and the group with it. Who takes over entries asks again when others may be
-    /// idle for long enough.
+    /// Who reads for a group is told when the stream is gone, and the group with it. Who takes over entries asks again
+    /// when others may be idle for long enough.
     /// </remarks>
     public KeyWait? Wait(DataHandler? run = null)
     {
@@ -372,7 +419,9 @@ internal sealed record StreamReadRequest(
 
         ms = IdleMs is not { } idleMs ? ms : Math.Max(1, ms == 0 ? idleMs : Math.Min(ms, idleMs));
         return new KeyWait(
-            Group.IsEmpty ? DataType.Stream : null, Streams.Select(stream => stream.Key), KeyWait.ToTimeout(ms / 1_000.0))
+            Group.IsEmpty ? DataType.Stream : null,
+            Streams.Select(stream => stream.Key),
+            KeyWait.ToTimeout(ms / 1_000.0))
         { Handler = run };
     }
 }

@@ -19,7 +19,8 @@ internal static class StreamInfoCommand
             ("STREAM", 3) => (Func<RedisStream, Reply>)Describe,
             ("STREAM", _) when request.Is(3, "FULL"u8) =>
                 stream => DescribeFully(stream, request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") ?? ShownEntries),
-            ("GROUPS", 3) => static stream => Reply.Array(ConsumerGroup.GetAll(stream).Select(group => Describe(stream, group))),
+            ("GROUPS", 3) =>
+                static stream => Reply.Array(ConsumerGroup.GetAll(stream).Select(group => Describe(stream, group))),
             ("CONSUMERS", 4) => stream => DescribeConsumers(stream, request, keys.NowMs),
             _ => throw ServerCommands.UnknownSubcommand(request),
         };
@@ -32,7 +33,8 @@ internal static class StreamInfoCommand
             .. Count(stream), "groups", ConsumerGroup.GetAll(stream).Count(),
             "first-entry", TellOne(isReverse: false), "last-entry", TellOne(isReverse: true)]);
 
-        Reply TellOne(bool isReverse) => StreamCommands.Tell(stream.Entries(isReverse, count: 1)).Items is [var entry] ? entry : Reply.Null;
+        Reply TellOne(bool isReverse) =>
+            StreamCommands.Tell(stream.Entries(isReverse, count: 1)).Items is [var entry] ? entry : Reply.Null;
     }
 
     // With so many entries, and of each group and consumer so many that they have not acknowledged.
@@ -49,20 +51,36 @@ internal static class StreamInfoCommand
         var given = group.PendingEntries().ToList();
         var givenTo = given.ToLookup(entry => entry.Entry.Consumer);
         return Reply.Map([
-            "name", group.Name, "last-delivered-id", $"{group.LastDeliveredId}", .. Progress(stream, group), "pel-count", given.Count,
-            "pending", Tell(given, entry => [$"{entry.Id}", entry.Entry.Consumer.Memory, entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]),
+            "name",
+            group.Name,
+            "last-delivered-id",
+            $"{group.LastDeliveredId}",
+            .. Progress(stream, group),
+            "pel-count",
+            given.Count,
+            "pending",
+            Tell(given, entry =>
+                [$"{entry.Id}", entry.Entry.Consumer.Memory, entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]),
             "consumers", Reply.Array(group.Consumers().Select(DescribeOne))]);
 
         Reply DescribeOne((ReadOnlyMemory<byte> Name, ConsumerState State) consumer)
         {
             var own = givenTo[UnsafeByteOperations.UnsafeWrap(consumer.Name)].ToList();
             return Reply.Map(
-                "name", consumer.Name, "seen-time", consumer.State.SeenTimeMs,
-                "active-time", consumer.State.ActiveTimeMs == 0 ? -1 : consumer.State.ActiveTimeMs, "pel-count", own.Count,
-                "pending", Tell(own, entry => [$"{entry.Id}", entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]));
+                "name",
+                consumer.Name,
+                "seen-time",
+                consumer.State.SeenTimeMs,
+                "active-time",
+                consumer.State.ActiveTimeMs == 0 ? -1 : consumer.State.ActiveTimeMs,
+                "pel-count",
+                own.Count,
+                "pending",
+                Tell(own, entry => [$"{entry.Id}", entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]));
         }
 
-        Reply Tell(List<(StreamId Id, PendingEntry Entry)> entries, Func<(StreamId Id, PendingEntry Entry), Reply[]> tell) =>
+        Reply Tell(
+            List<(StreamId Id, PendingEntry Entry)> entries, Func<(StreamId Id, PendingEntry Entry), Reply[]> tell) =>
             Reply.Array(entries.Take(count).Select(entry => (Reply)tell(entry)));
     }
 
@@ -71,7 +89,14 @@ internal static class StreamInfoCommand
         var nodes = (stream.Count + NodeEntries - 1) / NodeEntries; // Of Redis, more or less: some clients need them.
         return
         [
-            "length", stream.Count, "radix-tree-keys", nodes, "radix-tree-nodes", nodes + 1, "last-generated-id", $"{stream.LastId}",
+            "length",
+            stream.Count,
+            "radix-tree-keys",
+            nodes,
+            "radix-tree-nodes",
+            nodes + 1,
+            "last-generated-id",
+            $"{stream.LastId}",
             "max-deleted-entry-id", $"{stream.MaxDeletedId}", "entries-added", stream.Collection.Metadata.EntriesAdded,
             "recorded-first-entry-id", $"{stream.Entries(count: 1).Select(entry => entry.Id).FirstOrDefault()}",
         ];
@@ -84,9 +109,13 @@ internal static class StreamInfoCommand
     private static Reply[] Progress(RedisStream stream, ConsumerGroup group)
     {
         var read = group.State.EntriesRead < 0 ? null : (long?)group.State.EntriesRead;
-        var isBeforeAll = stream.Entries(count: 1).All(first => group.LastDeliveredId < first.Id && stream.MaxDeletedId < first.Id);
+        var isBeforeAll =
+            stream.Entries(count: 1).All(first => group.LastDeliveredId < first.Id && stream.MaxDeletedId < first.Id);
         var behind = isBeforeAll ? stream.Count
-            : stream.Collection.Metadata.EntriesAdded - (read is null || stream.HasTombstonesFrom(group.LastDeliveredId) ? stream.CountUpTo(group.LastDeliveredId) : read);
+            : stream.Collection.Metadata.EntriesAdded
+                - (read is null || stream.HasTombstonesFrom(group.LastDeliveredId)
+                    ? stream.CountUpTo(group.LastDeliveredId)
+                    : read);
         return ["entries-read", read ?? Reply.Null, "lag", behind ?? Reply.Null];
     }
 

@@ -24,7 +24,8 @@ internal readonly record struct BitField(bool IsSigned, int Bits, long Offset)
     public static BitField Of(ReadOnlySpan<byte> type, ReadOnlySpan<byte> offset)
     {
         var isSigned = type is [(byte)'i', ..];
-        var isType = (isSigned || type is [(byte)'u', ..]) & Arguments.TryParseInteger(type.IsEmpty ? type : type[1..], out var bits);
+        var isType = (isSigned || type is [(byte)'u', ..])
+            & Arguments.TryParseInteger(type.IsEmpty ? type : type[1..], out var bits);
         CommandException.ThrowIf(!isType || bits < 1 || bits > (isSigned ? 64 : 63), NoType);
         var isCounted = offset is [(byte)'#', ..];
         return new BitField(isSigned, (int)bits, OffsetOf(isCounted ? offset[1..] : offset, isCounted ? bits : 1));
@@ -62,20 +63,22 @@ internal readonly record struct BitField(bool IsSigned, int Bits, long Offset)
 /// <summary>One thing that <c>BITFIELD</c> does.</summary>
 /// <param name="Verb"><c>GET</c>, <c>SET</c> or <c>INCRBY</c>.</param>
 /// <param name="Number">What is written, or added.</param>
-/// <param name="Overflow">What becomes of a number that has no room. With <c>WRAP</c> its highest bits are lost, with <c>SAT</c> the
-/// nearest one that has takes its place, and with <c>FAIL</c> nothing is written.</param>
+/// <param name="Overflow">What becomes of a number that has no room. With <c>WRAP</c> its highest bits are lost, with
+/// <c>SAT</c> the nearest one that has takes its place, and with <c>FAIL</c> nothing is written.</param>
 internal readonly record struct BitOperation(string Verb, BitField Field, long Number, string Overflow = "WRAP")
 {
     /// <summary>Reads all that a request asks for.</summary>
     public static List<BitOperation> Parse(Arguments request)
     {
-        var (operations, overflow) = (new List<BitOperation>(), "WRAP");
+        var operations = new List<BitOperation>();
+        var overflow = "WRAP";
         foreach (var (verb, at) in request.ParseOptions(2, "GET 2", "SET 3", "INCRBY 3", "OVERFLOW 1").All)
         {
             if (verb == "OVERFLOW")
             {
                 overflow = request.GetString(at).ToUpperInvariant();
-                CommandException.ThrowIf(overflow is not ("WRAP" or "SAT" or "FAIL"), "ERR Invalid OVERFLOW type specified");
+                CommandException.ThrowIf(
+                    overflow is not ("WRAP" or "SAT" or "FAIL"), "ERR Invalid OVERFLOW type specified");
                 continue;
             }
 

@@ -14,7 +14,8 @@ internal static class BitmapCommands
 
     public static DataCommand[] All { get; } =
     [
-        new("getbit", 3, StringCommands.Reads, 1, (keys, request) => BitField.Bit(request[2].Span).Read(Read(keys, request[1]))),
+        new("getbit", 3, StringCommands.Reads, 1, (keys, request) =>
+            BitField.Bit(request[2].Span).Read(Read(keys, request[1]))),
         new("setbit", 4, Writes, 1, SetBit),
         new("bitcount", -2, "readonly", 1, Count),
         new("bitpos", -3, "readonly", 1, FindBit),
@@ -29,7 +30,8 @@ internal static class BitmapCommands
     private static Reply SetBit(Transaction keys, Arguments request)
     {
         const string NoBit = "ERR bit is not an integer or out of range";
-        var (field, bit) = (BitField.Bit(request[2].Span), request.GetInteger(3, NoBit));
+        var field = BitField.Bit(request[2].Span);
+        var bit = request.GetInteger(3, NoBit);
         CommandException.ThrowIf(bit is not (0 or 1), NoBit);
         return Run(keys, request, [new BitOperation("SET", field, bit)]).Items![0];
     }
@@ -38,7 +40,8 @@ internal static class BitmapCommands
     {
         var operations = BitOperation.Parse(request);
         CommandException.ThrowIf(
-            operations.Exists(operation => operation.Verb != "GET"), "ERR BITFIELD_RO only supports the GET subcommand");
+            operations.Exists(operation => operation.Verb != "GET"),
+            "ERR BITFIELD_RO only supports the GET subcommand");
         return Run(keys, request, operations);
     }
 
@@ -55,10 +58,12 @@ internal static class BitmapCommands
         CommandException.ThrowIf(end > Limits.MaxValueBytes, CommandException.StringTooLong);
         var changed = new byte[Math.Max(value.Length, end.Value)];
         value.CopyTo(changed);
-        var replies = operations.Select(operation => operation.Run(changed) is { } number ? number : Reply.Null).ToArray();
+        var replies =
+            operations.Select(operation => operation.Run(changed) is { } number ? number : Reply.Null).ToArray();
         if (old.Value is null || !value.Span.SequenceEqual(changed))
         {
-            keys.Put(request[1], changed, old.ExpiresAtMs); // It may be long, so it is sent to all nodes only if it is another one.
+            // It may be long, so it is sent to all nodes only if it is another one.
+            keys.Put(request[1], changed, old.ExpiresAtMs);
         }
 
         return replies;
@@ -91,7 +96,8 @@ internal static class BitmapCommands
     {
         var bit = request.GetInteger(2);
         CommandException.ThrowIf(bit is not (0 or 1), "ERR The bit argument must be 1 or 0.");
-        var (range, found) = (BitRange.Parse(request, 3), StringCommands.Text(keys, request).Value);
+        var range = BitRange.Parse(request, 3);
+        var found = StringCommands.Text(keys, request).Value;
         var value = found.GetValueOrDefault().Span;
         var (from, to) = range.Within(value.Length);
         if (found is null)
@@ -143,9 +149,14 @@ internal static class BitmapCommands
             _ => static (a, _) => a,
         };
         var isOfFirst = operation is "DIFF" or "DIFF1" or "ANDOR";
-        CommandException.ThrowIf(operation == "NOT" && request.Count > 4, "ERR BITOP NOT must be called with a single source key.");
-        CommandException.ThrowIf(isOfFirst && request.Count == 4, $"ERR BITOP {operation} must be called with at least two source keys.");
-        var sources = request.Rest.Skip(2).Select(key => keys.Read(key.Span, DataType.String).Value ?? default).ToList();
+        CommandException.ThrowIf(
+            operation == "NOT" && request.Count > 4, "ERR BITOP NOT must be called with a single source key.");
+        CommandException.ThrowIf(
+            isOfFirst && request.Count == 4, $"ERR BITOP {operation} must be called with at least two source keys.");
+        var sources = request.Rest
+            .Skip(2)
+            .Select(key => keys.Read(key.Span, DataType.String).Value ?? default)
+            .ToList();
         var combined = new ushort[sources.Max(source => source.Length)];
         Array.Fill(combined, (ushort)(operation == "AND" ? 0xFF : 0));
         sources.Skip(isOfFirst ? 1 : 0).ToList().ForEach(source => Change(combine, source.Span));
@@ -166,7 +177,8 @@ internal static class BitmapCommands
         {
             for (var i = 0; i < combined.Length; i++)
             {
-                combined[i] = (ushort)change(combined[i], i < source.Length ? source[i] : 0); // What is shorter ends in zeros.
+                // What is shorter ends in zeros.
+                combined[i] = (ushort)change(combined[i], i < source.Length ? source[i] : 0);
             }
 
             keys.Steps += combined.Length / StepBytes;

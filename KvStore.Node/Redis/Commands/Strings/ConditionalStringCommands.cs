@@ -7,7 +7,9 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
-/// <summary>What a string must be, or must not be, for a command to change it; a client may name its digest instead.</summary>
+/// <summary>
+/// What a string must be, or must not be, for a command to change it; a client may name its digest instead.
+/// </summary>
 internal readonly record struct ValueCondition(ReadOnlyMemory<byte> Expected, bool IsDigest, bool IsEqual)
 {
     private const int DigestLength = 16;
@@ -21,9 +23,11 @@ internal readonly record struct ValueCondition(ReadOnlyMemory<byte> Expected, bo
             return null;
         }
 
-        var (word, expected) = (request.GetString(index).ToUpperInvariant(), request[index + 1]);
+        var word = request.GetString(index).ToUpperInvariant();
+        var expected = request[index + 1];
         CommandException.ThrowIf(
-            word is "IFDEQ" or "IFDNE" && expected.Length != DigestLength, "ERR must be exactly 16 hexadecimal characters");
+            word is "IFDEQ" or "IFDNE" && expected.Length != DigestLength,
+            "ERR must be exactly 16 hexadecimal characters");
         return word is "IFEQ" or "IFNE" or "IFDEQ" or "IFDNE"
             ? new ValueCondition(expected, IsDigest: word[2] == 'D', IsEqual: word[^2] == 'E')
             : null;
@@ -36,7 +40,9 @@ internal readonly record struct ValueCondition(ReadOnlyMemory<byte> Expected, bo
 
     /// <param name="value">Null for none, which equals nothing.</param>
     public bool IsMet(ReadOnlyMemory<byte>? value) => IsEqual == (value is { } bytes
-        && (IsDigest ? Ascii.EqualsIgnoreCase(Expected.Span, DigestOf(bytes)) : Expected.Span.SequenceEqual(bytes.Span)));
+        && (IsDigest
+            ? Ascii.EqualsIgnoreCase(Expected.Span, DigestOf(bytes))
+            : Expected.Span.SequenceEqual(bytes.Span)));
 }
 
 /// <summary>The commands that change strings only if they are as the client thinks, or within bounds.</summary>
@@ -61,7 +67,8 @@ internal static class ConditionalStringCommands
             var condition = ValueCondition.Of(request, 2)
                 ?? throw new CommandException("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
             var old = keys.Read(request[1].Span);
-            CommandException.ThrowIf(old.Type != DataType.String, "ERR Key should be of string type if conditions are specified");
+            CommandException.ThrowIf(
+                old.Type != DataType.String, "ERR Key should be of string type if conditions are specified");
             if (!condition.IsMet(old.Value))
             {
                 return 0;
@@ -75,8 +82,10 @@ internal static class ConditionalStringCommands
     {
         const string Uneven = "ERR wrong number of key-value pairs";
         var names = request.GetKeys(1, "ERR invalid numkeys value", Uneven, step: 2);
-        var options = request.ParseOptions(2 + (2 * names.Length), "NX", "XX", "KEEPTTL", "EX 1", "PX 1", "EXAT 1", "PXAT 1");
-        var (endAt, keepsEnd) = (FindEnd(options), options.Has("KEEPTTL"));
+        var options =
+            request.ParseOptions(2 + (2 * names.Length), "NX", "XX", "KEEPTTL", "EX 1", "PX 1", "EXAT 1", "PXAT 1");
+        var endAt = FindEnd(options);
+        var keepsEnd = options.Has("KEEPTTL");
         CommandException.ThrowIf((options.Has("NX") && options.Has("XX")) || (keepsEnd && endAt > 0));
         var endsAtMs = endAt > 0 ? ExpiryFormat.Of(request, endAt - 1)!.Value.Read(keys, request, endAt) : 0;
         if ((options.Has("NX") || options.Has("XX"))
@@ -105,21 +114,28 @@ internal static class ConditionalStringCommands
     private static Reply Add(Transaction keys, Arguments request)
     {
         var options = request.ParseOptions(
-            2, "BYINT 1", "BYFLOAT 1", "LBOUND 1", "UBOUND 1", "SATURATE", "PERSIST", "ENX", "EX 1", "PX 1", "EXAT 1", "PXAT 1");
-        var (isFraction, endAt, stays) = (options.Has("BYFLOAT"), FindEnd(options), options.Has("PERSIST"));
+            2, "BYINT 1", "BYFLOAT 1", "LBOUND 1", "UBOUND 1", "SATURATE", "PERSIST", "ENX", "EX 1", "PX 1", "EXAT 1",
+            "PXAT 1");
+        var isFraction = options.Has("BYFLOAT");
+        var endAt = FindEnd(options);
+        var stays = options.Has("PERSIST");
         CommandException.ThrowIf(
-            options.All.DistinctBy(option => option.Word).Count() < options.All.Count || (isFraction && options.Has("BYINT"))
+            options.All.DistinctBy(option => option.Word).Count() < options.All.Count
+            || (isFraction && options.Has("BYINT"))
             || (stays && (endAt > 0 || options.Has("ENX"))));
         CommandException.ThrowIf(options.Has("ENX") && endAt == 0, "ERR ENX flag requires an expiration");
         var by = Number(options["BYINT"] ?? options["BYFLOAT"], "Increment") ?? 1;
-        var (min, max) = (Number(options["LBOUND"], "LBOUND"), Number(options["UBOUND"], "UBOUND"));
+        var min = Number(options["LBOUND"], "LBOUND");
+        var max = Number(options["UBOUND"], "UBOUND");
         CommandException.ThrowIf(min > max, "ERR LBOUND can't be greater than UBOUND");
         var endsAtMs = endAt > 0 ? ExpiryFormat.Of(request, endAt - 1)!.Value.Read(keys, request, endAt) : 0;
 
         var old = StringCommands.Text(keys, request);
         var before = old.Value is not { } text ? 0
-            : isFraction ? StringCommands.Fraction(text.Span, CommandException.NotAFloat) : Arguments.ParseInteger(text.Span);
-        var (least, most) = (min ?? (isFraction ? decimal.MinValue : long.MinValue), max ?? (isFraction ? decimal.MaxValue : long.MaxValue));
+            : isFraction ? StringCommands.Fraction(text.Span, CommandException.NotAFloat)
+            : Arguments.ParseInteger(text.Span);
+        var least = min ?? (isFraction ? decimal.MinValue : long.MinValue);
+        var most = max ?? (isFraction ? decimal.MaxValue : long.MaxValue);
         var sum = before + by;
         if ((sum < least || sum > most) && !options.Has("SATURATE"))
         {
@@ -127,7 +143,8 @@ internal static class ConditionalStringCommands
         }
 
         sum = Math.Clamp(sum, least, most);
-        CommandException.ThrowIf(!isFraction && sum - before is < long.MinValue or > long.MaxValue, "ERR applied increment would overflow");
+        CommandException.ThrowIf(
+            !isFraction && sum - before is < long.MinValue or > long.MaxValue, "ERR applied increment would overflow");
         var keepsEnd = !stays && (endAt == 0 || (options.Has("ENX") && old.ExpiresAtMs > 0));
         keys.Put(request[1], StringCommands.Format(sum), keepsEnd ? old.ExpiresAtMs : endsAtMs);
         return new[] { ReplyOf(sum), ReplyOf(sum - before) };

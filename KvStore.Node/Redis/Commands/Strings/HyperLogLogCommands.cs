@@ -6,7 +6,9 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
-/// <summary>The commands that estimate how many different elements there were. What they need for it is a string.</summary>
+/// <summary>
+/// The commands that estimate how many different elements there were. What they need for it is a string.
+/// </summary>
 internal static class HyperLogLogCommands
 {
     private const int StepsOfOne = 4; // It takes about as long to add one to another as to read so many rows.
@@ -20,7 +22,8 @@ internal static class HyperLogLogCommands
 
     private static Reply Add(Transaction keys, Arguments request)
     {
-        var (old, all) = (StringCommands.Text(keys, request), Read(keys, [request[1]]));
+        var old = StringCommands.Text(keys, request);
+        var all = Read(keys, [request[1]]);
         var changes = request.Rest.Skip(1).Count(element => all.Add(element.Span));
         if (changes == 0 && old.Value is not null)
         {

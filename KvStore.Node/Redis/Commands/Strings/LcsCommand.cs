@@ -12,16 +12,23 @@ internal static class LcsCommand
 
     public static Reply Find(Transaction keys, Arguments request)
     {
-        var (a, b) = (Read(keys, request[1]), Read(keys, request[2]));
+        var a = Read(keys, request[1]);
+        var b = Read(keys, request[2]);
         var options = request.ParseOptions(3, "LEN", "IDX", "WITHMATCHLEN", "MINMATCHLEN 1");
-        var (isLength, isIndex, lengthMin) = (options.Has("LEN"), options.Has("IDX"), options.GetInteger("MINMATCHLEN") ?? 0);
-        CommandException.ThrowIf(isLength && isIndex, "ERR If you want both the length and indexes, please just use IDX.");
+        var isLength = options.Has("LEN");
+        var isIndex = options.Has("IDX");
+        var lengthMin = options.GetInteger("MINMATCHLEN") ?? 0;
+        CommandException.ThrowIf(
+            isLength && isIndex, "ERR If you want both the length and indexes, please just use IDX.");
         var pairs = (long)a.Length * b.Length;
-        CommandException.ThrowIf(pairs > PairsMax, $"ERR LCS compares strings whose lengths multiplied come to at most {PairsMax}");
+        CommandException.ThrowIf(
+            pairs > PairsMax, $"ERR LCS compares strings whose lengths multiplied come to at most {PairsMax}");
         keys.Steps += pairs / StepPairs;
         var parts = Compare(a.Span, b.Span);
         long length = parts.Sum(part => part.Length);
-        return isIndex ? Reply.Map("matches", parts.Where(part => part.Length >= lengthMin).Select(Tell).ToArray(), "len", length)
+        return isIndex
+                ? Reply.Map(
+                    "matches", parts.Where(part => part.Length >= lengthMin).Select(Tell).ToArray(), "len", length)
             : isLength ? length
             : Enumerable.Reverse(parts).SelectMany(part => a.Slice(part.InA, part.Length).ToArray()).ToArray();
 
@@ -45,7 +52,9 @@ internal static class LcsCommand
         {
             for (var j = 0; j < b.Length; j++)
             {
-                lengths[i + 1, j + 1] = a[i] == b[j] ? (ushort)(lengths[i, j] + 1) : Math.Max(lengths[i, j + 1], lengths[i + 1, j]);
+                lengths[i + 1, j + 1] = a[i] == b[j]
+                    ? (ushort)(lengths[i, j] + 1)
+                    : Math.Max(lengths[i, j + 1], lengths[i + 1, j]);
             }
         }
 
@@ -60,7 +69,8 @@ internal static class LcsCommand
 
             if (length > 0)
             {
-                (i, j) = (i - length, j - length);
+                i = i - length;
+                j = j - length;
                 parts.Add(new Part(i, j, length));
             }
             else

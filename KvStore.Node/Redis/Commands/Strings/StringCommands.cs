@@ -8,8 +8,8 @@ using KvStore.Storage.Types;
 namespace KvStore.Node.Redis.Commands.Strings;
 
 /// <summary>
-/// The commands that read and change values. Each stands here once: on the leader's loop when it writes or is part of a <c>MULTI</c>, and
-/// else over what this node shows.
+/// The commands that read and change values. Each stands here once: on the leader's loop when it writes or is part of a
+/// <c>MULTI</c>, and else over what this node shows.
 /// </summary>
 internal static class StringCommands
 {
@@ -40,13 +40,16 @@ internal static class StringCommands
         new("getdel", 2, Writes, 1, GetAndDelete),
         new("del", -2, "write", -1, (keys, request) => request.Rest.Count(keys.Delete)),
         new("unlink", -2, Writes, -1, (keys, request) => request.Rest.Count(keys.Delete)),
-        new("rename", 3, "write", 2, (keys, request) => PutCopy(keys, request, isMoved: true, replaces: true, Reply.Ok)),
+        new("rename", 3, "write", 2, (keys, request) =>
+            PutCopy(keys, request, isMoved: true, replaces: true, Reply.Ok)),
         new("renamenx", 3, Writes, 2, (keys, request) => PutCopy(keys, request, isMoved: true, replaces: false, 1)),
         new("copy", -3, "write denyoom", 2, Copy),
-        new("move", 3, "write fast", 1, (_, request) => Reply.Error(request.GetInteger(2) == 0 ? SameKey : DbIndexOutOfRange)),
+        new("move", 3, "write fast", 1, (_, request) =>
+            Reply.Error(request.GetInteger(2) == 0 ? SameKey : DbIndexOutOfRange)),
         new("lcs", -3, "readonly", 2, LcsCommand.Find),
         new("append", 3, Writes, 1, (keys, request) => PutPart(keys, request, from: null, request[2])),
-        new("setrange", 4, "write denyoom", 1, (keys, request) => PutPart(keys, request, request.GetInteger(2), request[3])),
+        new("setrange", 4, "write denyoom", 1, (keys, request) =>
+            PutPart(keys, request, request.GetInteger(2), request[3])),
         new("incr", 2, Writes, 1, (keys, request) => Add(keys, request, 1)),
         new("decr", 2, Writes, 1, (keys, request) => Add(keys, request, -1)),
         new("incrby", 3, Writes, 1, (keys, request) => Add(keys, request, request.GetInteger(2))),
@@ -60,7 +63,8 @@ internal static class StringCommands
     public static ReadResult Text(Transaction keys, Arguments request) => keys.Read(request[1].Span, DataType.String);
 
     /// <summary>What clients call a kind of value.</summary>
-    public static string NameOf(DataType kind) => kind == DataType.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
+    public static string NameOf(DataType kind) =>
+        kind == DataType.SortedSet ? "zset" : kind.ToString().ToLowerInvariant();
 
     /// <summary>Adds two decimal numbers, as they are written; null is 0.</summary>
     /// <param name="fault">What a client is told whose first number is none.</param>
@@ -71,15 +75,18 @@ internal static class StringCommands
         string endless = "ERR increment would produce NaN or Infinity")
     {
         CommandException.ThrowIf(Score.TryParse(by.Span, out var size) && double.IsInfinity(size), endless);
-        return Format((number is { } text ? Fraction(text.Span, fault) : 0) + Fraction(by.Span, CommandException.NotAFloat));
+        return Format(
+            (number is { } text ? Fraction(text.Span, fault) : 0) + Fraction(by.Span, CommandException.NotAFloat));
     }
 
     /// <summary>Reads a decimal number, which is so small that no sum of two overflows.</summary>
     /// <exception cref="CommandException">It is none.</exception>
     public static decimal Fraction(ReadOnlySpan<byte> text, string fault)
     {
-        const NumberStyles Style = NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
-        return decimal.TryParse(text, Style, CultureInfo.InvariantCulture, out var number) && Math.Abs(number) < decimal.MaxValue / 2
+        const NumberStyles Style =
+            NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
+        return decimal.TryParse(text, Style, CultureInfo.InvariantCulture, out var number)
+            && Math.Abs(number) < decimal.MaxValue / 2
             && text is not [.., 0] ? number : throw new CommandException(fault);
     }
 
@@ -96,22 +103,35 @@ internal static class StringCommands
         return sum == (long)sum ? (long)sum : throw new CommandException("ERR increment or decrement would overflow");
     }
 
-    private static Reply Count(Transaction keys, Arguments request) => request.Rest.Count(key => keys.Read(key.Span).Value is not null);
+    private static Reply Count(Transaction keys, Arguments request) =>
+        request.Rest.Count(key => keys.Read(key.Span).Value is not null);
 
     private static Reply GetRange(Transaction keys, Arguments request)
     {
-        var (range, value) = (request.GetRange(2), Text(keys, request).Value ?? default);
+        var range = request.GetRange(2);
+        var value = Text(keys, request).Value ?? default;
         var (from, to) = range.ResolveForString(value.Length);
         return from <= to && !range.IsInverted ? value[(int)from..(int)(to + 1)] : default;
     }
 
     private static Reply Set(Transaction keys, Arguments request)
     {
-        var (mustBeNew, mustExist, isGet, keepsEnd, endsAtMs, condition) = (false, false, false, false, 0L, (ValueCondition?)null);
+        var mustBeNew = false;
+        var mustExist = false;
+        var isGet = false;
+        var keepsEnd = false;
+        var endsAtMs = 0L;
+        var condition = (ValueCondition?)null;
         for (var i = 3; i < request.Count; i++)
         {
-            var (nx, xx, get, keep) = (request.Is(i, "NX"u8), request.Is(i, "XX"u8), request.Is(i, "GET"u8), request.Is(i, "KEEPTTL"u8));
-            (mustBeNew, mustExist, isGet, keepsEnd) = (mustBeNew || nx, mustExist || xx, isGet || get, keepsEnd || keep);
+            var nx = request.Is(i, "NX"u8);
+            var xx = request.Is(i, "XX"u8);
+            var get = request.Is(i, "GET"u8);
+            var keep = request.Is(i, "KEEPTTL"u8);
+            mustBeNew = mustBeNew || nx;
+            mustExist = mustExist || xx;
+            isGet = isGet || get;
+            keepsEnd = keepsEnd || keep;
             if (nx || xx || get || keep)
             {
                 continue;
@@ -130,9 +150,12 @@ internal static class StringCommands
         }
 
         CommandException.ThrowIf((mustBeNew && mustExist) || (keepsEnd && endsAtMs != 0));
-        var old = mustBeNew || mustExist || isGet || keepsEnd || condition is not null ? keys.Read(request[1].Span) : default;
+        var old = mustBeNew || mustExist || isGet || keepsEnd || condition is not null
+            ? keys.Read(request[1].Span)
+            : default;
         CommandException.ThrowIf(
-            (isGet || condition is not null) && old is { Value: not null, Type: not DataType.String }, CommandException.WrongType);
+            (isGet || condition is not null) && old is { Value: not null, Type: not DataType.String },
+            CommandException.WrongType);
         var isSet = (old.Value is null ? !mustExist : !mustBeNew) && condition?.IsMet(old.Value) != false;
         if (isSet)
         {
@@ -154,7 +177,8 @@ internal static class StringCommands
     }
 
     private static Reply PutNew(Transaction keys, Arguments request) =>
-        request.Count % 2 > 0 && request.Rest.Where((_, i) => i % 2 == 0).Any(key => keys.Read(key.Span).Value is not null) ? 0
+        request.Count % 2 > 0
+            && request.Rest.Where((_, i) => i % 2 == 0).Any(key => keys.Read(key.Span).Value is not null) ? 0
             : PutAll(keys, request, 1);
 
     private static Reply GetAndDelete(Transaction keys, Arguments request) =>

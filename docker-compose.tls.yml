@@ -1,5 +1,6 @@
-# The cluster of docker-compose.yml with TLS. In the folder CERTIFICATES are tls.crt, for the names of all nodes, tls.key and ca.crt:
-#   CERTIFICATES=FOLDER docker compose -f docker-compose.yml -f docker-compose.tls.yml up --build --detach
+# Adds TLS to docker-compose.yml. The directory CERTIFICATES must contain tls.crt, tls.key and ca.crt, and the
+# certificate must be valid for the names of all nodes.
+#   CERTIFICATES=DIRECTORY docker compose -f docker-compose.yml -f docker-compose.tls.yml up --build --detach
 
 x-nodes: &nodes
   NODES: leader=https://leader:8080,follower1=https://follower1:8080,follower2=https://follower2:8080,follower3=https://follower3:8080,follower4=https://follower4:8080,follower5=https://follower5:8080

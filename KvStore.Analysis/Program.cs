@@ -5,41 +5,40 @@ using KvStore.Analysis.Quorum;
 using Spectre.Console;
 using Spectre.Console.Cli;
 
-const int TablesWidth = 130; // A narrow terminal wraps lines; cut off numbers would be worse.
-const int StoppedExitCode = 130;
-AnsiConsole.Profile.Width = Math.Max(AnsiConsole.Profile.Width, TablesWidth);
+const int MinConsoleWidth = 130; // In a narrow terminal, wrapped lines are better than truncated numbers.
+const int InterruptedExitCode = 130;
+AnsiConsole.Profile.Width = Math.Max(AnsiConsole.Profile.Width, MinConsoleWidth);
 
-using var stop = new CancellationTokenSource();
-using var interrupt = PosixSignalRegistration.Create(PosixSignal.SIGINT, Stop);
-using var terminate = PosixSignalRegistration.Create(PosixSignal.SIGTERM, Stop);
+using var shutdown = new CancellationTokenSource();
+using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, HandleSignal);
+using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, HandleSignal);
 
 var app = new CommandApp();
 app.Configure(commands =>
 {
     commands.SetApplicationName("KvStore.Analysis");
     commands.UseStrictParsing();
-    commands.SetExceptionHandler((exception, _) => Report(exception));
+    commands.SetExceptionHandler((exception, _) => HandleException(exception));
     commands.AddCommand<QuorumCommand>("quorum")
-        .WithDescription(
-            "Shows what each write quorum costs, against the theory, and that all replicas become identical.");
+        .WithDescription("Compares the latency of each write quorum with theory, and checks that replicas converge.");
     commands.AddCommand<BenchCommand>("bench")
-        .WithDescription("Measures writes or reads a second, in turn with Redis, Valkey and etcd.");
+        .WithDescription("Measures throughput and latency, alongside Redis, Valkey and etcd.");
 });
-return await app.RunAsync(args, stop.Token);
+return await app.RunAsync(args, shutdown.Token);
 
-// The first signal asks for an orderly end, a second one ends the process.
-void Stop(PosixSignalContext context)
+// The first signal starts a graceful shutdown. A second signal terminates the process.
+void HandleSignal(PosixSignalContext context)
 {
-    context.Cancel = !stop.IsCancellationRequested;
-    stop.Cancel();
+    context.Cancel = !shutdown.IsCancellationRequested;
+    shutdown.Cancel();
 }
 
-int Report(Exception exception)
+int HandleException(Exception exception)
 {
-    // Ctrl-C in a terminal reaches the nodes as well: one that is gone may be noticed before the signal is.
-    if (exception is OperationCanceledException || stop.Token.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(500)))
+    // Ctrl+C also reaches the nodes, so a request to one of them can fail just before this process handles the signal.
+    if (exception is OperationCanceledException || shutdown.Token.WaitHandle.WaitOne(TimeSpan.FromMilliseconds(500)))
     {
-        return StoppedExitCode;
+        return InterruptedExitCode;
     }
 
     Console.Error.WriteLine(exception is AnalysisException or CommandAppException ? exception.Message : exception);

@@ -1,24 +1,26 @@
-// The cluster: six equal nodes, each a process with a disk of its own. One leads: it takes every write and ships it to
-// the other five, and answers once it and `write-quorum` followers have it on disk. The node named `leader` leads
-// whenever it is there.
+// Runs a six-node cluster, in which each node is a process with its own data directory. The leader replicates every
+// write to the five followers, and responds once it and `write-quorum` followers have persisted the write. The node
+// named `leader` is the preferred leader.
 //
+// To override a setting:
 //   dotnet run --project KvStore.AppHost -- --Parameters:write-quorum=2 --Parameters:max-delay-ms=50
-//   dotnet run --project KvStore.AppHost -- --operation publish --step publish --output-path OUT (for Docker Compose)
+// To generate the Docker Compose file:
+//   dotnet run --project KvStore.AppHost -- --operation publish --step publish --output-path OUT
 
 var builder = DistributedApplication.CreateBuilder(
     new DistributedApplicationOptions { Args = args, EnableResourceLogging = true });
 
-// A project that is added here with .WithReference(kvstore) has a Redis client by builder.AddRedisClient("kvstore").
-var kvstore = builder.AddKvStore(
-    "kvstore", password: builder.AddSetting("redis-password", "", isSecret: true), prefix: "")
+// A project added here with .WithReference(kvstore) can get a Redis client with builder.AddRedisClient("kvstore").
+var redisPassword = builder.AddSetting("redis-password", "", isSecret: true);
+var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("WRITE_QUORUM", builder.AddSetting("write-quorum", 3))
     .WithEnvironment("MIN_DELAY_MS", builder.AddSetting("min-delay-ms", 0))
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "false"))
     .WithDataVolume(builder.Configuration["Data:Path"] ?? "data")
-    .WithoutHttpsCertificate() // The pages in docs/ use plain connections, which every computer has.
-    .WithFixedPorts(node: 8000, redis: 6380, page: 8010);
+    .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
+    .WithFixedPorts(firstHttpPort: 8000, firstRedisPort: 6380, pagePort: 8010);
 
-builder.AddComposeFile(kvstore);
+builder.AddComposePublisher(kvstore);
 builder.Build().Run();

@@ -1,9 +1,18 @@
-using KvStore.Cli.Commands;
-using KvStore.Cli.Import;
+using System.Runtime.InteropServices;
+using KvStore.Cli;
+using KvStore.Cli.Infrastructure;
 
-return args switch
+using var interrupt = new CancellationTokenSource();
+using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, OnSignal);
+using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, OnSignal);
+
+var environment = new ConfigurationBuilder().AddEnvironmentVariables().Build();
+var context = new CliContext(environment, Console.Out, Console.Error) { IsErrorTerminal = !Console.IsErrorRedirected };
+return (int)await CliApplication.RunAsync(args, context, interrupt.Token);
+
+// The first signal asks the command to stop gracefully. The second gets the default action, which kills the process.
+void OnSignal(PosixSignalContext signal)
 {
-    ["snapshot", .. var rest] => await SnapshotCommand.RunAsync(rest) ?? 2,
-    ["import", .. var rest] => await ImportCommand.RunAsync(rest) ?? 2,
-    _ => 2,
-};
+    signal.Cancel = !interrupt.IsCancellationRequested;
+    interrupt.Cancel();
+}

@@ -4,54 +4,47 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace KvStore.Hosting;
 
-/// <summary>A cluster is healthy from its first write on, for as long as it takes writes.</summary>
+/// <summary>
+/// Reports a cluster as healthy once a probe write has succeeded, and from then on while it has a healthy leader.
+/// </summary>
 internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 {
-    private const string ProbeKey = "aspire/ready"; // It has a value for a moment.
+    // Written and immediately deleted.
+    private const string ProbeKey = "aspire/ready";
 
-    private bool _hasWritten;
+    private bool _hasProbeSucceeded;
 
     public async Task<HealthCheckResult> CheckHealthAsync(
         HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        var view = await ClusterStatus.ReadAsync(cluster, cancellationToken);
-        if (view.Leader is not { Problem: null })
+        var status = await ClusterClient.GetStatusAsync(cluster, cancellationToken);
+        if (status.Leader is not { Problem: null })
         {
-            var problem = (view.Leader ?? view.Reports.FirstOrDefault(node => node.Problem is not null))?.Problem;
-            return HealthCheckResult.Unhealthy($"{view}. {problem}".TrimEnd());
+            var reporter = status.Leader ?? status.ReachableNodes.FirstOrDefault(node => node.Problem is not null);
+            return HealthCheckResult.Unhealthy($"{status}. {reporter?.Problem}".TrimEnd());
         }
 
         try
         {
-            if (!_hasWritten)
+            if (!_hasProbeSucceeded)
             {
-                var write = new { key = ProbeKey, value = "" };
-                await ClusterStatus.AskLeaderAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
-                await ClusterStatus.AskLeaderAsync(
-                    cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", null, cancellationToken);
-                _hasWritten = true;
+                await ProbeAsync(cancellationToken);
+                _hasProbeSucceeded = true;
             }
 
-            return HealthCheckResult.Healthy($"{view}");
+            return HealthCheckResult.Healthy(status.ToString());
         }
         catch (DistributedApplicationException e)
         {
-            return HealthCheckResult.Unhealthy($"{view}. It takes no writes yet: {e.Message}");
+            return HealthCheckResult.Unhealthy($"{status}. The cluster does not accept writes yet: {e.Message}");
         }
     }
-}
 
-/// <summary>A node is healthy when it leads, or follows who does.</summary>
-internal sealed class NodeHealthCheck(KvStoreNodeResource node) : IHealthCheck
-{
-    public async Task<HealthCheckResult> CheckHealthAsync(
-        HealthCheckContext context, CancellationToken cancellationToken = default) =>
-        await ClusterStatus.ReadAsync(node, cancellationToken) switch
-        {
-            null => HealthCheckResult.Unhealthy("does not answer"),
-            { Problem: { } problem } => HealthCheckResult.Unhealthy(problem),
-            { Role: "leader" } report => HealthCheckResult.Healthy($"leads in term {report.Term}"),
-            { Leader: { } leader } report => HealthCheckResult.Healthy($"follows {leader} in term {report.Term}"),
-            _ => HealthCheckResult.Unhealthy("hears no leader"),
-        };
+    private async Task ProbeAsync(CancellationToken cancellationToken)
+    {
+        var write = new { key = ProbeKey, value = "" };
+        await ClusterClient.SendToLeaderAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
+        await ClusterClient.SendToLeaderAsync(
+            cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", body: null, cancellationToken);
+    }
 }

@@ -8,181 +8,225 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Hosting;
 
 /// <summary>
-/// The programs of a cluster: processes here, and containers where the application is published. No proxy stands before
-/// them, so that a killed node refuses connections at once.
+/// Adds the resources that make up a cluster: its nodes and the cluster page. They are local processes in run mode and
+/// containers in publish mode. Their endpoints are not proxied, so a killed node refuses connections immediately.
 /// </summary>
 internal static class ClusterResourceExtensions
 {
-    private const string SecretFolder = "/secret"; // Of containers, as all that follows.
-    private const string DataFolder = "/data";
-    private const int NodePort = 8080;
-    private const int RedisPort = 6379;
-    private const int PagePort = 8010;
+    private const string ContainerSecretDirectory = "/secret";
+    private const string ContainerDataDirectory = "/data";
+    private const int ContainerHttpPort = 8080;
+    private const int ContainerRedisPort = 6379;
+    private const int ContainerPagePort = 8010;
 
-    private static readonly Lazy<string> ProgramsFolder = new(FindPrograms);
+    private static readonly Lazy<string> ProgramsDirectory = new(FindProgramsDirectory);
 
-    /// <summary>Adds one node.</summary>
+    /// <summary>Adds a node, which inherits the cluster resource's arguments and environment variables.</summary>
     public static void AddNode(this IResourceBuilder<KvStoreResource> cluster, string id)
     {
-        var isPublished = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
-        var node = new KvStoreNodeResource(id, cluster.Resource, ProgramsFolder.Value);
-        cluster.Resource.AllNodes.Add(node);
-        cluster.AddProgram(node, "KvStore.Node", NodePort, "node")
+        var isPublishMode = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
+        var node = new KvStoreNodeResource(id, cluster.Resource, ProgramsDirectory.Value);
+        cluster.Resource.MutableNodes.Add(node);
+        cluster.AddProgram(node, "KvStore.Node", ContainerHttpPort, dockerfileStage: "node")
             .WithEndpoint(
-                targetPort: isPublished ? RedisPort : null,
+                targetPort: isPublishMode ? ContainerRedisPort : null,
                 scheme: "redis",
                 name: "redis",
                 env: "REDIS_PORT",
                 isProxied: false)
             .WithIconName("Database")
-            .WithHealthCheck(CheckOf(node))
+            .WithHealthCheck(GetHealthCheckName(node))
             .WithNodeCommands()
-            .WithArgs(async context =>
-            {
-                foreach (var arguments in cluster.Resource.Annotations.OfType<CommandLineArgsCallbackAnnotation>())
-                {
-                    await arguments.Callback(context);
-                }
-            })
-            .WithEnvironment(async context =>
-            {
-                context.EnvironmentVariables["NODE_ID"] = id;
-                context.EnvironmentVariables["DATA_DIR"] = isPublished
-                    ? $"{DataFolder}/{id}"
-                    : Path.Combine(cluster.Resource.DataPath, id);
-                context.EnvironmentVariables["PUBLIC_URL"] = node.HttpEndpoint;
-                context.EnvironmentVariables["REDIS_PASSWORD"] = cluster.Resource.PasswordParameter;
-                foreach (var variables in cluster.Resource.Annotations.OfType<EnvironmentCallbackAnnotation>())
-                {
-                    await variables.Callback(context);
-                }
-            })
-            .PublishAsDockerFile(container => container.WithVolume($"{node.Name}-data", DataFolder));
+            .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
+            .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context))
+            .PublishAsDockerFile(container => container.WithVolume($"{node.Name}-data", ContainerDataDirectory));
     }
 
     /// <summary>
-    /// As with Aspire's own Redis, clients have TLS when the computer trusts the developer certificate, or the cluster
-    /// was given another one.
+    /// Enables TLS on the Redis endpoints in run mode if the developer certificate is trusted or the cluster has its
+    /// own certificate. Aspire's Redis integration behaves the same way.
     /// </summary>
-    public static IResourceBuilder<KvStoreResource> WithCertificate(this IResourceBuilder<KvStoreResource> cluster) =>
-        cluster.ApplicationBuilder.ExecutionContext.IsPublishMode ? cluster : cluster.SubscribeHttpsEndpointsUpdate(_ =>
+    public static IResourceBuilder<KvStoreResource> WithRedisTls(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        if (cluster.ApplicationBuilder.ExecutionContext.IsPublishMode)
         {
-            foreach (var node in cluster.Resource.Nodes.Select(cluster.ApplicationBuilder.CreateResourceBuilder))
-            {
-                if (cluster.Resource.TryGetLastAnnotation<HttpsCertificateAnnotation>(out var own))
-                {
-                    node.WithAnnotation(own, ResourceAnnotationMutationBehavior.Replace);
-                }
+            return cluster;
+        }
 
-                node.WithEndpoint("redis", endpoint => (endpoint.UriScheme, endpoint.TlsEnabled) = ("rediss", true))
-                    .WithHttpsCertificateConfiguration(context =>
-                    {
-                        context.EnvironmentVariables["TLS_CERT_FILE"] = context.CertificatePath;
-                        context.EnvironmentVariables["TLS_KEY_FILE"] = context.KeyPath;
-                        return Task.CompletedTask;
-                    });
+        return cluster.SubscribeHttpsEndpointsUpdate(_ =>
+        {
+            foreach (var node in cluster.Resource.Nodes)
+            {
+                EnableRedisTls(cluster.ApplicationBuilder.CreateResourceBuilder(node));
             }
         });
+    }
 
-    /// <summary>Adds the page that shows the cluster live.</summary>
+    /// <summary>Adds the cluster page.</summary>
     public static void AddPage(this IResourceBuilder<KvStoreResource> cluster)
     {
         var builder = cluster.ApplicationBuilder;
-        var dashboard = builder.ExecutionContext.IsPublishMode
+        var dashboardUrl = builder.ExecutionContext.IsPublishMode
             ? null
             : builder.Configuration["ASPNETCORE_URLS"]?.Split(';')[0];
-        var token = builder.AddSecret($"{cluster.Resource.Prefix}web-token");
-        var page = cluster.Resource.Page = new(cluster.Resource, token, ProgramsFolder.Value);
-        cluster.AddProgram(page, "KvStore.Web", PagePort, "web")
+        var token = builder.AddGeneratedSecret($"{cluster.Resource.Prefix}web-token");
+        var page = new KvStorePageResource(cluster.Resource, token, ProgramsDirectory.Value);
+        cluster.Resource.Page = page;
+        cluster.AddProgram(page, "KvStore.Web", ContainerPagePort, dockerfileStage: "web")
             .WithIconName("WindowDatabase")
             .WithHttpHealthCheck("/alive")
             .WithPageCommands()
-            .WithEnvironment("ASPIRE_DASHBOARD_URL", dashboard ?? "")
+            .WithEnvironment("ASPIRE_DASHBOARD_URL", dashboardUrl ?? "")
             .WithEnvironment(context => context.EnvironmentVariables["WEB_TOKEN"] = token)
-            .OnResourceReady(ShowPageAsync);
-
-        async Task ShowPageAsync(KvStorePageResource _, ResourceReadyEvent ready, CancellationToken cancellationToken)
-        {
-            var link = await page.LoginLink.GetValueAsync(cancellationToken);
-            ready.Services.GetRequiredService<ILogger<DistributedApplication>>()
-                .LogInformation("The cluster, live: {Link}", link);
-            await ready.Services.GetRequiredService<ResourceNotificationService>()
-                .PublishUpdateAsync(cluster.Resource, state => state with
-                {
-                    Urls =
-                    [
-                        new("page", page.HttpEndpoint.Url, IsInternal: false)
-                        {
-                            DisplayProperties = new("The cluster, live")
-                        }
-                    ],
-                });
-        }
+            .OnResourceReady((_, ready, cancellationToken) =>
+                AnnouncePageAsync(cluster.Resource, ready.Services, cancellationToken));
     }
 
     /// <summary>
-    /// Adds a secret that is made at the first start and kept among the user secrets, unless it is set.
+    /// Adds a secret parameter. Unless it is configured, it is generated on the first run and saved in user secrets.
     /// </summary>
-    public static ParameterResource AddSecret(this IDistributedApplicationBuilder builder, string name) => builder
-        .AddParameter(
-            name,
-            new GenerateParameterDefault { MinLength = 32, Special = false },
-            secret: true,
-            persist: true).Resource;
-
-    /// <summary>Adds the checks of the cluster and of the nodes that it has when the application is built.</summary>
-    public static void AddHealthChecks(this KvStoreResource cluster, IServiceCollection services) =>
-        services.AddHealthChecks().Services.Configure<HealthCheckServiceOptions>(options =>
-        {
-            options.Registrations.Add(
-                new(CheckOf(cluster), new ClusterHealthCheck(cluster), failureStatus: null, tags: null));
-            foreach (var node in cluster.Nodes)
-            {
-                options.Registrations.Add(
-                    new(CheckOf(node), new NodeHealthCheck(node), failureStatus: null, tags: null));
-            }
-        });
-
-    /// <summary>The name of a resource's health check.</summary>
-    public static string CheckOf(IResource resource) => $"{resource.Name}_check";
-
-    private static IResourceBuilder<T> AddProgram<T>(
-        this IResourceBuilder<KvStoreResource> cluster, T program, string name, int containerPort, string image)
-        where T : ExecutableResource
+    public static ParameterResource AddGeneratedSecret(this IDistributedApplicationBuilder builder, string name)
     {
-        var isPublished = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
-        return cluster.ApplicationBuilder.AddResource(program)
-            .WithParentRelationship(cluster) // As an IResourceWithParent it would be as unhealthy as the cluster.
-            .WithArgs($"{name}.dll")
-            .WithHttpEndpoint(targetPort: isPublished ? containerPort : null, isProxied: false)
-            .WithOtlpExporter()
-            .WithEnvironment(context =>
-            {
-                // Set here, they draw no arrows from each node to all others.
-                context.EnvironmentVariables["NODES"] = cluster.Resource.Addresses;
-                context.EnvironmentVariables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
-                // The dashboard may start later.
-                context.EnvironmentVariables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory";
-                var port = new EndpointReference(program, "http").Property(EndpointProperty.TargetPort);
-                context.EnvironmentVariables[isPublished ? "HTTP_PORTS" : "ASPNETCORE_URLS"] =
-                    isPublished ? port : ReferenceExpression.Create($"http://localhost:{port}");
-            })
-            .PublishAsDockerFile(container => container
-                .WithDockerfile(Path.GetDirectoryName(program.WorkingDirectory)!, stage: image)
-                .WithVolume($"{cluster.Resource.Prefix}cluster-secret", SecretFolder)
-                .WithEnvironment("CLUSTER_SECRET_FILE", $"{SecretFolder}/cluster-secret")
-                .WithEnvironment("ASPNETCORE_FORWARDEDHEADERS_ENABLED", "true"));
+        var generator = new GenerateParameterDefault { MinLength = 32, Special = false };
+        return builder.AddParameter(name, generator, secret: true, persist: true).Resource;
     }
 
-    // The build of the AppHost writes into its assembly where they are: see KvStore.Hosting.targets.
-    private static string FindPrograms()
+    /// <summary>
+    /// Registers the health checks of the cluster and its nodes. The nodes are enumerated only once the application is
+    /// built, because <c>WithFollowers</c> can still change them.
+    /// </summary>
+    public static void AddHealthChecks(this KvStoreResource cluster, IServiceCollection services)
     {
-        var folder = AppDomain.CurrentDomain.GetAssemblies()
+        services.AddHealthChecks();
+        services.Configure<HealthCheckServiceOptions>(options =>
+        {
+            options.Registrations.Add(CreateRegistration(cluster, new ClusterHealthCheck(cluster)));
+            foreach (var node in cluster.Nodes)
+            {
+                options.Registrations.Add(CreateRegistration(node, new NodeHealthCheck(node)));
+            }
+        });
+    }
+
+    /// <summary>Returns the name under which a resource's health check is registered.</summary>
+    public static string GetHealthCheckName(IResource resource) => $"{resource.Name}_check";
+
+    private static HealthCheckRegistration CreateRegistration(IResource resource, IHealthCheck check) =>
+        new(GetHealthCheckName(resource), check, failureStatus: null, tags: null);
+
+    // Adds an executable with the configuration that the nodes and the page have in common.
+    private static IResourceBuilder<T> AddProgram<T>(
+        this IResourceBuilder<KvStoreResource> cluster,
+        T program,
+        string assemblyName,
+        int containerPort,
+        string dockerfileStage)
+        where T : ExecutableResource
+    {
+        var isPublishMode = cluster.ApplicationBuilder.ExecutionContext.IsPublishMode;
+
+        // The parent relationship only affects the dashboard. An IResourceWithParent would also inherit the cluster's
+        // health, and appear unhealthy whenever the cluster is.
+        return cluster.ApplicationBuilder.AddResource(program)
+            .WithParentRelationship(cluster)
+            .WithArgs($"{assemblyName}.dll")
+            .WithHttpEndpoint(targetPort: isPublishMode ? containerPort : null, isProxied: false)
+            .WithOtlpExporter()
+            .WithEnvironment(AddCommonEnvironment)
+            .PublishAsDockerFile(container => container
+                .WithDockerfile(Path.GetDirectoryName(program.WorkingDirectory)!, stage: dockerfileStage)
+                .WithVolume($"{cluster.Resource.Prefix}cluster-secret", ContainerSecretDirectory)
+                .WithEnvironment("CLUSTER_SECRET_FILE", $"{ContainerSecretDirectory}/cluster-secret")
+                .WithEnvironment("ASPNETCORE_FORWARDEDHEADERS_ENABLED", "true"));
+
+        // Setting these in a callback keeps the dashboard's graph from drawing an edge between every pair of nodes.
+        void AddCommonEnvironment(EnvironmentCallbackContext context)
+        {
+            var variables = context.EnvironmentVariables;
+            variables["NODES"] = cluster.Resource.NodesExpression;
+            variables["CLUSTER_SECRET"] = cluster.Resource.SecretParameter;
+            variables["OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY"] = "in_memory"; // The dashboard may start later.
+            var port = new EndpointReference(program, "http").Property(EndpointProperty.TargetPort);
+            if (isPublishMode)
+            {
+                variables["HTTP_PORTS"] = port;
+            }
+            else
+            {
+                variables["ASPNETCORE_URLS"] = ReferenceExpression.Create($"http://localhost:{port}");
+            }
+        }
+    }
+
+    private static async Task AddClusterArgumentsAsync(KvStoreResource cluster, CommandLineArgsCallbackContext context)
+    {
+        foreach (var annotation in cluster.Annotations.OfType<CommandLineArgsCallbackAnnotation>())
+        {
+            await annotation.Callback(context);
+        }
+    }
+
+    private static async Task AddNodeEnvironmentAsync(
+        KvStoreNodeResource node, bool isPublishMode, EnvironmentCallbackContext context)
+    {
+        var variables = context.EnvironmentVariables;
+        variables["NODE_ID"] = node.Id;
+        variables["DATA_DIR"] = isPublishMode
+            ? $"{ContainerDataDirectory}/{node.Id}"
+            : Path.Combine(node.Cluster.DataPath, node.Id);
+        variables["PUBLIC_URL"] = node.HttpEndpoint;
+        variables["REDIS_PASSWORD"] = node.Cluster.PasswordParameter;
+        foreach (var annotation in node.Cluster.Annotations.OfType<EnvironmentCallbackAnnotation>())
+        {
+            await annotation.Callback(context);
+        }
+    }
+
+    private static void EnableRedisTls(IResourceBuilder<KvStoreNodeResource> node)
+    {
+        if (node.Resource.Cluster.TryGetLastAnnotation<HttpsCertificateAnnotation>(out var certificate))
+        {
+            node.WithAnnotation(certificate, ResourceAnnotationMutationBehavior.Replace);
+        }
+
+        node.WithEndpoint("redis", endpoint =>
+        {
+            endpoint.UriScheme = "rediss";
+            endpoint.TlsEnabled = true;
+        });
+        node.WithHttpsCertificateConfiguration(context =>
+        {
+            context.EnvironmentVariables["TLS_CERT_FILE"] = context.CertificatePath;
+            context.EnvironmentVariables["TLS_KEY_FILE"] = context.KeyPath;
+            return Task.CompletedTask;
+        });
+    }
+
+    // Logs the page's login link, and adds the page's URL to the cluster's row in the dashboard.
+    private static async Task AnnouncePageAsync(
+        KvStoreResource cluster, IServiceProvider services, CancellationToken cancellationToken)
+    {
+        var link = await cluster.Page.LoginLink.GetValueAsync(cancellationToken);
+        services.GetRequiredService<ILogger<DistributedApplication>>()
+            .LogInformation("Log in to the cluster page at {Link}", link);
+
+        var url = new UrlSnapshot("page", cluster.Page.HttpEndpoint.Url, IsInternal: false)
+        {
+            DisplayProperties = new("Cluster page"),
+        };
+        await services.GetRequiredService<ResourceNotificationService>()
+            .PublishUpdateAsync(cluster, state => state with { Urls = [url] });
+    }
+
+    // KvStore.Hosting.targets records the directory in the AppHost's assembly metadata at build time.
+    private static string FindProgramsDirectory()
+    {
+        var directory = AppDomain.CurrentDomain.GetAssemblies()
             .SelectMany(assembly => assembly.GetCustomAttributes<AssemblyMetadataAttribute>())
             .FirstOrDefault(metadata => metadata.Key == "KvStorePrograms")?.Value;
-        return Directory.Exists(folder)
-            ? folder
+        return Directory.Exists(directory)
+            ? directory
             : throw new DistributedApplicationException(
-                $"KvStore.Hosting has no programs for this system: there is no '{folder}'.");
+                $"KvStore.Hosting has no binaries for this platform: the directory '{directory}' does not exist.");
     }
 }

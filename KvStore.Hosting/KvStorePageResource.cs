@@ -1,18 +1,21 @@
 namespace Aspire.Hosting.ApplicationModel;
 
-/// <summary>The page that shows a cluster live, in a browser.</summary>
+/// <summary>The cluster page, a web application that displays the live state of a KvStore cluster.</summary>
 public sealed class KvStorePageResource : ExecutableResource
 {
-    internal KvStorePageResource(KvStoreResource cluster, ParameterResource token, string folder)
-        : base($"{cluster.Prefix}web", "dotnet", folder) => TokenParameter = token;
+    internal KvStorePageResource(KvStoreResource cluster, ParameterResource token, string workingDirectory)
+        : base($"{cluster.Prefix}web", "dotnet", workingDirectory)
+    {
+        TokenParameter = token;
+    }
 
-    /// <summary>What the login link brings.</summary>
+    /// <summary>The token with which a browser logs in.</summary>
     public ParameterResource TokenParameter { get; }
 
-    /// <summary>Where it is.</summary>
+    /// <summary>The page's HTTP endpoint.</summary>
     public EndpointReference HttpEndpoint => new(this, "http");
 
-    /// <summary>What a browser opens to be let in.</summary>
+    /// <summary>The URL that logs a browser in. It contains the token.</summary>
     internal ReferenceExpression LoginLink =>
         ReferenceExpression.Create($"{HttpEndpoint.Property(EndpointProperty.Url)}/login?t={TokenParameter}");
 }

@@ -1,93 +1,84 @@
 namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>
-/// A KvStore cluster: equal nodes that keep the same data, of which one leads. Redis clients connect to all of them and
-/// follow the leader. Its arguments, the variables of its environment, and its certificate are those of each node.
+/// A KvStore cluster: nodes that replicate the same data and elect a leader. Redis clients connect to all nodes and
+/// send writes to the leader. Arguments, environment variables and a certificate set on this resource apply to every
+/// node.
 /// </summary>
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
 {
     internal KvStoreResource(string name, string prefix)
-        : base(name) => Prefix = prefix;
+        : base(name)
+    {
+        Prefix = prefix;
+    }
 
-    /// <summary>The nodes. The first leads whenever it is there.</summary>
-    public IReadOnlyList<KvStoreNodeResource> Nodes => AllNodes;
+    /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
+    public IReadOnlyList<KvStoreNodeResource> Nodes => MutableNodes;
 
-    /// <summary>The page that shows the cluster live.</summary>
+    /// <summary>The cluster page.</summary>
     public KvStorePageResource Page { get; internal set; } = null!;
 
-    /// <summary>What Redis clients must show.</summary>
+    /// <summary>The password for Redis clients.</summary>
     public required ParameterResource PasswordParameter { get; init; }
 
-    /// <summary>What the nodes show one another, and whoever administers them.</summary>
+    /// <summary>The cluster secret, which authenticates peers and admin requests.</summary>
     public required ParameterResource SecretParameter { get; init; }
 
-    /// <summary>Where the first node serves Redis clients.</summary>
+    /// <summary>The first node's Redis endpoint.</summary>
     public EndpointReference PrimaryEndpoint => Nodes[0].RedisEndpoint;
 
-    /// <summary>Where the first node serves HTTP.</summary>
+    /// <summary>The first node's HTTP endpoint.</summary>
     public EndpointReference HttpEndpoint => Nodes[0].HttpEndpoint;
 
     /// <summary>
-    /// The first node alone, for clients that take one address: <c>redis://:password@host:port</c>, or <c>rediss://</c>
-    /// with TLS.
+    /// The first node's URI, for clients that accept only one address: <c>redis://:password@host:port</c>. The scheme
+    /// is <c>rediss</c> if TLS is enabled.
     /// </summary>
     public ReferenceExpression UriExpression
     {
         get
         {
-            var scheme = EndpointProperty.Scheme;
-            var address = EndpointProperty.HostAndPort;
-            return ReferenceExpression.Create(
-                $"{PrimaryEndpoint.Property(scheme)}://:{PasswordParameter:uri}@{PrimaryEndpoint.Property(address)}");
+            var scheme = PrimaryEndpoint.Property(EndpointProperty.Scheme);
+            var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
+            return ReferenceExpression.Create($"{scheme}://:{PasswordParameter:uri}@{address}");
         }
     }
 
     /// <summary>
-    /// All nodes, as StackExchange.Redis takes them: <c>host:port,host:port,password=…</c>, and <c>ssl=true</c> with
-    /// TLS.
+    /// A StackExchange.Redis connection string that lists all nodes: <c>host:port,host:port,password=…</c>, followed
+    /// by <c>ssl=true</c> if TLS is enabled.
     /// </summary>
     public ReferenceExpression ConnectionStringExpression
     {
         get
         {
-            var addresses = Join(node =>
-                ReferenceExpression.Create($"{node.RedisEndpoint.Property(EndpointProperty.HostAndPort)}"));
-            var security =
-                PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
-            return ReferenceExpression.Create($"{addresses},password={PasswordParameter}{security}");
+            var addresses = JoinNodes(
+                node => ReferenceExpression.Create($"{node.RedisEndpoint.Property(EndpointProperty.HostAndPort)}"));
+            var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
+            return ReferenceExpression.Create($"{addresses},password={PasswordParameter}{tls}");
         }
     }
 
-    /// <summary>The nodes, while their number may change.</summary>
-    internal List<KvStoreNodeResource> AllNodes { get; } = [];
+    /// <summary>The list behind <see cref="Nodes"/>, which changes while the application model is built.</summary>
+    internal List<KvStoreNodeResource> MutableNodes { get; } = [];
 
-    /// <summary>What the names of its nodes begin with.</summary>
+    /// <summary>The prefix of the resource names of the nodes, the page and the generated secrets.</summary>
     internal string Prefix { get; }
 
-    /// <summary>How many followers must confirm a write; 0 when nobody has said.</summary>
+    /// <summary>The quorum passed to <c>WithWriteQuorum</c>, or 0 if that method was not called.</summary>
     internal int WriteQuorum { get; set; }
 
-    /// <summary>Where the nodes keep their data.</summary>
+    /// <summary>The directory that contains each node's data directory in run mode.</summary>
     internal string DataPath { get; set; } = Path.Combine(Path.GetTempPath(), $"kvstore-{Path.GetRandomFileName()}");
 
-    /// <summary>Whether the data goes when the application ends.</summary>
-    internal bool IsTemporary { get; set; } = true;
+    /// <summary>Whether <see cref="DataPath"/> is deleted when the application stops.</summary>
+    internal bool IsDataTemporary { get; set; } = true;
 
-    /// <summary>All nodes, as <c>NODES</c> of each node has them.</summary>
-    internal ReferenceExpression Addresses =>
-        Join(node => ReferenceExpression.Create($"{node.Id}={node.HttpEndpoint.Property(EndpointProperty.Url)}"));
-
-    private ReferenceExpression Join(Func<KvStoreNodeResource, ReferenceExpression> describe)
-    {
-        var text = new ReferenceExpressionBuilder();
-        foreach (var node in Nodes)
-        {
-            text.Append($"{describe(node)}{(node == Nodes[^1] ? "" : ",")}");
-        }
-
-        return text.Build();
-    }
+    /// <summary>The value of the <c>NODES</c> setting.</summary>
+    internal ReferenceExpression NodesExpression =>
+        JoinNodes(node => ReferenceExpression.Create($"{node.Id}={node.HttpEndpoint.Property(EndpointProperty.Url)}"));
 
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties() =>
     [
@@ -97,4 +88,17 @@ public sealed class KvStoreResource
         new("Uri", UriExpression),
         new("HttpUri", ReferenceExpression.Create($"{HttpEndpoint.Property(EndpointProperty.Url)}")),
     ];
+
+    // Builds a comma-separated list with one item per node.
+    private ReferenceExpression JoinNodes(Func<KvStoreNodeResource, ReferenceExpression> format)
+    {
+        var list = new ReferenceExpressionBuilder();
+        foreach (var node in Nodes)
+        {
+            var separator = node == Nodes[^1] ? "" : ",";
+            list.Append($"{format(node)}{separator}");
+        }
+
+        return list.Build();
+    }
 }

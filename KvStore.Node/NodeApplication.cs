@@ -5,6 +5,7 @@ using KvStore.Node.Http;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
@@ -19,34 +20,38 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 
 namespace KvStore.Node;
 
-/// <summary>Puts a node together: one process, one store, and any role that the cluster gives it.</summary>
+/// <summary>The composition root of a node. Every node is built alike; Raft determines its role at run time.</summary>
 internal static class NodeApplication
 {
     private const int MaxUnsentHttpBytes = 64 << 10;
+    private const int FirstDefaultPort = 8000;
 
     /// <summary>
-    /// Builds the node that the environment, or <paramref name="args"/> (such as <c>--NODE_ID=leader</c>), describes.
+    /// Builds a node from environment variables and <paramref name="args"/>, such as <c>--NODE_ID=leader</c>.
     /// </summary>
+    /// <param name="configureServices">Runs after the node's own registrations, so that tests can replace one.</param>
     /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// A setting is missing or out of its range.
+    /// A setting is missing or invalid.
     /// </exception>
-    /// <exception cref="StorageException">The store cannot be opened, or is another node's.</exception>
-    public static WebApplication Build(string[] args)
+    /// <exception cref="StorageException">The store cannot be opened, or belongs to another node.</exception>
+    public static WebApplication Build(string[] args, Action<IServiceCollection>? configureServices = null)
     {
-        // Options are bound once, so no file is watched: a watcher would also see every write below the working
-        // directory.
+        // Options are bound once, so configuration files are not watched. A watcher would also be notified of every
+        // database write below the working directory.
         var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
         var options = NodeOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
-            // Or any other byte in a header is refused without a word.
+
+            // By default Kestrel rejects a non-ASCII header byte without an explanation.
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
         });
         builder.WebHost.UseKestrelHttpsConfiguration();
         builder.UseDefaultAddress(options);
         builder.Services.AddNode(options);
+        configureServices?.Invoke(builder.Services);
 
         var app = builder.Build();
         app.Logger.StoreOpened(
@@ -95,12 +100,10 @@ internal static class NodeApplication
         services.AddSingleton<PeerConnectionManager>();
         services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());
         services.AddSingleton<ClientConnections>();
-        services.AddOptions<KestrelServerOptions>()
-            .Configure<ClientConnections>(static (kestrel, clients) => kestrel.ConfigureEndpointDefaults(
-                endpoint => endpoint.Use(next =>
-                    connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol))));
+        services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(UseClientLimit);
         services.AddOptions<KestrelServerOptions>()
             .Configure(kestrel => kestrel.ConfigureHttpsDefaults(https => UseTls(https, options)));
+        services.AddSingleton(BuiltInCommands.Table);
         services.AddSingleton<UserStore>();
         services.AddSingleton<PubSubBroker>();
         services.AddSingleton<ServerStatistics>();
@@ -117,39 +120,49 @@ internal static class NodeApplication
         });
         services.AddOpenApiDocument();
 
-        // Writes in flight get their answer before the process ends.
+        // Leaves enough time for the writes in flight to complete before the process exits.
         services.Configure<HostOptions>(host => host.ShutdownTimeout = options.WriteTimeout + TimeSpan.FromSeconds(5));
     }
 
-    // Other nodes show a certificate, and hear in words what is wrong with it: see PeerLinks. Clients need none.
-    private static void UseTls(HttpsConnectionAdapterOptions https, NodeOptions options)
+    private static void UseClientLimit(KestrelServerOptions kestrel, ClientConnections clients)
     {
-        if (options.Certificates is { LocalCertificate: not null } certificates)
-        {
-            https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
-            https.OnAuthenticate = (connection, tls) =>
-            {
-                tls.ServerCertificateSelectionCallback = null;
-                tls.ServerCertificateContext = certificates.LocalCertificate;
-                tls.ClientCertificateRequired = true; // It is asked for; whoever shows none comes in as well.
-                tls.RemoteCertificateValidationCallback = (_, shown, chain, _) =>
-                {
-                    connection.Features.Set(RemoteCertificate.From(shown, chain));
-                    return shown is null or X509Certificate2;
-                };
-            };
-        }
+        kestrel.ConfigureEndpointDefaults(endpoint => endpoint.Use(Middleware));
+
+        ConnectionDelegate Middleware(ConnectionDelegate next) =>
+            connection => clients.ServeHttpAsync(connection, next, PeerConnectionManager.Protocol);
     }
 
-    // Where nothing says otherwise, the ports of the contract.
+    // Peers present a client certificate, and ordinary clients do not. The TLS handshake accepts both.
+    // PeerConnectionManager validates a peer's certificate afterwards, when it can respond with an error message.
+    private static void UseTls(HttpsConnectionAdapterOptions https, NodeOptions options)
+    {
+        if (options.Certificates is not { LocalCertificate: not null } certificates)
+        {
+            return;
+        }
+
+        https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
+        https.OnAuthenticate = (connection, tls) =>
+        {
+            tls.ServerCertificateSelectionCallback = null;
+            tls.ServerCertificateContext = certificates.LocalCertificate;
+            tls.ClientCertificateRequired = true; // Only requests a certificate; the callback accepts its absence.
+            tls.RemoteCertificateValidationCallback = (_, certificate, chain, _) =>
+            {
+                connection.Features.Set(RemoteCertificate.From(certificate, chain));
+                return certificate is null or X509Certificate2;
+            };
+        };
+    }
+
+    // Unless an address is configured, the nodes listen on consecutive ports in the order of NODES.
     private static void UseDefaultAddress(this WebApplicationBuilder builder, NodeOptions options)
     {
-        string[] settings = ["urls", "http_ports", "https_ports", "Kestrel:Endpoints"];
-        var values = settings.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
-        if (values.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
+        string[] sections = ["urls", "http_ports", "https_ports", "Kestrel:Endpoints"];
+        var settings = sections.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
+        if (settings.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
         {
-            builder.WebHost.UseUrls(
-                $"http://localhost:{8000 + options.Nodes.TakeWhile(node => node != options.NodeId).Count()}");
+            builder.WebHost.UseUrls($"http://localhost:{FirstDefaultPort + options.NodeIndex}");
         }
     }
 }

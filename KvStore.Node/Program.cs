@@ -4,21 +4,20 @@ using KvStore.Storage;
 using Microsoft.Extensions.Options;
 
 const string Usage = """
-    KvStore.Node runs one node of a replicated key-value store. Variables of the environment say which; each can also be
-    given as an argument, such as --NODE_ID=leader. docs/operations.md lists them.
+    Runs one node of a KvStore cluster, a replicated key-value store.
 
-      KvStore.Node [--NAME=value ...]                 runs a node: NODE_ID is its name, and NODES names all of them, such as
-                                                      leader=http://localhost:8000,follower1=http://localhost:8001,...
-      KvStore.Node snapshot save --node URL PATH      saves everything that a running node holds to a file, while writes go on;
-                                                      CLUSTER_SECRET or CLUSTER_SECRET_FILE has the secret
-      KvStore.Node snapshot save --data DIR PATH      the same from the DATA_DIR of a stopped node, when too few are left
-      KvStore.Node snapshot restore PATH --data DIR   makes a DATA_DIR of it, on which the first node in NODES founds a new
-                                                      cluster with the others, whose folders are empty
-      KvStore.Node import SOURCE --to TARGET          moves what a Redis or a Valkey has to a cluster, while both are in use, and compares
-                                                      them at the end. SOURCE is an address, such as redis://user:password@host:6379,
-                                                      or an RDB file, and TARGET that of any node. --once: does not wait for changes
-      KvStore.Node --health-check                     exits with 0 when the node on this machine is healthy, and with 1 otherwise
-      KvStore.Node --help
+    Usage:
+      KvStore.Node [--NAME=value ...]   Run a node.
+      KvStore.Node --health-check       Exit with 0 if the node on this machine is healthy, and with 1 if not.
+      KvStore.Node --help               Show this text.
+
+    Settings are environment variables, which can also be passed as arguments (--NODE_ID=leader). Two are required:
+      NODE_ID   The name of this node.
+      NODES     The names and addresses of all nodes: leader=http://localhost:8000,follower1=http://localhost:8001,...
+    See docs/operations.md for the others.
+
+    To save or restore a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
+    (kvstore --help).
     """;
 
 switch (args)
@@ -28,12 +27,20 @@ switch (args)
     case ["--help" or "-h" or "help", ..]:
         await Console.Out.WriteLineAsync(Usage);
         return 0;
-    case [[not ('-' or '/'), ..] word, ..] when !word.Contains('='):
-        await Console.Error.WriteLineAsync($"'{word}' is not a command.{Environment.NewLine}{Usage}");
+    case [("snapshot" or "import") and var command, ..]:
+        // The arguments are not echoed, because an import's URL can contain a password.
+        await Console.Error.WriteLineAsync(
+            $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");
+        return 1;
+    case [var first, ..] when IsCommandName(first):
+        await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
         return 1;
     default:
         return await RunNodeAsync(args);
 }
+
+// Settings have the form --NAME=value, /NAME=value or NAME=value.
+static bool IsCommandName(string argument) => argument is [not ('-' or '/'), ..] && !argument.Contains('=');
 
 static async Task<int> RunNodeAsync(string[] args)
 {
@@ -45,16 +52,16 @@ static async Task<int> RunNodeAsync(string[] args)
     }
     catch (OperationCanceledException)
     {
-        return 0; // Told to stop while it was still starting.
+        return 0; // The node was asked to stop during startup.
     }
     catch (Exception e)
         when (e is OptionsValidationException or StorageException or IOException or UnauthorizedAccessException)
     {
-        // The person at the console can mend these; a stack trace would only hide what to do.
-        var faults = e is OptionsValidationException invalid
+        // The operator can fix these errors, and a stack trace would only obscure the message.
+        var errors = e is OptionsValidationException invalid
             ? string.Join(Environment.NewLine, invalid.Failures)
             : e.Message;
-        await Console.Error.WriteLineAsync($"The node cannot start.{Environment.NewLine}{faults}");
+        await Console.Error.WriteLineAsync($"The node cannot start.{Environment.NewLine}{errors}");
         return 1;
     }
 }

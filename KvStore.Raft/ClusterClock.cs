@@ -1,96 +1,98 @@
-using System.Text.Json.Serialization;
-
 namespace KvStore.Raft;
 
-/// <summary>What a node takes the time to be.</summary>
-/// <param name="TimeMs">Milliseconds since 1970.</param>
-/// <param name="IsClusterTime">
-/// Whether it is the cluster's, heard from a leader since this process began; else it is the machine's own.
-/// </param>
-public readonly record struct ClockReading(
-    [property: JsonPropertyName("Ms")] long TimeMs, [property: JsonPropertyName("IsKnown")] bool IsClusterTime);
-
 /// <summary>
-/// The cluster's time, by which values end. It runs by elapsed time, so a step of anybody's wall clock changes nothing.
-/// The leader tells it; the next leader goes on with it; and when nobody knows it any more, it begins anew where most
-/// clocks are.
+/// Tracks the cluster time, against which keys expire (Rule 15). The cluster time advances with the monotonic clock,
+/// so a jump of any node's wall clock does not affect it. The leader distributes it, and the next leader continues it.
+/// If no node knows it, because all were restarted, it is initialized from the median of the wall clocks.
 /// </summary>
-/// <param name="floorMs">What the log says: time never goes back behind it.</param>
-internal sealed class ClusterClock(long floorMs)
+/// <remarks>Every <c>now</c> parameter is a reading of the monotonic clock.</remarks>
+/// <param name="minTimeMs">The latest cluster time found on disk. The clock is never initialized below it.</param>
+internal sealed class ClusterClock(long minTimeMs)
 {
-    // No lifetime may be off by more than a hundredth.
-    private const double DriftMax = 0.01;
+    // Clock corrections may lengthen or shorten a TTL by at most 1%.
+    private const double MaxSlewRate = 0.01;
 
-    // What a new leader says may have been on its way for a while; if it differs by more, it is another time than what
-    // was heard before.
-    private static readonly TimeSpan OtherTime = RaftState.ResponseTimeout;
+    // Network delay explains a difference of up to this much between a new leader's time and the local estimate.
+    // A larger difference means that the new leader has reinitialized the cluster time.
+    private static readonly TimeSpan ResetThreshold = RaftState.ResponseTimeout;
 
-    private TimeSpan _changedAt;
-    private bool _isOfThisTerm;
+    private TimeSpan _adjustedAt;
+    private bool _isSynchronizedInTerm;
 
-    /// <summary>Whether a leader has told the time since this process began.</summary>
+    /// <summary>Whether this process has received the cluster time from a leader, or has set it as leader.</summary>
     public bool IsSynchronized { get; private set; }
 
-    /// <summary>The time since 1970, less the elapsed time.</summary>
+    /// <summary>The cluster time since the Unix epoch, minus the monotonic time.</summary>
     public TimeSpan Offset { get; private set; }
 
+    /// <summary>Returns the cluster time in Unix milliseconds.</summary>
     public long GetTimeMs(TimeSpan now) => (long)(now + Offset).TotalMilliseconds;
 
-    /// <summary>Until a leader is heard, the machine's own clock is the best guess.</summary>
-    public void ObserveWallClock(long wallMs, TimeSpan now)
+    /// <summary>Uses the local wall clock as the estimate until the clock is synchronized.</summary>
+    public void ObserveWallClock(long wallClockMs, TimeSpan now)
     {
         if (!IsSynchronized || BugInjection.IsActive(InjectedBug.WallClockIsClusterTime))
         {
-            Set(Math.Max(wallMs, floorMs), now);
+            SetTime(Math.Max(wallClockMs, minTimeMs), now);
         }
     }
 
-    public void OnNewTerm() => _isOfThisTerm = false;
+    /// <summary>Allows the first reading from the new term's leader to reset the clock.</summary>
+    public void OnNewTerm() => _isSynchronizedInTerm = false;
 
     /// <summary>
-    /// The leader has said what time it is. That was true when it left, so the latest of what was said is nearest.
+    /// Adjusts the clock to a reading from the leader. Network delay can only make a reading too early, so the clock
+    /// jumps forward to a later reading but moves back no faster than the slew rate.
     /// </summary>
-    public void ObserveLeaderTime(long leaderMs, TimeSpan now)
+    public void ObserveLeaderTime(long leaderTimeMs, TimeSpan now)
     {
-        var heard = TimeSpan.FromMilliseconds(leaderMs) - now;
-        var own = Offset - DriftUntil(now);
-        var isOther = !IsSynchronized || (!_isOfThisTerm && (heard - own).Duration() > OtherTime);
-        Offset = isOther || heard > own ? heard : own;
-        _changedAt = now;
+        var leaderOffset = TimeSpan.FromMilliseconds(leaderTimeMs) - now;
+        var minOffset = Offset - GetMaxSlew(now);
+        var isReset = !IsSynchronized
+            || (!_isSynchronizedInTerm && (leaderOffset - minOffset).Duration() > ResetThreshold);
+        Offset = isReset || leaderOffset > minOffset ? leaderOffset : minOffset;
+        _adjustedAt = now;
         IsSynchronized = true;
-        _isOfThisTerm = true;
+        _isSynchronizedInTerm = true;
     }
 
-    /// <summary>This node leads now.</summary>
-    /// <param name="readings">What the nodes that answered take the time to be, and itself.</param>
-    /// <returns>Whether one of them knew it.</returns>
+    /// <summary>
+    /// Sets the clock of a new leader to the median of the readings, ignoring wall clocks if any node knows the
+    /// cluster time.
+    /// </summary>
+    /// <param name="readings">The readings of this node and of the peers that responded to its pre-vote.</param>
+    /// <returns>Whether any reading was a cluster time.</returns>
     public bool InitializeAsLeader(IEnumerable<ClockReading> readings, TimeSpan now)
     {
         var all = readings.ToList();
-        var known = all.FindAll(reading => reading.IsClusterTime);
-        Set(Math.Max(Median((known.Count > 0 ? known : all).Select(reading => reading.TimeMs)), floorMs), now);
+        var clusterTimes = all.FindAll(reading => reading.IsClusterTime);
+        var trusted = clusterTimes.Count > 0 ? clusterTimes : all;
+        SetTime(Math.Max(Median(trusted.Select(reading => reading.TimeMs)), minTimeMs), now);
         IsSynchronized = true;
-        _isOfThisTerm = true;
-        return known.Count > 0;
+        _isSynchronizedInTerm = true;
+        return clusterTimes.Count > 0;
     }
 
-    /// <summary>Of the leader: goes slowly to where most machines' clocks are.</summary>
-    public void SlewTowards(IEnumerable<long> wallsMs, TimeSpan now)
+    /// <summary>Moves the leader's clock towards the median of the wall clocks, no faster than the slew rate.</summary>
+    public void SlewTowards(IEnumerable<long> wallClocksMs, TimeSpan now)
     {
-        var away = TimeSpan.FromMilliseconds(Median(wallsMs)) - now - Offset;
-        var drift = DriftUntil(now);
-        Offset = Offset + (away > drift ? drift : away < -drift ? -drift : away);
-        _changedAt = now;
+        var error = TimeSpan.FromMilliseconds(Median(wallClocksMs)) - now - Offset;
+        var maxSlew = GetMaxSlew(now);
+        Offset += TimeSpans.Min(TimeSpans.Max(error, -maxSlew), maxSlew);
+        _adjustedAt = now;
     }
 
-    private static long Median(IEnumerable<long> values) =>
-        values.Order().ToList() is var sorted ? sorted[sorted.Count / 2] : 0;
-
-    private TimeSpan DriftUntil(TimeSpan now) => (now - _changedAt) * DriftMax;
-
-    private void Set(long ms, TimeSpan now)
+    private static long Median(IEnumerable<long> values)
     {
-        Offset = TimeSpan.FromMilliseconds(ms) - now;
-        _changedAt = now;
+        var sorted = values.Order().ToList();
+        return sorted[sorted.Count / 2];
+    }
+
+    private TimeSpan GetMaxSlew(TimeSpan now) => (now - _adjustedAt) * MaxSlewRate;
+
+    private void SetTime(long timeMs, TimeSpan now)
+    {
+        Offset = TimeSpan.FromMilliseconds(timeMs) - now;
+        _adjustedAt = now;
     }
 }

@@ -1,203 +1,248 @@
 namespace KvStore.Raft;
 
-/// <summary>Terms, votes, and who leads next: asking the others, and standing for election (Rules 1 to 3).</summary>
-internal sealed class Election(RaftState state, Membership membership)
+/// <summary>Implements term changes, pre-vote and leader election (Rules 1 to 3).</summary>
+internal sealed class Election(RaftState state, Membership membership, SnapshotTransfer snapshots)
 {
-    private static readonly TimeSpan ClosedPatience = TimeSpan.FromSeconds(1.5);
-    private static readonly TimeSpan AskPause = TimeSpan.FromSeconds(1);
+    // Replaces the longer election timeout when no leader is known, or the connection to the leader has closed.
+    private static readonly TimeSpan NoLeaderTimeout = TimeSpan.FromSeconds(1.5);
 
-    private readonly Dictionary<Peer, (PreVoteResponse Response, TimeSpan AskedAt, TimeSpan AnsweredAt)> _answers = [];
+    // The time between pre-vote rounds, and also the maximum jitter that is added to a timeout.
+    private static readonly TimeSpan PreVoteInterval = TimeSpan.FromSeconds(1);
+
+    private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
-    private readonly long _start = state.Random.NextInt64(1L << 48); // Where this process begins to count milliseconds.
-    private TimeSpan? _askAt; // Null before the first tick.
-    private TimeSpan _voteEndsAt;
-    private long _highestTerm; // In answers to PreVote, which store nothing.
-    private bool _isAsking;
 
-    /// <summary>Whether so many nodes answer that this one could be elected.</summary>
-    public bool HasActiveMajority => FreshAnswers().Count() + 1 >= state.Quorums.Election;
+    // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
+    // to an earlier process of this node is not taken for a recent one.
+    private readonly long _requestIdBase = state.Random.NextInt64(1L << 48);
 
-    /// <summary>
-    /// What the others take the time to be. Each has read its clock at some moment between the question and the answer:
-    /// at that which agrees best with this node's, if that knows the time. Else at the first, since the answer may have
-    /// waited here.
-    /// </summary>
-    public IEnumerable<ClockReading> Clocks =>
-        from answer in _answers.Values
-        where state.Now - answer.AskedAt < 2 * RaftState.ResponseTimeout // While it stands it asks no more.
-        let clock = answer.Response.Clock
-        let least = clock.TimeMs + (long)(state.Now - answer.AnsweredAt).TotalMilliseconds
-        let most = clock.TimeMs + (long)(state.Now - answer.AskedAt).TotalMilliseconds
-        select clock with
+    private TimeSpan? _nextPreVoteAt; // Null until the first timeout is scheduled.
+    private TimeSpan _campaignDeadline;
+    private long _highestPreVoteTerm; // Pre-vote responses report terms but do not change this node's term.
+    private bool _isPreCandidate; // Whether enough granted pre-votes start a campaign.
+
+    /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
+    public bool HasActiveMajority => GetRecentPreVotes().Count() + 1 >= state.Quorums.Election;
+
+    /// <summary>When <see cref="Tick"/> next has work to do.</summary>
+    public TimeSpan NextTimer => state.IsCandidate ? _campaignDeadline : _nextPreVoteAt ?? state.Now;
+
+    // Another fetch request would restart the snapshot, and a large snapshot would never complete.
+    private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < 2 * PreVoteInterval;
+
+    // Rule 11. No other node may campaign with only a bootstrap configuration in its log. Otherwise that cluster could
+    // come to life while the first node, having lost its disk, bootstraps a second one.
+    private bool IsBootstrapNode => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
+
+    /// <summary>Estimates each peer's current clock reading from its last pre-vote response.</summary>
+    /// <remarks>
+    /// The peer read its clock at some point between request and response, which gives a range. A synchronized node
+    /// picks the value closest to its own clock. Any other node assumes that the peer responded immediately, because
+    /// the response may have waited in the local receive buffer.
+    /// </remarks>
+    public IEnumerable<ClockReading> EstimatePeerClocks()
+    {
+        foreach (var (response, sentAt, receivedAt) in _preVotes.Values)
         {
-            TimeMs = state.Clock.IsSynchronized ? Math.Clamp(state.Clock.GetTimeMs(state.Now), least, most) : most
-        };
+            // A candidate sends no pre-votes, so the responses are older by the duration of the campaign.
+            if (state.Now - sentAt >= 2 * RaftState.ResponseTimeout)
+            {
+                continue;
+            }
 
-    public TimeSpan NextTimer => state.IsCandidate ? _voteEndsAt : _askAt ?? state.Now;
+            var earliestMs = response.Clock.TimeMs + (long)(state.Now - receivedAt).TotalMilliseconds;
+            var latestMs = response.Clock.TimeMs + (long)(state.Now - sentAt).TotalMilliseconds;
+            var estimateMs = state.Clock.IsSynchronized
+                ? Math.Clamp(state.Clock.GetTimeMs(state.Now), earliestMs, latestMs)
+                : latestMs;
+            yield return response.Clock with { TimeMs = estimateMs };
+        }
+    }
 
-    // To ask again would have the snapshot begin anew, and a large one would never end.
-    private bool IsFetching => state.Now - state.PartFetchedAt < 2 * AskPause;
-
-    // Rule 11. Nobody else stands on a founding CONFIG alone: else one cluster could begin while its founder, whose
-    // disk was lost, founds another.
-    private bool IsFounder => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
-
-    /// <summary>The leader of this term spoke.</summary>
+    /// <summary>Resets the election timer after a message from the current term's leader.</summary>
     /// <param name="hasMajority">
-    /// Whether a majority follows it. If not, this node looks for another at once (Rule 4).
+    /// Whether the leader is in contact with a majority. If not, this node treats it as absent (Rule 4).
     /// </param>
     public void OnLeaderContact(bool hasMajority)
     {
         state.IsCandidate = false;
         if (hasMajority || BugInjection.IsActive(InjectedBug.MinorityLeaderBlocksElection))
         {
-            state.LeaderHeardAt = state.Now;
-            _isAsking = false;
-            if (!state.IsPreferredLeader) // Which goes on asking, to know whether it could lead.
+            state.LastLeaderContactAt = state.Now;
+            _isPreCandidate = false;
+
+            // The preferred leader keeps sending pre-votes, to find out whether it could reach a majority as leader.
+            if (!state.IsPreferredLeader)
             {
-                WaitFor(RaftState.ElectionTimeout);
+                ResetTimer(RaftState.ElectionTimeout);
             }
-            else if (_askAt > state.Now + AskPause)
+            else if (_nextPreVoteAt > state.Now + PreVoteInterval)
             {
-                SchedulePreVoteNow(); // It has just been named.
+                SchedulePreVoteNow(); // This node has just become the preferred leader.
             }
         }
-        else if (state.LeaderHeardAt is not null)
+        else if (state.LastLeaderContactAt is not null)
         {
-            state.LeaderHeardAt = null;
-            WaitFor(TimeSpan.Zero);
+            state.LastLeaderContactAt = null;
+            ResetTimer(TimeSpan.Zero);
         }
     }
 
-    /// <summary>Rule 1: a higher term has begun, and nobody is known to lead it yet.</summary>
-    /// <param name="votedFor">Whom this node votes for in it; empty for nobody yet.</param>
+    /// <summary>Moves to a higher term, as a follower that knows no leader yet (Rule 1).</summary>
+    /// <param name="votedFor">The node that gets this node's vote in the new term; empty for none yet.</param>
     public void BecomeFollower(long term, string votedFor = "")
     {
-        Invariant.Check(term > state.Term, $"ONE LEADER: term {term} after term {state.Term}.");
+        Invariant.Check(term > state.Term, $"Election Safety: cannot move from term {state.Term} to term {term}.");
         if (state.Leader is not null)
         {
-            state.Note(RaftEvent.StoppedLeading, $"This node leads no more: term {term} has begun");
+            state.Emit(new RaftEvent.SteppedDown(term));
         }
 
         state.Term = term;
         state.VotedFor = votedFor;
         state.Leader = null;
         state.Follower = null;
+        state.IsCandidate = false;
         state.IsHardStateDirty = true;
         state.Clock.OnNewTerm();
-        state.IsCandidate = false;
-        LoseLeader();
+        OnLeaderLost();
     }
 
-    /// <summary>This node has what it lacked, and asks again.</summary>
-    public void SchedulePreVoteNow() => _askAt = state.Now;
+    /// <summary>Makes the next <see cref="Tick"/> start a pre-vote round.</summary>
+    public void SchedulePreVoteNow() => _nextPreVoteAt = state.Now;
 
-    public void OnProcessPause(TimeSpan time)
+    /// <summary>
+    /// Postpones the timeouts by the duration of a local process pause. The peers only appear silent because their
+    /// messages have not been read yet.
+    /// </summary>
+    public void OnProcessPause(TimeSpan duration)
     {
-        // This machine, and not the others: what they have sent meanwhile has not been read yet.
         foreach (var peer in state.Peers)
         {
-            peer.LastContactAt += time;
+            peer.LastContactAt += duration;
         }
 
-        state.LeaderHeardAt = state.LeaderHeardAt + time;
-        _askAt = _askAt + time;
-        _voteEndsAt = _voteEndsAt + time;
-        state.IsCandidate &= time < RaftState.ResponseTimeout; // Another node may long have been elected.
+        state.LastLeaderContactAt += duration;
+        _nextPreVoteAt += duration;
+        _campaignDeadline += duration;
+        if (duration >= RaftState.ResponseTimeout)
+        {
+            state.IsCandidate = false; // Another node may have been elected in the meantime.
+        }
     }
 
-    /// <summary>There is a connection to another node now, or none any more: then a leader is not heard.</summary>
-    public void Connected(Peer peer)
+    /// <summary>Shortens the timeout if the leader has disconnected, or sends a pre-vote to a new connection.</summary>
+    public void OnConnectionChanged(Peer peer)
     {
         if (!peer.IsConnected && state.Follower?.Leader == peer)
         {
-            LoseLeader();
+            OnLeaderLost();
         }
-        else if (_isAsking)
+        else if (_isPreCandidate)
         {
-            Ask(peer);
+            SendPreVote(peer);
         }
     }
 
+    /// <summary>Abandons a campaign that has timed out, and starts a pre-vote round if one is due.</summary>
     public void Tick()
     {
-        if (state.IsCandidate && state.Now >= _voteEndsAt)
+        if (state.IsCandidate && state.Now >= _campaignDeadline)
         {
-            LoseVote();
+            AbandonCampaign();
         }
 
-        if (_askAt is null)
+        if (_nextPreVoteAt is null)
         {
-            WaitFor(ClosedPatience);
-            _askAt = state.IsPreferredLeader ? state.Now : _askAt; // It asks at once when it starts.
+            ResetTimer(NoLeaderTimeout);
+            if (state.IsPreferredLeader)
+            {
+                SchedulePreVoteNow(); // At startup the preferred leader gets a head start.
+            }
         }
 
-        if (state.IsCandidate || state.Now < _askAt)
+        if (state.IsCandidate || state.Now < _nextPreVoteAt)
         {
             return;
         }
 
-        _askAt = state.Now + AskPause;
-        if (IsFounder || (state.BelongsToCluster && state.IsVoter))
+        _nextPreVoteAt = state.Now + PreVoteInterval;
+        if (IsBootstrapNode || (state.BelongsToCluster && state.IsVoter))
         {
-            _isAsking = !state.HasActiveLeader;
+            _isPreCandidate = !state.HasActiveLeader;
             foreach (var peer in state.Peers)
             {
-                Ask(peer);
+                SendPreVote(peer);
             }
         }
     }
 
     /// <summary>
-    /// Rule 2: yes means that I hear no leader either, your log is not older than mine, and my vote would count.
+    /// Grants a pre-vote if this node is a voter, has no active leader, and the sender's log is at least as up-to-date
+    /// as its own (Rule 2).
     /// </summary>
-    public void Take(Peer peer, PreVote ask)
+    public void HandlePreVote(Peer peer, PreVote request)
     {
         var couldVote = !state.HasActiveLeader && state.IsVoter;
-        var isOlder = IsOlderThanMine(ask.LastPosition);
+        var isUpToDate = IsUpToDate(request.LastPosition);
         state.Send(peer, new PreVoteResponse(
-            couldVote && !isOlder,
-            couldVote && isOlder,
+            IsGranted: couldVote && isUpToDate,
+            HasNewerLog: couldVote && !isUpToDate,
             state.Log.LastPosition,
-            state.LastIndex > 0,
-            ask.RequestId,
+            BelongsToCluster: state.LastIndex > 0,
+            request.RequestId,
             state.ClockReading));
     }
 
-    public void Take(Peer peer, PreVoteResponse response)
+    /// <summary>Records a pre-vote response, and campaigns if this node can now win.</summary>
+    public void HandlePreVoteResponse(Peer peer, PreVoteResponse response)
     {
-        var askedAt = TimeSpan.FromMilliseconds(response.RequestId - _start);
-        if (askedAt > state.Now || state.Now - askedAt > RaftState.ResponseTimeout)
+        var sentAt = TimeSpan.FromMilliseconds(response.RequestId - _requestIdBase);
+        if (sentAt > state.Now || state.Now - sentAt > RaftState.ResponseTimeout)
         {
-            return; // A node that has lost its disk must not found a cluster on what others said before that.
+            // A node that has lost its disk must not bootstrap a cluster on responses that predate the loss.
+            return;
         }
 
-        _answers[peer] = (response, askedAt, state.Now);
-        _highestTerm = Math.Max(_highestTerm, response.Term);
-        if (_isAsking && !state.IsCandidate)
+        _preVotes[peer] = new PreVoteResult(response, sentAt, ReceivedAt: state.Now);
+        _highestPreVoteTerm = Math.Max(_highestPreVoteTerm, response.Term);
+        if (!_isPreCandidate || state.IsCandidate)
         {
-            StandWhenPossible();
+            return;
+        }
+
+        if (IsBootstrapNode)
+        {
+            MaybeBootstrap();
+        }
+        else
+        {
+            MaybeCampaign();
         }
     }
 
-    /// <summary>Rule 3: one vote a term, on disk before the answer, and never for a log older than one's own.</summary>
-    public void Take(Peer peer, RequestVote request)
+    /// <summary>
+    /// Grants at most one vote per term, and only to a candidate whose log is at least as up-to-date as this node's.
+    /// The vote is persisted before the response is sent (Rule 3).
+    /// </summary>
+    public void HandleRequestVote(Peer peer, RequestVote request)
     {
-        var isGranted = (state.VotedFor.Length == 0 || state.VotedFor == peer.Id)
+        var hasVoted = state.VotedFor.Length > 0;
+        var isGranted = (!hasVoted || state.VotedFor == peer.Id)
             && state.Leader is null
-            && !IsOlderThanMine(request.LastPosition);
-        if (isGranted && state.VotedFor.Length == 0)
+            && IsUpToDate(request.LastPosition);
+        if (isGranted && !hasVoted)
         {
             state.VotedFor = peer.Id;
             state.IsHardStateDirty = true;
         }
 
-        state.Respond(peer, new VoteResponse(isGranted, !state.IsVoter));
+        state.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter));
     }
 
-    /// <summary>Counts a vote.</summary>
-    /// <returns>Whether this node is elected.</returns>
-    public bool Take(Peer peer, VoteResponse response)
+    /// <summary>Counts a vote, and abandons the campaign if it can no longer succeed.</summary>
+    /// <returns>Whether this node has won the election.</returns>
+    public bool HandleVoteResponse(Peer peer, VoteResponse response)
     {
         if (!state.IsCandidate)
         {
@@ -205,121 +250,116 @@ internal sealed class Election(RaftState state, Membership membership)
         }
 
         _votes[peer] = response;
-        var granted = _votes.Count(vote =>
-            vote.Value is { IsGranted: true, IsLearner: false } && Votes(vote.Key, vote.Value)) + 1;
+        var granted = 1 + _votes.Count(
+            vote => vote.Value is { IsGranted: true, IsLearner: false } && IsFromVoter(vote.Key, vote.Value));
         if (granted >= state.Quorums.Election)
         {
             state.IsCandidate = false;
             return true;
         }
 
-        if (state.Peers.Count - _votes.Count + granted < state.Quorums.Election)
+        var outstanding = state.Peers.Count - _votes.Count;
+        if (granted + outstanding < state.Quorums.Election)
         {
-            LoseVote();
+            AbandonCampaign();
         }
 
         return false;
     }
 
-    /// <summary>
-    /// Takes the next term and asks for votes. They are asked for when this node's own vote is on disk.
-    /// </summary>
+    /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
     public void Campaign()
     {
-        BecomeFollower(Math.Max(state.Term, _highestTerm) + 1, votedFor: state.Options.NodeId);
+        BecomeFollower(Math.Max(state.Term, _highestPreVoteTerm) + 1, votedFor: state.Options.NodeId);
         state.IsCandidate = true;
-        _isAsking = false;
-        _voteEndsAt = state.Now + RaftState.ResponseTimeout;
+        _isPreCandidate = false;
+        _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
-        state.Note(RaftEvent.Standing, $"This node stands for election in term {state.Term}");
-        var founding = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
+        state.Emit(new RaftEvent.CampaignStarted(state.Term));
+        var bootstrapConfig = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
         foreach (var peer in state.Peers)
         {
-            state.Respond(peer, new RequestVote(state.Log.LastPosition, founding));
+            state.SendAfterSync(peer, new RequestVote(state.Log.LastPosition, bootstrapConfig));
         }
     }
 
-    private void StandWhenPossible()
+    // Rule 11. Every node must respond. Otherwise a first node that has lost its disk could bootstrap a second cluster
+    // next to the existing one.
+    private void MaybeBootstrap()
     {
-        var answers = FreshAnswers().ToList();
-        if (IsFounder)
+        var preVotes = GetRecentPreVotes().ToList();
+        if (preVotes.Count == state.Peers.Count && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster))
         {
-            // Rule 11: all must be there, or a cluster that lost its first node's disk would be founded again beside
-            // itself.
-            if (answers.Count == state.Peers.Count && answers.TrueForAll(answer => !answer.Response.BelongsToCluster))
-            {
-                membership.Bootstrap(answers.Select(answer => new Voter(answer.Peer.Id, answer.Response.StoreId)));
-                Campaign();
-            }
-
-            return;
+            membership.Bootstrap(preVotes.Select(preVote => new Voter(preVote.Peer.Id, preVote.Response.StoreId)));
+            Campaign();
         }
+    }
 
-        var voters = answers.FindAll(answer => Votes(answer.Peer, answer.Response));
-        var granted = voters.Count(answer => answer.Response.IsGranted) + 1;
-        var newer = voters.FindAll(answer => answer.Response.HasNewerLog);
+    private void MaybeCampaign()
+    {
+        var voters = GetRecentPreVotes().Where(preVote => IsFromVoter(preVote.Peer, preVote.Response)).ToList();
+        var granted = 1 + voters.Count(preVote => preVote.Response.IsGranted);
         if (granted >= state.Quorums.Election)
         {
             Campaign();
+            return;
         }
-        else if (granted + newer.Count >= state.Quorums.Election
-            && !IsFetching
-            && !BugInjection.IsActive(InjectedBug.NoLogFetch))
+
+        // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
+        var newerLogs = voters.FindAll(preVote => preVote.Response.HasNewerLog);
+        var wouldWin = granted + newerLogs.Count >= state.Quorums.Election;
+        if (wouldWin && !IsFetchingSnapshot && !BugInjection.IsActive(InjectedBug.NoLogFetch))
         {
-            // Rule 5: who could win but lacks entries fetches them first.
-            var (best, _) =
-                newer.MaxBy(answer => (answer.Response.LastPosition.Term, answer.Response.LastPosition.Index));
-            state.Note(
-                RaftEvent.Fetching,
-                $"This node could lead, but lacks what follows version {state.LastIndex}: it gets that from {best.Id} first");
-            state.Send(best, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
-            _isAsking = false; // It goes on when they are there, or with the next round.
+            var (source, _) = newerLogs.MaxBy(
+                preVote => (preVote.Response.LastPosition.Term, preVote.Response.LastPosition.Index));
+            state.Emit(new RaftEvent.LogFetchStarted(source.Id, state.LastIndex));
+            state.Send(source, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+            _isPreCandidate = false; // Until the next pre-vote round, which starts early when the fetch completes.
         }
     }
 
-    private IEnumerable<(Peer Peer, PreVoteResponse Response)> FreshAnswers() =>
-        from answer in _answers
-        where state.Now - answer.Value.AskedAt < RaftState.ResponseTimeout
-        select (answer.Key, answer.Value.Response);
+    private IEnumerable<(Peer Peer, PreVoteResponse Response)> GetRecentPreVotes() =>
+        from preVote in _preVotes
+        where state.Now - preVote.Value.SentAt < RaftState.ResponseTimeout
+        select (preVote.Key, preVote.Value.Response);
 
-    // Compares last term, then last index (Rule 3).
-    private bool IsOlderThanMine(LogPosition end) =>
-        BugInjection.IsActive(InjectedBug.LongestLogWins)
-            ? end.Index < state.LastIndex
-            : end.IsOlderThan(state.Log.LastPosition);
+    // Whether a log that ends at the given position is at least as up-to-date as the local log (Rule 3).
+    private bool IsUpToDate(LogPosition lastPosition) => BugInjection.IsActive(InjectedBug.LongestLogWins)
+        ? lastPosition.Index >= state.LastIndex
+        : !lastPosition.IsOlderThan(state.Log.LastPosition);
 
-    /// <summary>
-    /// Rule 11: whether a disk's vote counts for this candidate. Its newest CONFIG says so, committed or not.
-    /// </summary>
-    private bool Votes(Peer peer, Message response) =>
+    // Rule 11: a vote counts if the candidate's latest configuration, committed or not, lists the sender's store.
+    private bool IsFromVoter(Peer peer, Message response) =>
         state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
-            || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
-            || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
+        || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
+        || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
 
-    private void Ask(Peer peer)
+    private void SendPreVote(Peer peer)
     {
         if (peer.IsConnected)
         {
-            state.Send(peer, new PreVote(state.Log.LastPosition, _start + (long)state.Now.TotalMilliseconds));
+            state.Send(peer, new PreVote(state.Log.LastPosition, _requestIdBase + (long)state.Now.TotalMilliseconds));
         }
     }
 
-    private void LoseLeader()
+    private void OnLeaderLost()
     {
-        state.LeaderHeardAt = null;
-        WaitFor(ClosedPatience);
+        state.LastLeaderContactAt = null;
+        ResetTimer(NoLeaderTimeout);
     }
 
-    private void LoseVote()
+    private void AbandonCampaign()
     {
         state.IsCandidate = false;
-        WaitFor(TimeSpan.Zero);
+        ResetTimer(TimeSpan.Zero);
     }
 
-    /// <summary>Nobody needs to be asked before that time, and a random while.</summary>
-    private void WaitFor(TimeSpan patience)
+    private void ResetTimer(TimeSpan timeout)
     {
-        _askAt = state.Now + patience + (state.Random.NextDouble() * AskPause);
-        _isAsking = false;
+        var jitter = state.Random.NextDouble() * PreVoteInterval;
+        _nextPreVoteAt = state.Now + timeout + jitter;
+        _isPreCandidate = false;
     }
+
+    private readonly record struct PreVoteResult(PreVoteResponse Response, TimeSpan SentAt, TimeSpan ReceivedAt);
 }

@@ -1,132 +1,160 @@
 namespace KvStore.Raft;
 
-/// <summary>What a node knows while it hears the leader of its term.</summary>
-internal sealed class FollowerState(RaftState state, Peer leader, Election election, SnapshotTransfer supply)
+/// <summary>The state and message handlers of a follower that knows the leader of its current term.</summary>
+internal sealed class FollowerState(RaftState state, Peer leader, Election election, SnapshotTransfer snapshots)
 {
-    private bool _isProbed; // Since this process started.
-    private long _probeNumber; // Of the one to be answered; 0 for none.
-    private bool _responds;
+    // Whether a probe has established that the local log is a prefix of the leader's. Required to append or commit.
+    private bool _isProbed;
+
+    private long _pendingProbeNumber; // The probe to respond to at the end of this step; 0 for none.
+    private bool _needsResponse;
     private bool _hasGap;
     private long _leaderCommitIndex;
-    private long _round;
-    private IReadOnlyList<long> _visible = [];
+    private long _readIndexRound;
+    private IReadOnlyList<long> _followerVisibleIndexes = [];
 
     public Peer Leader => leader;
 
-    /// <summary>Whether the last entries followed upon this node's own.</summary>
+    /// <summary>Whether the last <see cref="AppendEntries"/> started right after the end of the local log.</summary>
     public bool IsCaughtUp { get; private set; }
 
-    /// <summary>How many followers of the leader show an entry.</summary>
-    public int AcknowledgedBy(long index) => _visible.Count(upTo => upTo >= index);
+    /// <summary>Counts the followers on which an entry is visible, according to the leader's last message.</summary>
+    public int CountAcknowledgements(long index) => _followerVisibleIndexes.Count(upTo => upTo >= index);
 
-    /// <summary>This node's log is not what the leader found it to be.</summary>
-    public void ForgetProbe()
+    /// <summary>Asks the leader for a new probe, because the local log or the store ID has changed.</summary>
+    public void RequestProbe()
     {
         _isProbed = false;
-        _responds = true;
+        _needsResponse = true;
     }
 
-    /// <summary>Where the terms differ, the follower cuts its log (Rule 8).</summary>
-    public void Take(Probe probe)
+    /// <summary>Finds the match index with the leader's log and truncates the local log after it (Rule 8).</summary>
+    public void HandleProbe(Probe probe)
     {
         election.OnLeaderContact(probe.HasMajority);
         if (BugInjection.IsActive(InjectedBug.CommitBeforeProbe))
         {
-            state.Commit(Math.Min(probe.CommitIndex, state.PersistedIndex));
+            state.CommitTo(Math.Min(probe.CommitIndex, state.PersistedIndex));
         }
 
-        // Entries of the leader's own term are its own: a probe that lacks them is older than they are.
+        // Entries of the current term came from this leader, so a log that ends in this term matches completely.
+        // A probe that does not cover those entries is a delayed one, and must not truncate them.
         var log = state.Log;
-        var terms = LogTerms.From(probe.Terms);
-        var match = log.Terms.LastTerm == state.Term
+        var leaderTerms = LogTerms.From(probe.Terms);
+        var matchIndex = log.Terms.LastTerm == state.Term
             ? log.LastIndex
-            : log.Terms.FindMatchIndex(terms, log.LastIndex, probe.LastIndex);
-        if (match > log.CommitIndex && log.Terms.LastTerm < state.Term && terms.TermAt(match) == 0)
+            : log.Terms.FindMatchIndex(leaderTerms, log.LastIndex, probe.LastIndex);
+        if (matchIndex > log.CommitIndex && log.Terms.LastTerm < state.Term && leaderTerms.TermAt(matchIndex) == 0)
         {
+            // The leader overestimated this node's commit index and sent too few terms. The response corrects that.
             _isProbed = false;
-            _probeNumber = probe.Number; // The leader thought that this node knew more to be committed.
+            _pendingProbeNumber = probe.Number;
             return;
         }
 
         if (BugInjection.IsActive(InjectedBug.ProbeDropsUncommitted) && !_isProbed)
         {
-            match = Math.Min(match, state.CommitIndex);
+            matchIndex = Math.Min(matchIndex, state.CommitIndex);
         }
 
-        if (!state.TryTruncate(match, leader.Id))
+        if (!state.TryTruncate(matchIndex, leader.Id))
         {
             return;
         }
 
         _isProbed = true;
-        _probeNumber = probe.Number;
+        _pendingProbeNumber = probe.Number;
         _hasGap = false;
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, probe.CommitIndex);
     }
 
-    /// <summary>Appends what follows upon this node's log (Rule 6).</summary>
-    public void Take(AppendEntries entries)
+    /// <summary>Appends the entries if they continue the local log without a gap (Rule 6).</summary>
+    public void HandleAppendEntries(AppendEntries message)
     {
-        election.OnLeaderContact(entries.HasMajority);
+        election.OnLeaderContact(message.HasMajority);
+
+        // Before the probe or after a process pause, the message may be too old for its time to be trusted.
         if (_isProbed && !state.WasProcessPaused)
         {
-            // Else it may have been on its way for long.
-            state.Clock.ObserveLeaderTime(entries.ClusterTimeMs, state.Now);
+            state.Clock.ObserveLeaderTime(message.ClusterTimeMs, state.Now);
         }
 
-        _leaderCommitIndex = Math.Max(_leaderCommitIndex, entries.CommitIndex);
-        _round = Math.Max(_round, entries.Round);
-        _visible = entries.VisibleIndexes;
-        _responds |= entries.Count == 0 || !_isProbed;
-        IsCaughtUp = entries.FirstIndex == state.LastIndex + 1;
-        if (!_isProbed || entries.FirstIndex > state.LastIndex + 1)
+        _leaderCommitIndex = Math.Max(_leaderCommitIndex, message.CommitIndex);
+        _readIndexRound = Math.Max(_readIndexRound, message.Round);
+        _followerVisibleIndexes = message.VisibleIndexes;
+        _needsResponse |= message.Count == 0 || !_isProbed;
+        IsCaughtUp = message.FirstIndex == state.LastIndex + 1;
+        if (!_isProbed || message.FirstIndex > state.LastIndex + 1)
         {
-            _responds |= !_hasGap; // Once for a gap, and again with each heartbeat: the leader goes back only once.
+            // Every report of a gap makes the leader retransmit, so report it once, and then only with heartbeats.
+            _needsResponse |= !_hasGap;
             _hasGap = _isProbed;
             return;
         }
 
         _hasGap = false;
-        _responds |= entries.LastIndex > state.LastIndex;
-        state.Append(entries, entries.LagMs);
+        _needsResponse |= message.LastIndex > state.LastIndex;
+        state.AppendReceived(message, message.LagMs);
     }
 
-    /// <summary>The leader has compacted what comes next here: its state comes.</summary>
-    public void Take(InstallSnapshot part) =>
-        _responds |= !_isProbed || part.Index <= state.LastIndex || supply.Install(leader, part);
+    /// <summary>Handles a snapshot chunk, which the leader sends if it has compacted the next entry needed.</summary>
+    public void HandleInstallSnapshot(InstallSnapshot chunk)
+    {
+        if (!_isProbed || chunk.Index <= state.LastIndex)
+        {
+            _needsResponse = true;
+            return;
+        }
 
-    /// <summary>Says how far this node is when the step is on disk.</summary>
-    /// <param name="hasLagEnded">Whether something has become visible that the leader must hear of.</param>
-    public void Respond(bool hasLagEnded)
+        var isInstalled = snapshots.ReceiveChunk(leader, chunk);
+        _needsResponse |= isInstalled;
+    }
+
+    /// <summary>
+    /// Advances the commit index and, if there is anything to report, queues one <see cref="AppendResponse"/> for all
+    /// messages of this step.
+    /// </summary>
+    /// <param name="hasLagElapsed">Whether an entry became visible because its simulated lag has elapsed.</param>
+    public void CommitAndRespond(bool hasLagElapsed)
     {
         if (_isProbed)
         {
-            // Rule 9: only what is the leader's log here, on disk, can be committed here.
-            state.Commit(Math.Min(_leaderCommitIndex, state.LastIndex));
+            // Rule 9: a follower commits only entries that are known to match the leader's log.
+            state.CommitTo(Math.Min(_leaderCommitIndex, state.LastIndex));
         }
 
-        if (!_responds && _probeNumber == 0 && !(hasLagEnded && _isProbed))
+        if (!_needsResponse && _pendingProbeNumber == 0 && !(hasLagElapsed && _isProbed))
         {
             return;
         }
 
-        // Within a term the leader's log is only appended to, so the message's term and an index name one entry.
-        var entries = state.Visibility.Entries;
-        List<long>? above = _probeNumber > 0 ? [.. entries.Above]
-            : entries.Above.Count > 0 ? state.Visible.FindAll(index => index > state.VisibleIndex) : null;
-        state.Respond(
-            leader,
-            new AppendResponse(_isProbed ? state.LastIndex : 0, _isProbed ? entries.UpTo : 0, _isProbed ? above : null)
-            {
-                ProbeNumber = _probeNumber,
-                NeedsProbe = !_isProbed,
-                HasGap = _hasGap,
-                Round = _round,
-                WallClockMs = state.WallMs,
-                HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
-                IsDiskSlow = state.IsSlow,
-            });
-        _responds = false;
-        _probeNumber = 0;
+        // A leader only appends within its term, so the message's term and an index identify exactly one entry.
+        var matchIndex = _isProbed ? state.LastIndex : 0;
+        var visibleIndex = _isProbed ? state.VisibleIndex : 0;
+        var visibleAbove = _isProbed ? GetVisibleAbove() : null;
+        state.SendAfterSync(leader, new AppendResponse(matchIndex, visibleIndex, visibleAbove)
+        {
+            ProbeNumber = _pendingProbeNumber,
+            NeedsProbe = !_isProbed,
+            HasGap = _hasGap,
+            Round = _readIndexRound,
+            WallClockMs = state.WallClockMs,
+            HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
+            IsDiskSlow = state.IsDiskSlow,
+        });
+        _needsResponse = false;
+        _pendingProbeNumber = 0;
+    }
+
+    // A probe response lists all entries that are visible out of order; other responses list only those of this step.
+    private List<long>? GetVisibleAbove()
+    {
+        var above = state.Visibility.Entries.Above;
+        if (_pendingProbeNumber > 0)
+        {
+            return [.. above];
+        }
+
+        return above.Count > 0 ? state.NewlyVisible.FindAll(index => index > state.VisibleIndex) : null;
     }
 }

@@ -1,16 +1,16 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// The format of what nodes keep and tell one another has a number. A release that writes something which the one
-/// before cannot read has the next. It writes that only where the cluster's format allows it, which follows when the
-/// last node is replaced (Rule 16).
+/// Versions of the disk and wire format. A release that writes something its predecessor cannot read increments the
+/// version, and uses the new features only after all nodes are upgraded and the cluster's format is raised (Rule 16).
 /// </summary>
 /// <remarks>
-/// 0: version 1.0. 1: users, ends of fields, functions, what producers call the entries of streams; HyperLogLogs as
-/// Redis stores them; entries whose many rows are one block; snapshots that have rows as they are stored.
+/// Format 0 is that of release 1.0. Format 1 adds ACL users, hash field expiration, functions, producer IDs of stream
+/// entries, HyperLogLogs in Redis's encoding, log entries that pack many rows into one block, and snapshots that carry
+/// rows in their stored form.
 /// </remarks>
 public static class FormatVersions
 {
-    /// <summary>What this version reads, with all before it.</summary>
+    /// <summary>The latest format that this release can read. It also reads all earlier formats.</summary>
     public const int Latest = 1;
 }

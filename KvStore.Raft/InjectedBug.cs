@@ -1,93 +1,73 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Mistakes that one could make in the protocol, made on demand: tests show that the simulation notices each. In a
-/// release build <see cref="BugInjection.IsActive"/> is constant, and the compiler drops what hangs on it.
+/// Bugs that tests switch on with <see cref="BugInjection"/>, to prove that the simulation detects each of them.
 /// </summary>
 public enum InjectedBug
 {
+    /// <summary>The code behaves correctly.</summary>
     None,
 
-    /// <summary>Half of the nodes elect a leader: E = 3 of 6.</summary>
+    /// <summary>Half of the nodes, 3 of 6, can elect a leader.</summary>
     ElectionByHalf,
 
-    /// <summary>A disk that no committed CONFIG names votes.</summary>
+    /// <summary>A store that no committed configuration lists counts as a voter.</summary>
     WipedStoreVotes,
 
-    /// <summary>The leader counts its own copy before its fsync.</summary>
+    /// <summary>The leader counts its own copy of an entry without an fsync.</summary>
     LeaderCountsBeforeFsync,
 
-    /// <summary>At a probe a follower drops all that it does not know to be committed.</summary>
+    /// <summary>A probe makes a follower truncate all entries above its commit index.</summary>
     ProbeDropsUncommitted,
 
-    /// <summary>The longest log wins, whatever its last term.</summary>
+    /// <summary>Voters compare only the length of the logs and ignore the last term.</summary>
     LongestLogWins,
 
-    /// <summary>A new disk counts as soon as it has caught up.</summary>
+    /// <summary>A learner counts as a voter as soon as it has caught up.</summary>
     CaughtUpLearnerCounts,
 
-    /// <summary>A new disk counts once a CONFIG names it, before that is committed.</summary>
+    /// <summary>A learner counts as a voter before the entry that promotes it is committed.</summary>
     PromotionCountsBeforeCommit,
 
-    /// <summary>A follower believes the leader's commit index before its own old tail is cut.</summary>
+    /// <summary>A follower adopts the leader's commit index before it truncates its conflicting entries.</summary>
     CommitBeforeProbe,
 
-    /// <summary>A lag outlives its entry: an acknowledgement goes by the index alone.</summary>
+    /// <summary>A truncated entry's lag keeps running, and later acknowledges another entry at that index.</summary>
     LagOutlivesEntry,
 
-    /// <summary>A leader that restarts goes on in its term.</summary>
+    /// <summary>A restarted leader resumes its term without an election.</summary>
     LeaderResumesTerm,
 
-    /// <summary>Entries of an older term are committed by counting (figure 8 of the Raft paper).</summary>
+    /// <summary>Entries of an earlier term are committed by counting replicas (figure 8 of the Raft paper).</summary>
     CommitsOldTermByCounting,
 
-    /// <summary>Who hears a leader waits for it, whether a majority follows it or not.</summary>
+    /// <summary>A leader without a majority still keeps its followers from electing another.</summary>
     MinorityLeaderBlocksElection,
 
-    /// <summary>Who could win but lacks entries does not fetch them.</summary>
+    /// <summary>A node that could win an election with an up-to-date log does not fetch the missing entries.</summary>
     NoLogFetch,
 
-    /// <summary>The leader's own wall clock is the cluster's.</summary>
+    /// <summary>The local wall clock is used as the cluster time.</summary>
     WallClockIsClusterTime,
 
-    /// <summary>An answer leaves when the entry is on the leader's disk.</summary>
+    /// <summary>An entry is reported as committed as soon as it is on the leader's disk.</summary>
     RespondsBeforeCommit,
 
-    /// <summary>A *latest* read asks one follower whether this node still leads.</summary>
+    /// <summary>A linearizable read confirms leadership with one follower instead of a quorum.</summary>
     ReadIndexWithoutQuorum,
 
-    /// <summary>A command goes by what it read before its turn, though that has changed since.</summary>
+    /// <summary>A transaction is logged without validating that its reads are still current.</summary>
     SkipsValidation,
 
-    /// <summary>A write is answered as soon as it has its place in the log, while that is not on disk.</summary>
+    /// <summary>A write is reported as successful as soon as it has an index, before the fsync.</summary>
     RespondsBeforeFsync,
 
-    /// <summary>Of answers that leave together, all clients get the same.</summary>
+    /// <summary>All clients in a batch of responses receive the same response.</summary>
     ResponsesMixedUp,
 
-    /// <summary>A batch waits for all clients that wrote before, whether they write again or not.</summary>
+    /// <summary>Group commit waits for all recent writers, even if they never write again.</summary>
     GroupCommitWaitsForAllClients,
 
-    /// <summary>
-    /// A command that takes long is not decided anew when what it read has changed, and nobody answers it.
-    /// </summary>
+    /// <summary>An expensive command that fails validation is not re-executed, and never completes.</summary>
     ExpensiveCommandNotReexecuted,
-}
-
-/// <summary>Which mistake the code makes now, on this thread.</summary>
-public static class BugInjection
-{
-#if FAULT_POINTS
-    [ThreadStatic]
-    private static InjectedBug _made;
-
-    /// <summary>Has this thread make a mistake from now on.</summary>
-    public static void Inject(InjectedBug mistake) => _made = mistake;
-
-    /// <summary>Whether the code is to make this mistake.</summary>
-    public static bool IsActive(InjectedBug mistake) => _made == mistake;
-#else
-    /// <summary>Whether the code is to make this mistake: never.</summary>
-    public static bool IsActive(InjectedBug mistake) => false;
-#endif
 }

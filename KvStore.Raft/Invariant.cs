@@ -3,35 +3,34 @@ using System.Runtime.CompilerServices;
 
 namespace KvStore.Raft;
 
-/// <summary>What the protocol promises is not so. The node must stop: to go on would spread the damage.</summary>
-public sealed class InvariantViolationException(string message) : Exception(message);
-
-/// <summary>Checks that stay on in production.</summary>
+/// <summary>Assertions that stay enabled in release builds.</summary>
 public static class Invariant
 {
-    /// <summary>Throws when a promise is broken.</summary>
+    /// <summary>Throws if <paramref name="condition"/> is false.</summary>
     /// <param name="message">
-    /// An interpolated string: it is put together when it is needed, and not for every entry.
+    /// An interpolated string that starts with the name of the guarantee. It is formatted only if the check fails.
     /// </param>
+    /// <exception cref="InvariantViolationException">The condition is false.</exception>
     public static void Check(
-        [DoesNotReturnIf(false)] bool holds, [InterpolatedStringHandlerArgument(nameof(holds))] ref Message message)
+        [DoesNotReturnIf(false)] bool condition,
+        [InterpolatedStringHandlerArgument(nameof(condition))] ref MessageHandler message)
     {
-        if (!holds)
+        if (!condition)
         {
             throw new InvariantViolationException(message.ToStringAndClear());
         }
     }
 
-    /// <summary>The text, which is put together only when the promise is broken.</summary>
+    /// <summary>An interpolated string handler that skips formatting when the condition is true.</summary>
     [InterpolatedStringHandler]
-    public ref struct Message
+    public ref struct MessageHandler
     {
         private DefaultInterpolatedStringHandler _text;
 
-        public Message(int literalLength, int formattedCount, bool holds, out bool isNeeded)
+        public MessageHandler(int literalLength, int formattedCount, bool condition, out bool shouldAppend)
         {
-            isNeeded = !holds;
-            _text = isNeeded ? new DefaultInterpolatedStringHandler(literalLength, formattedCount) : default;
+            shouldAppend = !condition;
+            _text = shouldAppend ? new DefaultInterpolatedStringHandler(literalLength, formattedCount) : default;
         }
 
         public void AppendLiteral(string text) => _text.AppendLiteral(text);

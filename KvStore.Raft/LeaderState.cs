@@ -1,78 +1,111 @@
 namespace KvStore.Raft;
 
-/// <summary>A node's time as leader of one term: it probes its followers, sends them the log, and commits it.</summary>
-internal sealed class LeaderState(RaftState state, Membership membership, SnapshotTransfer supply)
+/// <summary>
+/// The state and message handlers of the leader for one term. The leader probes its followers, replicates the log to
+/// them, and advances the commit index.
+/// </summary>
+internal sealed class LeaderState(RaftState state, Membership membership, SnapshotTransfer snapshots)
 {
-    private static readonly TimeSpan AlonePatience = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan HeartbeatPause = TimeSpan.FromSeconds(1);
-
-    // The leader before waits to hear how its last writes fare.
-    private static readonly TimeSpan FirstHeartbeatPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan FirstHeartbeats = TimeSpan.FromSeconds(3);
-
-    // While so many entries are on their way to a follower, others gather: one large message costs it one fsync, where
-    // several small ones cost several. Higher: smaller messages.
-    private const int GatherFrom = 8;
-
-    // They gather until it has answered, or for so long. Lower: writes wait less for a follower that is far away.
+    /// <summary>
+    /// The longest time that entries are held back for a follower with many entries in flight. A lower value reduces
+    /// the latency of writes that wait for a distant follower.
+    /// </summary>
     internal static readonly TimeSpan BatchingInterval = TimeSpan.FromMilliseconds(5);
 
-    // Whom no write waits for gets entries less often. Higher: it costs less, and shows less of what is new.
+    /// <summary>
+    /// The time between messages to a spare follower, which no quorum currently needs. A higher value costs less CPU
+    /// and makes local reads on that follower more stale.
+    /// </summary>
     internal static readonly TimeSpan SpareFollowerInterval = TimeSpan.FromMilliseconds(10);
 
+    // With this many entries in flight to a follower, further entries are batched: one large message costs the
+    // follower one fsync, whereas several small ones cost one each. A higher value results in smaller messages.
+    private const int BatchingThreshold = 8;
+
+    private static readonly TimeSpan IsolationTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(1);
+
+    // A term starts with frequent heartbeats, from which the previous leader learns the outcome of its last writes.
+    private static readonly TimeSpan InitialHeartbeatInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan InitialHeartbeatPeriod = TimeSpan.FromSeconds(3);
+
     private readonly Progress[] _followers = [.. state.Peers.Select(peer => new Progress(peer))];
-    private readonly long _firstIndex = state.LastIndex + 1; // Of this term.
-    private readonly TimeSpan _since = state.Now;
-    private TimeSpan _couldCommitAt = state.Now;
-    private TimeSpan _heartbeatAt = state.Now;
-    private TimeSpan _gatheredAt = TimeSpan.MaxValue; // When entries that gather are sent.
-    private long _probes;
-    private long _round;
+    private readonly long _termStartIndex = state.LastIndex + 1;
+    private readonly TimeSpan _electedAt = state.Now;
+    private TimeSpan _lastCommitQuorumAt = state.Now;
+    private TimeSpan _nextHeartbeatAt = state.Now;
+    private TimeSpan _nextBatchAt = TimeSpan.MaxValue;
+    private long _lastProbeNumber;
+    private long _readIndexRound;
 
     public IReadOnlyList<Progress> Followers => _followers;
 
     public LeadershipTransfer Transfer { get; } = new(state);
 
-    public TimeSpan NextTimer => new[] { _heartbeatAt, _gatheredAt, Transfer.NextTimer }.Min();
+    /// <summary>When the next heartbeat, batch of entries or transfer deadline is due.</summary>
+    public TimeSpan NextTimer => TimeSpans.Min(TimeSpans.Min(_nextHeartbeatAt, _nextBatchAt), Transfer.NextTimer);
 
-    /// <summary>Rule 4: whether so many nodes answer that no others could elect another leader.</summary>
-    public bool HasMajority =>
-        _followers.Count(follower => (follower.IsVoter || !follower.IsProbed) && MayFollow(follower.Peer)) + 1
-            >= state.Quorums.Election;
+    /// <summary>Whether so many nodes are active that the rest cannot elect another leader (Rule 4).</summary>
+    public bool HasMajority
+    {
+        get
+        {
+            var count = 1;
+            foreach (var follower in _followers)
+            {
+                if ((follower.IsVoter || !follower.IsProbed) && IsPresumedActive(follower.Peer))
+                {
+                    count++;
+                }
+            }
 
-    /// <summary>Rule 10: whether enough followers answer for an entry to be committed.</summary>
+            return count >= state.Quorums.Election;
+        }
+    }
+
+    /// <summary>Whether enough voters are active to commit an entry (Rule 10).</summary>
     public bool CanCommit =>
         _followers.Count(follower => follower.IsVoter && state.IsActive(follower.Peer)) >= state.Quorums.Commit;
 
-    /// <summary>Connections come and go: only for so long without them is it known that nobody answers.</summary>
-    public bool IsAlone => !CanCommit && state.Now - _couldCommitAt >= AlonePatience;
+    /// <summary>Whether the commit quorum has been unreachable for longer than a reconnect would take.</summary>
+    public bool IsIsolated => !CanCommit && state.Now - _lastCommitQuorumAt >= IsolationTimeout;
 
-    /// <summary>Up to here nobody needs the log who gets what it missed, and who would else need a snapshot.</summary>
-    public long? NeededAfter => _followers
+    /// <summary>
+    /// The lowest match index of the followers that are catching up from the log; null if there are none. Compacting
+    /// beyond it would force such a follower to start over with a snapshot.
+    /// </summary>
+    public long? CompactionLimit => _followers
         .Where(follower => follower is { IsProbed: true, IsPaused: false }
-            && follower.MatchIndex < follower.CatchUpIndex && follower.MatchIndex >= state.FirstIndex - 1)
+            && follower.MatchIndex < follower.CatchUpIndex
+            && follower.MatchIndex >= state.FirstIndex - 1)
         .Min(follower => (long?)follower.MatchIndex);
 
-    /// <summary>Rule 3: E votes have made this node the leader. Its first entry commits what came before it.</summary>
-    /// <param name="clocks">What the others take the time to be.</param>
-    public void Begin(IEnumerable<ClockReading> clocks)
+    /// <summary>
+    /// Starts the term: sets the cluster time, appends the entry that commits the entries of earlier terms, and probes
+    /// all followers (Rule 3).
+    /// </summary>
+    public void Start(IEnumerable<ClockReading> peerClocks)
     {
-        if (!state.Clock.InitializeAsLeader(clocks.Append(state.ClockReading), state.Now))
+        var wasClusterTimeKnown = state.Clock.InitializeAsLeader(peerClocks.Append(state.ClockReading), state.Now);
+        if (!wasClusterTimeKnown)
         {
             var time = DateTimeOffset.FromUnixTimeMilliseconds(state.Clock.GetTimeMs(state.Now));
-            state.Note(
-                RaftEvent.ClockSet, $"No node knew the cluster's time: it goes on at {time:O}, where most clocks are");
+            state.Emit(new RaftEvent.ClusterTimeInitialized(time));
         }
 
         state.ExclusionReason = null;
-        state.Visibility.EndLags();
-        state.Note(RaftEvent.Leading, $"This node leads term {state.Term}");
-        state.NoteLeader(state.Options.NodeId);
-        membership.BeginLeading();
-        Array.ForEach(_followers, follower => Probe(follower.Peer));
+        state.Visibility.CancelLags();
+        state.Emit(new RaftEvent.BecameLeader(state.Term));
+        state.OnLeaderElected(state.Options.NodeId);
+        membership.AppendInitialConfig();
+        foreach (var follower in _followers)
+        {
+            SendProbe(follower.Peer);
+        }
     }
 
-    public int AcknowledgedBy(long index)
+    /// <summary>Counts the followers on which an entry is persisted and visible.</summary>
+    public int CountAcknowledgements(long index)
     {
         var count = 0;
         foreach (var follower in _followers)
@@ -83,18 +116,30 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         return count;
     }
 
+    /// <inheritdoc cref="RaftNode.ReadIndex"/>
     public long ReadIndex()
     {
-        _round++;
-        Array.ForEach(Array.FindAll(_followers, follower => follower.IsProbed), Beat);
-        return _round;
+        _readIndexRound++;
+        foreach (var follower in _followers)
+        {
+            if (follower.IsProbed)
+            {
+                SendHeartbeat(follower);
+            }
+        }
+
+        return _readIndexRound;
     }
 
-    public bool IsTermConfirmed(long round) =>
-        _followers.Count(follower => follower.IsVoter && follower.LastResponse?.Round >= round)
-            >= (BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit);
+    /// <inheritdoc cref="RaftNode.IsTermConfirmed"/>
+    public bool IsTermConfirmed(long round)
+    {
+        var quorum = BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit;
+        return _followers.Count(follower => follower.IsVoter && follower.LastResponse?.Round >= round) >= quorum;
+    }
 
-    public void Pause(string followerId, bool isPaused)
+    /// <inheritdoc cref="RaftNode.SetReplicationPaused"/>
+    public void SetReplicationPaused(string followerId, bool isPaused)
     {
         if (Array.Find(_followers, follower => follower.Peer.Id == followerId) is { } follower)
         {
@@ -103,33 +148,41 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         }
     }
 
-    /// <summary>Rule 8: a follower says first up to where its log is this one.</summary>
-    public void Probe(Peer peer)
+    /// <summary>Suspends replication to a follower until it has reported its match index (Rule 8).</summary>
+    public void SendProbe(Peer peer)
     {
-        var follower = Of(peer);
+        var follower = GetProgress(peer);
         follower.IsProbed = false;
         peer.SnapshotIndex = 0;
-        if (peer.IsConnected)
+        if (!peer.IsConnected)
         {
-            follower.ProbeSent = (++_probes, state.Now);
-            var terms = state.Terms.StartsSince(peer.CommitIndex); // What is committed is the same everywhere.
-            state.Send(
-                peer, new Probe(terms, state.LastIndex, _probes, HasMajority, state.Log.ConfigAt(state.CommitIndex)));
+            return;
         }
+
+        _lastProbeNumber++;
+        follower.PendingProbeNumber = _lastProbeNumber;
+        follower.ProbeSentAt = state.Now;
+
+        // Committed entries are identical on all nodes, so earlier terms need no comparison.
+        var terms = state.Terms.StartsSince(peer.CommitIndex);
+        var config = state.Log.ConfigAt(state.CommitIndex);
+        state.Send(peer, new Probe(terms, state.LastIndex, _lastProbeNumber, HasMajority, config));
     }
 
-    public void Take(Peer peer, AppendResponse response)
+    /// <summary>Updates a follower's progress, and with it the commit index.</summary>
+    public void HandleAppendResponse(Peer peer, AppendResponse response)
     {
-        var follower = Of(peer);
-        if (response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.ProbeSent.Number)
+        var follower = GetProgress(peer);
+        if (response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber)
         {
             if (response.NeedsProbe)
             {
-                Probe(peer); // Its log has changed since it took this one, or it has less than this node thought.
+                // The follower's log has changed since it handled the probe, or the probe had too few terms.
+                SendProbe(peer);
                 return;
             }
 
-            TakeProbed(follower, response);
+            CompleteProbe(follower, response);
         }
 
         if (!follower.IsProbed)
@@ -139,130 +192,141 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
 
         if (response.NeedsProbe || response.StoreId != follower.StoreId)
         {
-            Probe(peer);
+            SendProbe(peer);
             return;
         }
 
         follower.LastResponse = response;
-        follower.WallOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
-        AdvanceMatch(follower, response.MatchIndex);
+        follower.WallClockOffsetMs = response.WallClockMs - (long)state.Now.TotalMilliseconds;
+        AdvanceMatchIndex(follower, response.MatchIndex);
         AdvanceVisible(follower, response);
         if (response.HasGap && peer.SnapshotIndex == 0)
         {
-            follower.GoBack();
+            follower.Rewind();
         }
     }
 
-    /// <summary>What is new in the log leaves for the followers while the leader's own fsync runs (Rule 6).</summary>
-    public void SendEntries()
+    /// <summary>Sends new entries to the followers, in parallel with the leader's own fsync (Rule 6).</summary>
+    public void BroadcastEntries()
     {
-        _gatheredAt = TimeSpan.MaxValue;
+        _nextBatchAt = TimeSpan.MaxValue;
         for (var i = 0; i < _followers.Length; i++)
         {
             var follower = _followers[i];
-            var peer = _followers[i].Peer;
-            while (follower is { IsProbed: true, IsPaused: false } && peer is { IsConnected: true, SnapshotIndex: 0 }
-                && follower.NextIndex <= state.LastIndex && HasRoom(follower))
+            while (CanSendEntries(follower))
             {
                 if (follower.NextIndex < state.FirstIndex)
                 {
-                    supply.BeginSnapshot(peer);
+                    snapshots.StartSending(follower.Peer);
                     break;
                 }
 
-                var gatheredAt = follower.SentAt + PauseFor(i);
-                // Else there is enough for a whole message.
-                if (state.Now < gatheredAt && EndOfNext(follower) == state.LastIndex)
+                // Waiting is pointless if the unsent entries already fill a message.
+                var sendAt = follower.EntriesSentAt + GetSendInterval(i);
+                if (state.Now < sendAt && LastIndexOfNextMessage(follower) == state.LastIndex)
                 {
-                    _gatheredAt = gatheredAt < _gatheredAt ? gatheredAt : _gatheredAt;
+                    _nextBatchAt = TimeSpans.Min(_nextBatchAt, sendAt);
                     break;
                 }
 
-                SendNext(follower);
+                SendNextEntries(follower);
             }
         }
     }
 
     /// <summary>
-    /// Rule 9: what the leader and S voters have on disk is committed, if it is of this leader's own term. An older
-    /// entry could still be cut by a node that has a newer one in its place; it is committed with the first one above
-    /// it (figure 8 of the Raft paper).
+    /// Commits the highest entry of the current term that the leader and a commit quorum of voters have persisted
+    /// (Rule 9). An entry of an earlier term is never committed by counting replicas, because a later leader could
+    /// still overwrite it (figure 8 of the Raft paper).
     /// </summary>
-    public void Commit()
+    public void MaybeCommit()
     {
-        var matches = Array.ConvertAll(_followers, static follower => follower.IsVoter ? follower.MatchIndex : 0);
-        Array.Sort(matches);
-        var quorum = state.Quorums.Commit; // 0 in a cluster of two, where both must vote.
-        var index = quorum == 0 ? state.PersistedIndex : Math.Min(state.PersistedIndex, matches[^quorum]);
+        var matchIndexes = Array.ConvertAll(_followers, static follower => follower.IsVoter ? follower.MatchIndex : 0);
+        Array.Sort(matchIndexes);
+        var quorum = state.Quorums.Commit; // 0 in a two-node cluster, where an election needs both nodes.
+        var index = quorum == 0 ? state.PersistedIndex : Math.Min(state.PersistedIndex, matchIndexes[^quorum]);
         if (index > state.CommitIndex
             && (state.Terms.TermAt(index) == state.Term || BugInjection.IsActive(InjectedBug.CommitsOldTermByCounting)))
         {
-            state.Commit(index);
-            membership.Committed(_followers);
+            state.CommitTo(index);
+            membership.OnCommitted(_followers);
         }
     }
 
+    /// <summary>Runs the heartbeat and its periodic checks if they are due, and drives a leadership transfer.</summary>
     public void Tick()
     {
-        _couldCommitAt = CanCommit ? state.Now : _couldCommitAt;
-        if (state.Now >= _heartbeatAt)
+        if (CanCommit)
         {
-            _heartbeatAt = state.Now + (state.Now - _since < FirstHeartbeats ? FirstHeartbeatPause : HeartbeatPause);
-            var offsets = _followers
-                .Where(follower => state.IsActive(follower.Peer))
-                .Select(follower => follower.WallOffsetMs)
-                .OfType<long>();
-            state.Clock.SlewTowards(
-                offsets.Select(offset => offset + (long)state.Now.TotalMilliseconds).Append(state.WallMs), state.Now);
-            membership.PromoteLearner(_followers, _firstIndex);
+            _lastCommitQuorumAt = state.Now;
+        }
+
+        if (state.Now >= _nextHeartbeatAt)
+        {
+            var isNewTerm = state.Now - _electedAt < InitialHeartbeatPeriod;
+            _nextHeartbeatAt = state.Now + (isNewTerm ? InitialHeartbeatInterval : HeartbeatInterval);
+            state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
+            membership.PromoteLearner(_followers, _termStartIndex);
             membership.UpgradeFormat();
-            Transfer.Watch();
-            foreach (var follower in _followers)
-            {
-                if (follower.IsProbed)
-                {
-                    Beat(follower);
-                }
-                else if (state.Now - follower.ProbeSent.At >= RaftState.ResponseTimeout)
-                {
-                    Probe(follower.Peer); // It got lost.
-                }
-            }
+            Transfer.MaybeStart();
+            BroadcastHeartbeat();
         }
 
         Transfer.Tick();
     }
 
-    // Fewer than all have elected it. The others have time to answer, or they would hear at once that nobody leads
-    // them.
-    private bool MayFollow(Peer peer) =>
-        state.IsActive(peer) || (peer.IsConnected && state.Now - _since < RaftState.ResponseTimeout);
+    private IEnumerable<long> EstimateWallClocks() => _followers
+        .Where(follower => state.IsActive(follower.Peer))
+        .Select(follower => follower.WallClockOffsetMs + (long)state.Now.TotalMilliseconds)
+        .OfType<long>()
+        .Append(state.WallClockMs);
 
-    private Progress Of(Peer peer) => _followers[state.Peers.IndexOf(peer)];
-
-    private void Beat(Progress follower) => state.Send(follower.Peer, Entries(follower.NextIndex, 0, null));
-
-    private AppendEntries Entries(long first, int count, IReadOnlyList<int>? lagMs) =>
-        new(
-            first,
-            count,
-            state.Terms.StartsBetween(first, first + count - 1),
-            state.Log.ConfigsBetween(first, first + count - 1),
-            lagMs)
+    private void BroadcastHeartbeat()
+    {
+        foreach (var follower in _followers)
         {
-            Round = _round,
+            if (follower.IsProbed)
+            {
+                SendHeartbeat(follower);
+            }
+            else if (state.Now - follower.ProbeSentAt >= RaftState.ResponseTimeout)
+            {
+                SendProbe(follower.Peer); // The probe or its response was lost.
+            }
+        }
+    }
+
+    // A new leader has not heard from every node yet. Without this grace period it could report that it lacks a
+    // majority, and its followers would immediately start another election.
+    private bool IsPresumedActive(Peer peer) =>
+        state.IsActive(peer) || (peer.IsConnected && state.Now - _electedAt < RaftState.ResponseTimeout);
+
+    private Progress GetProgress(Peer peer) => _followers[state.Peers.IndexOf(peer)];
+
+    private void SendHeartbeat(Progress follower) =>
+        state.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
+
+    private AppendEntries CreateAppendEntries(long firstIndex, int count, IReadOnlyList<int>? lagMs)
+    {
+        var lastIndex = firstIndex + count - 1;
+        var terms = state.Terms.StartsBetween(firstIndex, lastIndex);
+        var configs = state.Log.ConfigsBetween(firstIndex, lastIndex);
+        return new AppendEntries(firstIndex, count, terms, configs, lagMs)
+        {
+            Round = _readIndexRound,
             HasMajority = HasMajority,
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
             VisibleIndexes = Array.ConvertAll(_followers, static follower => follower.Visible.UpTo),
         };
+    }
 
-    private void TakeProbed(Progress follower, AppendResponse response)
+    private void CompleteProbe(Progress follower, AppendResponse response)
     {
-        // The same answer, come once more and late, would look like an old copy.
-        follower.ProbeSent = (0, follower.ProbeSent.At);
+        // A delayed duplicate of this response would report an outdated match index and look like a stale store.
+        follower.PendingProbeNumber = 0;
         if (response.StoreId != follower.StoreId)
         {
-            // What the lost disk had counts for nothing.
+            // Progress recorded for the follower's previous store does not apply to the new one.
             follower.StoreId = response.StoreId;
             follower.MatchIndex = 0;
             follower.Visible.Reset(0);
@@ -272,7 +336,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         if (follower.IsStaleStore)
         {
             membership.UpdateVoters(_followers);
-            state.Send(follower.Peer, new Rejected("Your disk is an old copy.", IsStaleStore: true));
+            state.Send(follower.Peer, new Rejected("The store is a stale copy.", IsStaleStore: true));
             return;
         }
 
@@ -282,97 +346,127 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         membership.UpdateVoters(_followers);
     }
 
-    // Between two messages to a follower.
-    private TimeSpan PauseFor(int number) => IsSpare(number) ? SpareFollowerInterval
-        : _followers[number].NextIndex - 1 - _followers[number].MatchIndex < GatherFrom ? TimeSpan.Zero
-        : BatchingInterval;
-
-    // Enough others have at least as much of the log. It takes the place of one that falls behind. Where lags are
-    // simulated, nobody knows who will be the first.
-    private bool IsSpare(int number)
+    // Returns the minimum time between two messages with entries to a follower.
+    private TimeSpan GetSendInterval(int followerNumber)
     {
-        var settings = state.Settings!;
-        var match = _followers[number].MatchIndex;
-        var ahead = 0;
+        if (IsSpare(followerNumber))
+        {
+            return SpareFollowerInterval;
+        }
+
+        var follower = _followers[followerNumber];
+        var entriesInFlight = follower.NextIndex - 1 - follower.MatchIndex;
+        return entriesInFlight < BatchingThreshold ? TimeSpan.Zero : BatchingInterval;
+    }
+
+    // A follower is spare if enough others for both the write and the commit quorum are ahead of it. It takes over
+    // when one of those falls behind. With simulated lag none is spare, because any follower may acknowledge first.
+    private bool IsSpare(int followerNumber)
+    {
+        var matchIndex = _followers[followerNumber].MatchIndex;
+        var aheadCount = 0;
         for (var i = 0; i < _followers.Length; i++)
         {
-            var isAhead = _followers[i].MatchIndex > match || (_followers[i].MatchIndex == match && i < number);
-            ahead += isAhead && _followers[i] is { IsProbed: true, IsVoter: true, IsPaused: false } ? 1 : 0;
+            var other = _followers[i];
+            var isAhead = other.MatchIndex > matchIndex || (other.MatchIndex == matchIndex && i < followerNumber);
+            if (isAhead && other is { IsProbed: true, IsVoter: true, IsPaused: false })
+            {
+                aheadCount++;
+            }
         }
 
-        return settings.MaxDelayMs == 0 && ahead >= Math.Max(settings.WriteQuorum, state.Quorums.Commit);
+        var settings = state.Settings!;
+        return settings.MaxDelayMs == 0 && aheadCount >= Math.Max(settings.WriteQuorum, state.Quorums.Commit);
     }
+
+    private bool CanSendEntries(Progress follower) =>
+        follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }
+        && follower.NextIndex <= state.LastIndex
+        && IsWithinFlowControlLimits(follower);
 
     // Rule 12.
-    private bool HasRoom(Progress follower)
+    private bool IsWithinFlowControlLimits(Progress follower)
     {
         var limits = state.Options.Limits;
-        var log = state.Log;
-        var last = follower.NextIndex - 1;
-        return log.BytesBetween(follower.MatchIndex, last) < limits.MaxInflightBytes
-            && log.BytesBetween(follower.Visible.UpTo, last) < limits.MaxPendingBytes
-            && last - follower.Visible.UpTo < limits.MaxPendingEntries;
+        var lastSentIndex = follower.NextIndex - 1;
+        return state.Log.BytesBetween(follower.MatchIndex, lastSentIndex) < limits.MaxInflightBytes
+            && state.Log.BytesBetween(follower.Visible.UpTo, lastSentIndex) < limits.MaxPendingBytes
+            && lastSentIndex - follower.Visible.UpTo < limits.MaxPendingEntries;
     }
 
-    private long EndOfNext(Progress follower) =>
+    private long LastIndexOfNextMessage(Progress follower) =>
         state.Log.LastIndexOfMessage(follower.NextIndex, state.Options.Limits.MaxMessageBytes);
 
-    private void SendNext(Progress follower)
+    private void SendNextEntries(Progress follower)
     {
-        var first = follower.NextIndex;
-        var last = EndOfNext(follower);
-        var settings = state.Settings!;
-        var lagMs = settings.MaxDelayMs > 0 && last > follower.CatchUpIndex ? new int[last - first + 1] : null;
-        for (var index = Math.Max(first, follower.CatchUpIndex + 1); lagMs is not null && index <= last; index++)
-        {
-            lagMs[index - first] = state.Random.Next(settings.MinDelayMs, settings.MaxDelayMs + 1);
-        }
-
-        follower.NextIndex = last + 1;
-        follower.SentAt = state.Now;
-        state.Send(follower.Peer, Entries(first, (int)(last - first + 1), lagMs));
+        var firstIndex = follower.NextIndex;
+        var lastIndex = LastIndexOfNextMessage(follower);
+        var lagMs = DrawLags(follower, firstIndex, lastIndex);
+        follower.NextIndex = lastIndex + 1;
+        follower.EntriesSentAt = state.Now;
+        state.SendEntries(follower.Peer, CreateAppendEntries(firstIndex, (int)(lastIndex - firstIndex + 1), lagMs));
     }
 
-    private void AdvanceMatch(Progress follower, long match)
+    // Rule 7: draws a random simulated lag for each entry, except for those that the follower is catching up on.
+    private int[]? DrawLags(Progress follower, long firstIndex, long lastIndex)
     {
+        var settings = state.Settings!;
+        if (settings.MaxDelayMs <= 0 || lastIndex <= follower.CatchUpIndex)
+        {
+            return null;
+        }
+
+        var lagMs = new int[lastIndex - firstIndex + 1];
+        for (var index = Math.Max(firstIndex, follower.CatchUpIndex + 1); index <= lastIndex; index++)
+        {
+            lagMs[index - firstIndex] = state.Random.Next(settings.MinDelayMs, settings.MaxDelayMs + 1);
+        }
+
+        return lagMs;
+    }
+
+    private void AdvanceMatchIndex(Progress follower, long matchIndex)
+    {
+        var peer = follower.Peer;
         Invariant.Check(
-            match <= state.LastIndex,
-            $"SAME LOG: {follower.Peer.Id} has entry {match} of a log that ends at {state.LastIndex}.");
-        if (match <= follower.MatchIndex)
+            matchIndex <= state.LastIndex,
+            $"Log Matching: {peer.Id} reports match index {matchIndex}, but the log ends at index {state.LastIndex}.");
+        if (matchIndex <= follower.MatchIndex)
         {
             return;
         }
 
-        var first = Math.Max(follower.MatchIndex + 1, _firstIndex);
-        (follower.MatchIndex, follower.NextIndex) = (match, Math.Max(follower.NextIndex, match + 1));
-        if (follower.Peer.SnapshotIndex > 0 && match >= follower.Peer.SnapshotIndex)
+        var firstNewIndex = Math.Max(follower.MatchIndex + 1, _termStartIndex);
+        follower.MatchIndex = matchIndex;
+        follower.NextIndex = Math.Max(follower.NextIndex, matchIndex + 1);
+        if (peer.SnapshotIndex > 0 && matchIndex >= peer.SnapshotIndex)
         {
-            follower.Peer.SnapshotIndex = 0;
+            peer.SnapshotIndex = 0;
             follower.CatchUpIndex = state.LastIndex;
         }
 
-        if (first <= match)
+        if (firstNewIndex <= matchIndex)
         {
-            state.Progressed(follower.Peer.Id, first, match, isVisible: false);
+            state.ReportProgress(peer.Id, firstNewIndex, matchIndex, isVisible: false);
         }
 
-        Commit();
+        MaybeCommit();
     }
 
     private void AdvanceVisible(Progress follower, AppendResponse response)
     {
-        var from = follower.Visible.UpTo + 1;
+        var firstNewIndex = follower.Visible.UpTo + 1;
         follower.Visible.AddUpTo(response.VisibleIndex);
-        if (from <= follower.Visible.UpTo)
+        if (firstNewIndex <= follower.Visible.UpTo)
         {
-            state.Progressed(follower.Peer.Id, from, follower.Visible.UpTo, isVisible: true);
+            state.ReportProgress(follower.Peer.Id, firstNewIndex, follower.Visible.UpTo, isVisible: true);
         }
 
         foreach (var index in response.VisibleAbove ?? [])
         {
             if (follower.Visible.Add(index))
             {
-                state.Progressed(follower.Peer.Id, index, index, isVisible: true);
+                state.ReportProgress(follower.Peer.Id, index, index, isVisible: true);
             }
         }
     }

@@ -1,60 +1,52 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Leadership transfer (section 3.10 of Ongaro's thesis, Rule 13): to the preferred leader when it could lead, and to
-/// the nearest follower when this node is about to stop, or its disk is slow.
+/// Transfers leadership (Rule 13; section 3.10 of Ongaro's thesis): to the preferred leader when that node is ready,
+/// and to the most up-to-date follower when this node is shutting down or its disk is slow.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
-    private const int TriesMax = 3;
+    private const int MaxShutdownAttempts = 3;
 
-    // How long writes wait for a follower to have the whole log, and then for it to be elected.
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(1);
+    // Applies first to the target catching up, and then again to its election. Writes wait during both phases.
+    private static readonly TimeSpan PhaseTimeout = TimeSpan.FromSeconds(1);
 
     private Progress? _target;
-    private List<Progress>? _tried; // In vain, since this node was told to stop; null until then.
-    private TimeSpan _endsAt = TimeSpan.MaxValue;
-    private long _lastIndexBefore; // At the heartbeat before.
-    private bool _isSent;
+    private List<Progress>? _failedShutdownTargets; // Null unless this node is shutting down.
+    private TimeSpan _deadline = TimeSpan.MaxValue;
+    private long _lastIndexAtPreviousHeartbeat;
+    private bool _hasSentTimeoutNow;
 
-    public bool IsUnderWay => _target is not null;
+    public bool IsInProgress => _target is not null;
 
-    public TimeSpan NextTimer => _endsAt;
+    /// <summary>When the current phase times out; <see cref="TimeSpan.MaxValue"/> if there is no transfer.</summary>
+    public TimeSpan NextTimer => _deadline;
 
-    /// <summary>
-    /// This node is about to stop. The follower that it picks may hang just then, so it tries up to three.
-    /// </summary>
-    public void Leave()
+    /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
+    public void StartForShutdown()
     {
-        _tried = [];
-        BeginToNearest();
+        _failedShutdownTargets = [];
+        StartToMostUpToDateFollower();
     }
 
-    /// <summary>Looks with each heartbeat whether another node should lead.</summary>
-    public void Watch()
+    /// <summary>Starts a transfer if the preferred leader is ready or the disk is slow. Called per heartbeat.</summary>
+    public void MaybeStart()
     {
-        if (state.Followers!.FirstOrDefault(follower =>
-            follower.Peer.Id == state.Settings?.PreferredLeader) is { } preferred)
+        var preferredId = state.Settings?.PreferredLeader;
+        if (state.Followers!.FirstOrDefault(follower => follower.Peer.Id == preferredId) is { } preferred)
         {
-            var keepsUp = CouldLead(preferred)
-                && preferred.LastResponse?.HasActiveMajority == true
-                && preferred.MatchIndex >= _lastIndexBefore;
-            preferred.KeepsUpSince = keepsUp ? preferred.KeepsUpSince ?? state.Now : null;
-            if (state.Now - preferred.KeepsUpSince >= state.FailbackBackoff.WaitOf(preferred.Peer.Id)
-                && state.HasActiveLeader)
-            {
-                Begin(preferred);
-            }
+            MaybeFailBack(preferred);
         }
 
-        if (state.IsSlow)
+        if (state.IsDiskSlow)
         {
-            BeginToNearest();
+            StartToMostUpToDateFollower();
         }
 
-        _lastIndexBefore = state.LastIndex;
+        _lastIndexAtPreviousHeartbeat = state.LastIndex;
     }
 
+    /// <summary>Sends <see cref="TimeoutNow"/> once the target has the whole log, or aborts at the deadline.</summary>
     public void Tick()
     {
         if (_target is null)
@@ -62,79 +54,76 @@ internal sealed class LeadershipTransfer(RaftState state)
             return;
         }
 
-        if (!_isSent && _target.IsProbed && _target.MatchIndex == state.LastIndex)
+        if (!_hasSentTimeoutNow && _target.IsProbed && _target.MatchIndex == state.LastIndex)
         {
-            _isSent = true;
-            _endsAt = state.Now + Patience;
+            _hasSentTimeoutNow = true;
+            _deadline = state.Now + PhaseTimeout;
             state.Send(_target.Peer, new TimeoutNow());
         }
-        else if (state.Now >= _endsAt)
+        else if (state.Now >= _deadline)
         {
-            // No higher term has come: this node goes on leading.
-            state.Note(
-                RaftEvent.TransferFailed,
-                $"{_target.Peer.Id} did not take over; this node goes on leading term {state.Term}");
-            state.FailbackBackoff.Note(_target.Peer.Id, state.Now);
-            _target.KeepsUpSince = null;
-            _tried?.Add(_target);
-            _target = null;
-            _endsAt = TimeSpan.MaxValue;
-            if (_tried?.Count < TriesMax)
-            {
-                BeginToNearest();
-            }
+            Abort(_target);
         }
     }
 
-    // That is the follower with most of the log.
-    private void BeginToNearest()
+    private void MaybeFailBack(Progress preferred)
     {
-        var able = state.Followers!.Where(follower => CouldLead(follower) && _tried?.Contains(follower) != true);
-        if (state.HasActiveLeader && able.MaxBy(follower => follower.MatchIndex) is { } nearest)
+        var isReady = IsEligible(preferred)
+            && preferred.LastResponse?.HasActiveMajority == true
+            && preferred.MatchIndex >= _lastIndexAtPreviousHeartbeat;
+        if (!isReady)
         {
-            Begin(nearest);
+            preferred.ReadyToLeadSince = null;
+            return;
+        }
+
+        preferred.ReadyToLeadSince ??= state.Now;
+        var delay = state.FailbackBackoff.GetDelay(preferred.Peer.Id);
+        if (state.Now - preferred.ReadyToLeadSince >= delay && state.HasActiveLeader)
+        {
+            Start(preferred);
         }
     }
 
-    private bool CouldLead(Progress follower) =>
+    private void StartToMostUpToDateFollower()
+    {
+        var target = state.Followers!
+            .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower) != true)
+            .MaxBy(follower => follower.MatchIndex);
+        if (target is not null && state.HasActiveLeader)
+        {
+            Start(target);
+        }
+    }
+
+    private bool IsEligible(Progress follower) =>
         follower is { IsProbed: true, IsVoter: true, IsPaused: false, LastResponse: not { IsDiskSlow: true } }
         && state.IsActive(follower.Peer);
 
-    private void Begin(Progress target)
+    private void Start(Progress target)
     {
-        if (_target is null)
+        if (IsInProgress)
         {
-            _target = target;
-            _isSent = false;
-            _endsAt = state.Now + Patience;
-            state.Note(
-                RaftEvent.Transferring,
-                $"{target.Peer.Id} has the whole log and takes the lead over from term {state.Term}");
+            return;
         }
+
+        _target = target;
+        _hasSentTimeoutNow = false;
+        _deadline = state.Now + PhaseTimeout;
+        state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
     }
-}
 
-/// <summary>
-/// How long the preferred leader must have kept up before it leads again. A node that keeps dying must not take the
-/// cluster along: each return soon after the one before doubles the wait for the next.
-/// </summary>
-internal sealed class FailbackBackoff
-{
-    private static readonly TimeSpan WaitMin = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Soon = TimeSpan.FromMinutes(10);
-
-    private (string Node, TimeSpan At, TimeSpan Wait)? _last;
-
-    /// <summary>A node that has just been named waits for no other's returns.</summary>
-    public TimeSpan WaitOf(string preferred) => _last is { } last && last.Node == preferred ? last.Wait : WaitMin;
-
-    /// <summary>The next return waits no longer than the first.</summary>
-    public void Forget() => _last = null;
-
-    /// <summary>The preferred leader leads, or could not be elected.</summary>
-    public void Note(string preferred, TimeSpan now)
+    private void Abort(Progress target)
     {
-        var wait = _last is { } last && last.Node == preferred && now - last.At < Soon ? 2 * last.Wait : WaitMin;
-        _last = (preferred, now, wait < Soon ? wait : Soon);
+        state.Emit(new RaftEvent.LeadershipTransferFailed(target.Peer.Id, state.Term));
+        state.FailbackBackoff.RecordAttempt(target.Peer.Id, state.Now);
+        target.ReadyToLeadSince = null;
+        _failedShutdownTargets?.Add(target);
+        _target = null;
+        _deadline = TimeSpan.MaxValue;
+        if (_failedShutdownTargets is { Count: < MaxShutdownAttempts })
+        {
+            StartToMostUpToDateFollower();
+        }
     }
 }

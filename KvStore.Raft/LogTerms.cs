@@ -2,20 +2,21 @@ using System.Collections.Immutable;
 
 namespace KvStore.Raft;
 
-/// <summary>The first entry of a term.</summary>
+/// <summary>A term and the index of its first entry in the log.</summary>
 public sealed record TermStart(long Term, long FirstIndex);
 
 /// <summary>
-/// Where in a log each term began, from its first entry on: values keep the term that they were written in. Never
-/// changes, so any thread may read it.
+/// Maps log indexes to terms by recording where each term starts. It also covers the compacted part of the log,
+/// because a stored value keeps the position at which it was written. Immutable, and therefore thread-safe.
 /// </summary>
 public sealed class LogTerms
 {
     private static readonly Comparer<TermStart> ByIndex =
         Comparer<TermStart>.Create((a, b) => a.FirstIndex.CompareTo(b.FirstIndex));
+
     private static readonly TermStart None = new(0, 0);
 
-    // Ascending by term and index. It shares what it has in common with the one before.
+    // An immutable list shares its nodes with the list it was derived from, so a new term costs O(log n).
     private readonly ImmutableList<TermStart> _starts;
     private readonly TermStart _last;
 
@@ -25,25 +26,25 @@ public sealed class LogTerms
         _last = starts.LastOrDefault(None);
     }
 
-    /// <summary>Of an empty log.</summary>
+    /// <summary>The terms of an empty log.</summary>
     public static LogTerms Empty { get; } = new([]);
 
-    /// <summary>The beginnings, ascending.</summary>
+    /// <summary>The start of each term, in ascending order.</summary>
     public IReadOnlyList<TermStart> Starts => _starts;
 
-    /// <summary>The term of the last entry; 0 in an empty log.</summary>
+    /// <summary>The term of the last entry; 0 for an empty log.</summary>
     public long LastTerm => _last.Term;
 
-    /// <summary>Of a log with these beginnings.</summary>
+    /// <summary>Creates an instance from term starts in ascending order.</summary>
     public static LogTerms From(IEnumerable<TermStart> starts) => new(starts.ToImmutableList());
 
-    /// <summary>The term of the entry at an index of this log; 0 before the first.</summary>
-    public long TermAt(long index) => StartOf(index).Term;
+    /// <summary>Returns the term of the entry at an index, or 0 if the index precedes the first known term.</summary>
+    public long TermAt(long index) => FindStart(index).Term;
 
-    /// <summary>An index of this log with its term.</summary>
+    /// <summary>Returns the position of the entry at an index.</summary>
     public LogPosition PositionAt(long index) => new(TermAt(index), index);
 
-    /// <summary>With the first entry of a term appended; one that is here already may come once more.</summary>
+    /// <summary>Returns the terms with a new one appended, or this instance if that term is already known.</summary>
     public LogTerms Append(TermStart start)
     {
         if (start.FirstIndex <= _last.FirstIndex)
@@ -53,48 +54,74 @@ public sealed class LogTerms
 
         Invariant.Check(
             start.Term >= LastTerm,
-            $"SAME LOG: entry {start.FirstIndex} of term {start.Term} follows one of term {LastTerm}.");
+            $"Log Matching: entry {start.FirstIndex} of term {start.Term} follows an entry of term {LastTerm}.");
         return start.Term == LastTerm ? this : new LogTerms(_starts.Add(start));
     }
 
-    /// <summary>Of the log that ends at <paramref name="lastIndex"/>.</summary>
-    public LogTerms Truncate(long lastIndex) =>
-        CountUpTo(lastIndex) is var count && count < _starts.Count
-            ? new(_starts.RemoveRange(count, _starts.Count - count))
-            : this;
+    /// <summary>Returns the terms of the log prefix that ends at <paramref name="lastIndex"/>.</summary>
+    public LogTerms Truncate(long lastIndex)
+    {
+        var count = CountStartsUpTo(lastIndex);
+        return count < _starts.Count ? new LogTerms(_starts.RemoveRange(count, _starts.Count - count)) : this;
+    }
 
-    /// <summary>The beginnings from that of an entry's term on.</summary>
-    public IReadOnlyList<TermStart> StartsSince(long index) => StartsBetween(StartOf(index).FirstIndex, long.MaxValue)!;
-
-    /// <summary>The terms that begin among some entries; null for none, as nearly always.</summary>
-    public IReadOnlyList<TermStart>? StartsBetween(long first, long last) =>
-        _last.FirstIndex < first
-            ? null
-            : _starts.GetRange(CountUpTo(first - 1), CountUpTo(last) - CountUpTo(first - 1));
+    /// <summary>Returns the start of the term that contains an index, and the starts of all later terms.</summary>
+    public IReadOnlyList<TermStart> StartsSince(long index) =>
+        StartsBetween(FindStart(index).FirstIndex, long.MaxValue)!;
 
     /// <summary>
-    /// Up to where two logs are the same (SAME LOG): the highest index at which both have the same term. Where each
-    /// term began is enough to find it.
+    /// Returns the terms that start within an inclusive index range, or null in the common case that the last term
+    /// starts before the range.
+    /// </summary>
+    public IReadOnlyList<TermStart>? StartsBetween(long firstIndex, long lastIndex)
+    {
+        if (_last.FirstIndex < firstIndex)
+        {
+            return null;
+        }
+
+        var skipped = CountStartsUpTo(firstIndex - 1);
+        return _starts.GetRange(skipped, CountStartsUpTo(lastIndex) - skipped);
+    }
+
+    /// <summary>
+    /// Finds the highest index at which two logs have the same term. By Log Matching they are identical up to it.
     /// </summary>
     /// <param name="other">
-    /// Perhaps only its newest terms: if <see cref="TermAt"/> knows none for the result, nothing was compared.
+    /// The other log's terms, possibly only the most recent ones. If its <see cref="TermAt"/> returns 0 for the
+    /// result, they did not reach back far enough, and the result is only an upper bound.
     /// </param>
     public long FindMatchIndex(LogTerms other, long lastIndex, long otherLastIndex)
     {
         var index = Math.Min(lastIndex, otherLastIndex);
-        while (other.TermAt(index) is > 0 and var term && TermAt(index) != term)
+        while (true)
         {
-            // From the later of the two beginnings up to here both terms stay what they are: different.
-            index = Math.Max(StartOf(index).FirstIndex, other.StartOf(index).FirstIndex) - 1;
-        }
+            var start = FindStart(index);
+            var otherStart = other.FindStart(index);
+            if (otherStart.Term <= 0 || otherStart.Term == start.Term)
+            {
+                return index;
+            }
 
-        return index;
+            // The terms differ at every index back to the later of the two starts.
+            index = Math.Max(start.FirstIndex, otherStart.FirstIndex) - 1;
+        }
     }
 
-    private TermStart StartOf(long index) =>
-        _last.FirstIndex <= index ? _last : CountUpTo(index) is > 0 and var count ? _starts[count - 1] : None;
+    private TermStart FindStart(long index)
+    {
+        if (_last.FirstIndex <= index)
+        {
+            return _last;
+        }
 
-    // How many terms began up to an index.
-    private int CountUpTo(long index) =>
-        _starts.BinarySearch(new TermStart(0, index), ByIndex) is var at && at < 0 ? ~at : at + 1;
+        var count = CountStartsUpTo(index);
+        return count > 0 ? _starts[count - 1] : None;
+    }
+
+    private int CountStartsUpTo(long index)
+    {
+        var position = _starts.BinarySearch(new TermStart(0, index), ByIndex);
+        return position < 0 ? ~position : position + 1;
+    }
 }

@@ -1,46 +1,51 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Which cluster this node belongs to, and whose disks count there (Rule 11): what CONFIGs say, and who logs them.
+/// Determines which cluster this node belongs to and which stores are voters (Rule 11), and appends the configuration
+/// entries that the leader creates on its own initiative.
 /// </summary>
 internal sealed class Membership(RaftState state)
 {
-    // W and the lag that this leader was started with, until the CONFIG that has them is committed.
-    private ClusterSettings? _startSettings;
+    // The startup settings that this leader has logged; null if there are none, or once they are committed.
+    private ClusterSettings? _uncommittedStartupSettings;
 
-    // The newest that all nodes can read; 0 while one is away, which may come back older.
+    // The latest format that all nodes can read. It is 0 while a node is disconnected, because that node may come back
+    // with an older release.
     private int CommonFormat =>
         state.Peers.Min(peer => peer.IsConnected ? Math.Min(peer.Format, state.Options.Format) : 0);
 
-    /// <summary>The founding CONFIG stands before everything else, and holds at once.</summary>
-    public void Bootstrap(IEnumerable<Voter> others)
+    /// <summary>Creates a cluster. Its bootstrap configuration precedes the log and takes effect immediately.</summary>
+    public void Bootstrap(IEnumerable<Voter> peers)
     {
-        state.ClusterId = NewId();
+        state.ClusterId = CreateId();
         state.BootstrapIndex = state.LastIndex;
         state.IsHardStateDirty = true;
-        state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(
-            state.ClusterId, state.Options.Settings, [new Voter(state.Options.NodeId, state.StoreId), .. others],
-            Math.Max(CommonFormat, state.Format)));
-        state.Note(
-            RaftEvent.Founded,
-            $"This node founds the cluster, with a store that ends at version {state.BootstrapIndex}");
+        var config = new ClusterConfig(
+            state.ClusterId,
+            state.Options.Settings,
+            [new Voter(state.Options.NodeId, state.StoreId), .. peers],
+            Math.Max(CommonFormat, state.Format));
+        state.Log.ResetConfig(state.BootstrapIndex, config);
+        state.Emit(new RaftEvent.ClusterBootstrapped(state.BootstrapIndex));
     }
 
     /// <summary>
-    /// This node's disk is an old copy of its own: what it has said to have counts for nothing any more, and neither
-    /// does its vote, until a CONFIG names it.
+    /// Gives this node's store a new ID, because the leader has found it to be a stale copy. Under the new ID the node
+    /// is a learner: its earlier acknowledgements and its vote do not count until it is promoted.
     /// </summary>
-    public void RenewDisk()
+    public void OnStaleStore()
     {
-        state.NextStoreId = NewId();
-        state.Follower!.ForgetProbe();
-        state.Note(
-            RaftEvent.DiskRenewed,
-            "This node's disk is an old copy of its own: it counts as a new one now, and gets what it lacks");
+        state.NewStoreId = CreateId();
+        state.Follower!.RequestProbe();
+        state.Emit(new RaftEvent.StaleStoreDetected());
     }
 
-    /// <summary>Whether a message is of this node's cluster; else the sender is told why not.</summary>
-    public bool Admits(Peer peer, Message message)
+    /// <summary>
+    /// Checks a message's cluster ID. A node with an empty log joins the cluster that invites it; any other node
+    /// rejects the invitation with an explanation for the operator.
+    /// </summary>
+    /// <returns>Whether the message should be processed.</returns>
+    public bool Admit(Peer peer, Message message)
     {
         if (message.ClusterId == state.ClusterId)
         {
@@ -53,127 +58,156 @@ internal sealed class Membership(RaftState state)
             return false;
         }
 
-        if (message.ClusterId.Length == 0 || message is PreVote or PreVoteResponse)
+        if (message is PreVote or PreVoteResponse)
         {
-            // Whoever belongs to no cluster asks who does, and is told so.
-            return message is PreVote or PreVoteResponse;
+            return true; // A node without a cluster uses pre-votes to find out whether its peers have one.
         }
 
-        var isInvited = message is Probe or RequestVote { BootstrapConfig: not null }
+        var isInvitation = message is Probe or RequestVote { BootstrapConfig: not null }
             || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
-        if (state.LastIndex == 0 && isInvited && (state.ClusterId.Length == 0 || message.Term >= state.Term))
+        if (message.ClusterId.Length == 0 || !isInvitation)
         {
-            // Nothing is lost here. A lower term is that of an earlier founding, whose messages are late.
-            state.ClusterId = message.ClusterId;
-            state.BootstrapIndex = 0;
-            state.IsHardStateDirty = true;
-            state.Log.ResetConfig(0, (message as Probe)?.Config ?? (message as RequestVote)?.BootstrapConfig);
+            return false;
+        }
+
+        // With an empty log there is nothing to lose. A lower term is a delayed message from an earlier bootstrap.
+        if (state.LastIndex == 0 && (state.ClusterId.Length == 0 || message.Term >= state.Term))
+        {
+            Join(message);
             return true;
         }
 
-        if (isInvited)
-        {
-            var own = state.ClusterId.Length > 0 ? $"belongs to cluster {state.ClusterId}"
-                : "holds a restored snapshot, which founds a cluster of its own";
-            var reason = $"{state.Options.NodeId} {own}, and {peer.Id} belongs to cluster {message.ClusterId}; "
-                + "to join that one, start it with an empty DATA_DIR.";
-            state.ExclusionReason = state.HasActiveLeader ? state.ExclusionReason : reason;
-            state.Respond(peer, new Rejected(reason));
-        }
-
+        RejectInvitation(peer, message.ClusterId);
         return false;
     }
 
     /// <summary>
-    /// A leader's first entry is a CONFIG, with its variables if they are not what they were when it was started last.
+    /// Appends a new leader's first entry, a copy of the latest configuration. The preferred leader includes its
+    /// startup settings if they have changed since it last led.
     /// </summary>
-    public void BeginLeading()
+    public void AppendInitialConfig()
     {
         var config = state.Log.ConfigAt(state.LastIndex)!;
-        var before = state.StartSettings;
-        var now = state.Options.Settings;
-        _startSettings = config.Settings.PreferredLeader == now.PreferredLeader && before != now ? now : null;
-        if (_startSettings is not null)
+        var previous = state.StartupSettings;
+        var current = state.Options.Settings;
+        var isPreferredLeader = config.Settings.PreferredLeader == state.Options.NodeId;
+        _uncommittedStartupSettings = isPreferredLeader && previous != current ? current : null;
+        if (_uncommittedStartupSettings is not null)
         {
-            state.Note(
-                RaftEvent.StartSettings,
-                $"WRITE_QUORUM and the lag in the environment hold from now on: the write quorum is {now.WriteQuorum}");
-            config = before is null ? config : config with { Settings = now };
+            state.Emit(new RaftEvent.StartupSettingsChanged(current.WriteQuorum));
+
+            // The first time that a node leads, its startup settings are only recorded for later comparison.
+            if (previous is not null)
+            {
+                config = config with { Settings = current };
+            }
         }
 
-        Configure(config);
+        AppendConfig(config);
     }
 
-    /// <summary>This leader has committed something: perhaps a CONFIG is among it.</summary>
-    public void Committed(Progress[] followers)
+    /// <summary>Applies any configuration entries that the leader has just committed.</summary>
+    public void OnCommitted(Progress[] followers)
     {
-        if (_startSettings is not null)
+        if (_uncommittedStartupSettings is not null)
         {
-            state.StartSettings = _startSettings;
+            state.StartupSettings = _uncommittedStartupSettings;
             state.IsHardStateDirty = true;
-            _startSettings = null;
+            _uncommittedStartupSettings = null;
         }
 
+        // Committing a configuration entry marks the hard state dirty, so most commits skip the update.
         if (state.IsHardStateDirty)
         {
             UpdateVoters(followers);
         }
     }
 
-    /// <summary>The newest *committed* CONFIG says whose disks count.</summary>
+    /// <summary>Marks as voters the followers whose stores the latest committed configuration lists.</summary>
     public void UpdateVoters(Progress[] followers)
     {
-        var config = state.Log.ConfigAt(
-            BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit) ? state.LastIndex : state.CommitIndex);
+        var index = BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit)
+            ? state.LastIndex
+            : state.CommitIndex;
+        var config = state.Log.ConfigAt(index);
         foreach (var follower in followers)
         {
-            var isNamed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
-            follower.IsVoter = (isNamed && !follower.IsStaleStore)
+            var isListed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
+            follower.IsVoter = (isListed && !follower.IsStaleStore)
                 || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
                 || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
         }
     }
 
     /// <summary>
-    /// A learner that has what was there when it came becomes a voter, one at a time, and none before an entry of this
-    /// term is committed. What the disk before it had helped to commit is among that.
+    /// Promotes one learner that has caught up, and so holds every entry that its previous store helped to commit.
+    /// Promotion waits until an entry of the current term is committed and no configuration change is pending.
     /// </summary>
-    /// <param name="firstIndex">Where this term begins.</param>
-    public void PromoteLearner(Progress[] followers, long firstIndex)
+    /// <param name="termStartIndex">The index of the current term's first entry.</param>
+    public void PromoteLearner(Progress[] followers, long termStartIndex)
     {
-        var config = state.Log.ConfigAt(state.LastIndex)!;
-        if (state.CommitIndex >= firstIndex && state.Log.ConfigsBetween(state.CommitIndex + 1, state.LastIndex) is null
-            && Array.Find(followers, follower => follower.IsProbed && follower.MatchIndex >= follower.CatchUpIndex
-                && config.GetStoreId(follower.Peer.Id) != follower.StoreId) is { } learner)
+        var hasPendingConfig = state.Log.ConfigsBetween(state.CommitIndex + 1, state.LastIndex) is not null;
+        if (state.CommitIndex < termStartIndex || hasPendingConfig)
         {
-            var voters = config.Voters.Select(voter =>
-                voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
-            var index = Configure(config with { Voters = [.. voters] });
-            state.Note(
-                RaftEvent.VoterNamed,
-                $"{learner.Peer.Id} has a new disk, which votes once version {index} is committed");
-            UpdateVoters(followers);
+            return;
         }
+
+        var config = state.Log.ConfigAt(state.LastIndex)!;
+        var learner = Array.Find(followers, follower => follower.IsProbed
+            && follower.MatchIndex >= follower.CatchUpIndex
+            && config.GetStoreId(follower.Peer.Id) != follower.StoreId);
+        if (learner is null)
+        {
+            return;
+        }
+
+        var voters = config.Voters.Select(
+            voter => voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
+        var index = AppendConfig(config with { Voters = [.. voters] });
+        state.Emit(new RaftEvent.LearnerPromoted(learner.Peer.Id, index));
+        UpdateVoters(followers);
     }
 
-    /// <summary>Rule 16: once every node is there and can read a newer format, the log may hold that.</summary>
+    /// <summary>Raises the cluster's format once all nodes are connected and can read a newer one (Rule 16).</summary>
     public void UpgradeFormat()
     {
         if (CommonFormat > state.Format)
         {
-            Configure(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
-            state.Note(
-                RaftEvent.FormatRaised,
-                $"All nodes can read format {state.Format}, which is written from now on: older ones stay out");
+            AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
+            state.Emit(new RaftEvent.FormatUpgraded(state.Format));
         }
     }
 
-    private long Configure(ClusterConfig config)
+    private void Join(Message invitation)
     {
-        var index = state.Append(1, RaftLog.ConfigBytes, config);
-        state.Change(new LogChange.AppendConfig(index, state.Term));
+        state.ClusterId = invitation.ClusterId;
+        state.BootstrapIndex = 0;
+        state.IsHardStateDirty = true;
+        state.Log.ResetConfig(0, (invitation as Probe)?.Config ?? (invitation as RequestVote)?.BootstrapConfig);
+    }
+
+    private void RejectInvitation(Peer peer, string peerClusterId)
+    {
+        var situation = state.ClusterId.Length > 0
+            ? $"belongs to cluster {state.ClusterId}"
+            : "holds a restored snapshot, which can only bootstrap a new cluster";
+        var reason = $"{state.Options.NodeId} {situation}, but {peer.Id} belongs to cluster {peerClusterId}. "
+            + $"To add {state.Options.NodeId} to that cluster, start it with an empty DATA_DIR.";
+        if (!state.HasActiveLeader)
+        {
+            state.ExclusionReason = reason;
+        }
+
+        state.SendAfterSync(peer, new Rejected(reason));
+    }
+
+    private long AppendConfig(ClusterConfig config)
+    {
+        var index = state.AppendAsLeader(1, RaftLog.ConfigBytes, config);
+        state.AddLogChange(new LogChange.AppendConfig(index, state.Term));
         return index;
     }
 
-    private string NewId() => Guid.Parse(state.Random.GetHexString(32)).ToString();
+    // Draws from the injected generator instead of calling Guid.NewGuid, so that simulations are deterministic.
+    private string CreateId() => Guid.Parse(state.Random.GetHexString(32)).ToString();
 }

@@ -3,44 +3,52 @@ using System.Text.Json.Serialization;
 namespace KvStore.Raft;
 
 /// <summary>
-/// What one node tells another; docs/replication.md explains when. The sender's core fills in the first four members.
+/// An immutable message between nodes. This base type is the header, which <see cref="RaftNode"/> fills in for every
+/// message that it emits. docs/replication.md describes when each message is sent.
 /// </summary>
+/// <remarks>The JSON names of all message properties are part of the wire format and must not change.</remarks>
 public abstract record Message
 {
-    /// <summary>Empty while the sender belongs to no cluster.</summary>
-    public string ClusterId { get; set; } = "";
+    /// <summary>The sender's cluster; empty if the sender has not joined one.</summary>
+    public string ClusterId { get; init; } = "";
 
-    /// <summary>The newest term that the sender has seen.</summary>
-    public long Term { get; set; }
+    /// <summary>The sender's current term.</summary>
+    public long Term { get; init; }
 
-    /// <summary>The sender's disk.</summary>
-    public string StoreId { get; set; } = "";
+    /// <summary>The ID of the sender's store.</summary>
+    public string StoreId { get; init; } = "";
 
-    /// <summary>Up to here the sender knows the log to be committed.</summary>
-    public long CommitIndex { get; set; }
+    /// <summary>The sender's commit index.</summary>
+    public long CommitIndex { get; init; }
 
-    /// <summary>What the log or the state holds. The core passes it on, and never looks.</summary>
+    /// <summary>
+    /// The serialized entries or snapshot chunk; null if the message carries neither. Opaque to the protocol: the
+    /// sender's driver supplies it (see <see cref="SendRequest"/>), and the receiver's driver stores it.
+    /// </summary>
     [JsonIgnore]
-    public object? Payload { get; set; }
+    public object? Payload { get; init; }
 }
 
-/// <summary>Would you vote for me? Changes nothing (section 9.6 of Ongaro's thesis).</summary>
-/// <param name="LastPosition">Where the sender's log ends.</param>
+/// <summary>
+/// Asks whether the receiver would vote for the sender, without changing any term (section 9.6 of Ongaro's thesis).
+/// </summary>
+/// <param name="LastPosition">The last entry in the sender's log.</param>
 /// <param name="RequestId">
-/// When it was asked, in milliseconds that each start of the process counts from elsewhere: so no late answer is taken
-/// for a new one.
+/// The send time in milliseconds, counted from a random per-process base, so that stale responses can be detected.
 /// </param>
 public sealed record PreVote(
     [property: JsonPropertyName("End")] LogPosition LastPosition,
     [property: JsonPropertyName("Number")] long RequestId) : Message;
 
-/// <summary>The answer to <see cref="PreVote"/>.</summary>
-/// <param name="IsGranted">I hear no leader whom a majority follows, and your log is not older than mine.</param>
-/// <param name="HasNewerLog">I hear none either, but my log, which ends there, is newer: fetch it.</param>
-/// <param name="BelongsToCluster">
-/// It holds more than a founding CONFIG, so no other cluster can be founded with it.
+/// <summary>The response to <see cref="PreVote"/>.</summary>
+/// <param name="IsGranted">The responder has no active leader, and the requester's log is up-to-date.</param>
+/// <param name="HasNewerLog">
+/// The responder refuses only because its own log is more up-to-date. The requester can fetch the difference.
 /// </param>
-/// <param name="Clock">What time the node takes it to be.</param>
+/// <param name="LastPosition">The last entry in the responder's log.</param>
+/// <param name="BelongsToCluster">The responder's log is not empty, so it cannot join a new cluster.</param>
+/// <param name="RequestId">The ID of the request.</param>
+/// <param name="Clock">The responder's estimate of the current time.</param>
 public sealed record PreVoteResponse(
     bool IsGranted,
     bool HasNewerLog,
@@ -49,126 +57,138 @@ public sealed record PreVoteResponse(
     [property: JsonPropertyName("Number")] long RequestId,
     ClockReading Clock) : Message;
 
-/// <summary>Vote for me.</summary>
-/// <param name="BootstrapConfig">The founding CONFIG, while the candidate's log holds nothing beyond it.</param>
+/// <summary>A candidate's request for a vote.</summary>
+/// <param name="LastPosition">The last entry in the candidate's log.</param>
+/// <param name="BootstrapConfig">The bootstrap configuration, if the candidate's log has no entry after it.</param>
 public sealed record RequestVote(
     [property: JsonPropertyName("End")] LogPosition LastPosition,
     [property: JsonPropertyName("Founding")] ClusterConfig? BootstrapConfig) : Message;
 
-/// <summary>The answer to <see cref="RequestVote"/>.</summary>
+/// <summary>The response to <see cref="RequestVote"/>.</summary>
 /// <param name="IsLearner">
-/// No CONFIG that the voter knows to be committed names its disk: its vote counts for nothing.
+/// The responder's committed configuration does not list its store, so the vote must not be counted.
 /// </param>
 public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message;
 
-/// <summary>Stand for election now, without asking: the leader transfers its leadership.</summary>
+/// <summary>Tells the target of a leadership transfer to campaign immediately, without a pre-vote.</summary>
 public sealed record TimeoutNow : Message;
 
-/// <summary>I lead. Here is where each term of my log began.</summary>
-/// <param name="Number">Comes back in the answer: one to an earlier probe is out of date.</param>
-/// <param name="HasMajority">As in <see cref="AppendEntries"/>.</param>
+/// <summary>The leader's request that a follower find and report the match index of their logs (Rule 8).</summary>
+/// <param name="Terms">The term starts of the leader's log, from the follower's commit index on.</param>
+/// <param name="LastIndex">The leader's last index.</param>
+/// <param name="Number">Echoed in the response, so that responses to earlier probes can be ignored.</param>
+/// <param name="HasMajority">See <see cref="AppendEntries.HasMajority"/>.</param>
 /// <param name="Config">
-/// The newest committed CONFIG: by it a node that has nothing yet knows whether it is a voter.
+/// The latest committed configuration, from which a node with an empty log learns whether it is a voter.
 /// </param>
 public sealed record Probe(
     IReadOnlyList<TermStart> Terms, long LastIndex, long Number, bool HasMajority, ClusterConfig? Config) : Message;
 
-/// <summary>Entries that follow one another, as the core sees them: places, never values.</summary>
-/// <param name="FirstIndex">The index of the first.</param>
-/// <param name="Terms">The terms that begin among them; before the first of these the term before goes on.</param>
-/// <param name="Configs">The CONFIGs among them.</param>
+/// <summary>A message that carries consecutive log entries in its <see cref="Message.Payload"/>.</summary>
+/// <param name="FirstIndex">The index of the first entry.</param>
+/// <param name="Count">The number of entries.</param>
+/// <param name="Terms">The terms that start within these entries; null or empty if there are none.</param>
+/// <param name="Configs">The configuration changes among these entries; null if there are none.</param>
 public abstract record EntriesMessage(
     [property: JsonPropertyName("First")] long FirstIndex,
     int Count,
     IReadOnlyList<TermStart>? Terms,
     IReadOnlyList<ConfigEntry>? Configs) : Message
 {
-    /// <summary>The index of the last; before the first when there is none.</summary>
+    /// <summary>The index of the last entry; <c>FirstIndex - 1</c> if there are no entries.</summary>
     [JsonIgnore]
     public long LastIndex => FirstIndex + Count - 1;
 
-    /// <summary>Their bytes in the log; set by who receives them.</summary>
+    /// <summary>The size of the entries in the log. The receiver derives it from the payload.</summary>
     [JsonIgnore]
-    public int PayloadBytes { get; set; }
+    public int PayloadBytes { get; init; }
 }
 
-/// <summary>Entries from the leader, or none: a heartbeat, whose <c>First</c> is what the leader sends next.</summary>
-/// <param name="LagMs">The simulated lag of each entry; null: none has one.</param>
+/// <summary>
+/// Entries from the leader. Without entries it is a heartbeat, and <c>FirstIndex</c> is the follower's next index.
+/// </summary>
+/// <param name="LagMs">The simulated lag of each entry; null if no entry has one.</param>
 public sealed record AppendEntries(
     long FirstIndex,
     int Count,
     IReadOnlyList<TermStart>? Terms,
     IReadOnlyList<ConfigEntry>? Configs,
-    IReadOnlyList<int>? LagMs)
-    : EntriesMessage(FirstIndex, Count, Terms, Configs)
+    IReadOnlyList<int>? LagMs) : EntriesMessage(FirstIndex, Count, Terms, Configs)
 {
-    /// <summary>Counts the times at which a *latest* read asked whether this term still is the newest.</summary>
+    /// <summary>The leader's latest read-index round. See <see cref="RaftNode.ReadIndex"/>.</summary>
     public long Round { get; init; }
 
-    /// <summary>Whether a majority follows the leader. If not, its followers look for another (Rule 4).</summary>
+    /// <summary>Whether the leader reaches a majority. If not, its followers try to elect another (Rule 4).</summary>
     public bool HasMajority { get; init; }
 
-    /// <summary>The cluster's time.</summary>
+    /// <summary>The cluster time in Unix milliseconds.</summary>
     [JsonPropertyName("ClockMs")]
     public long ClusterTimeMs { get; init; }
 
-    /// <summary>Up to where each follower shows everything.</summary>
+    /// <summary>The visible index of every follower, with which a former leader completes its last writes.</summary>
     [JsonPropertyName("Visible")]
     public IReadOnlyList<long> VisibleIndexes { get; init; } = [];
 }
 
 /// <summary>
-/// How far a follower is: answers <see cref="Probe"/> and <see cref="AppendEntries"/>, and tells when a lag has ended.
+/// A follower's progress. Sent in response to <see cref="Probe"/> and <see cref="AppendEntries"/>, and when a
+/// simulated lag has elapsed.
 /// </summary>
-/// <param name="MatchIndex">Up to here its log is the leader's, on disk.</param>
-/// <param name="VisibleIndex">Everything up to here is visible.</param>
-/// <param name="VisibleAbove">Entries above that which have become visible; in answer to a probe, all that are.</param>
+/// <param name="MatchIndex">The highest index up to which the follower has persisted the leader's log.</param>
+/// <param name="VisibleIndex">The highest index up to which all entries are visible on the follower.</param>
+/// <param name="VisibleAbove">
+/// The entries above <paramref name="VisibleIndex"/> that have just become visible; in a probe response, all of them.
+/// </param>
 public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnlyList<long>? VisibleAbove) : Message
 {
-    /// <summary>The probe that this answers; 0 for none.</summary>
+    /// <summary>The number of the probe that this message responds to; 0 for none.</summary>
     public long ProbeNumber { get; init; }
 
-    /// <summary>This node was not probed in this term: probe it.</summary>
+    /// <summary>Whether the follower needs a probe before it can accept entries.</summary>
     public bool NeedsProbe { get; init; }
 
-    /// <summary>Something before what came is missing: send from <c>MatchIndex</c> + 1 on.</summary>
+    /// <summary>Whether entries were lost, so that the leader must resend from <c>MatchIndex + 1</c>.</summary>
     public bool HasGap { get; init; }
 
-    /// <summary>The highest round that has come in this term, which was the newest here after that.</summary>
+    /// <summary>The highest read-index round that the follower has received in this term.</summary>
     public long Round { get; init; }
 
-    /// <summary>The node's own wall clock, in milliseconds since 1970.</summary>
+    /// <summary>The follower's wall clock in Unix milliseconds.</summary>
     [JsonPropertyName("WallMs")]
     public long WallClockMs { get; init; }
 
-    /// <summary>Of the preferred leader: whether a majority answers it, so that it could lead.</summary>
+    /// <summary>Whether the follower is the preferred leader and reaches a majority, so that it could lead.</summary>
     [JsonPropertyName("HearsMajority")]
     public bool HasActiveMajority { get; init; }
 
-    /// <summary>Whether its disk is too slow for it to lead.</summary>
+    /// <summary>Whether the follower's disk is too slow for it to become leader.</summary>
     [JsonPropertyName("IsSlow")]
     public bool IsDiskSlow { get; init; }
 }
 
-/// <summary>Your log is newer than mine, which ends in these terms: give me what I lack (Rule 5).</summary>
+/// <summary>Asks a peer with a more up-to-date log for the entries that the sender lacks (Rule 5).</summary>
+/// <param name="Terms">The term starts of the sender's log, from its commit index on.</param>
+/// <param name="LastIndex">The sender's last index.</param>
 public sealed record FetchRequest(IReadOnlyList<TermStart> Terms, long LastIndex) : Message;
 
-/// <summary>Entries from whoever has them.</summary>
-/// <param name="RequesterPosition">Where the asker's log ended: if it does not any more, this is out of date.</param>
-/// <param name="LastPosition">Where the sender's log ends: what is missing then is fetched next.</param>
+/// <summary>The response to <see cref="FetchRequest"/>: the entries after the match index of the two logs.</summary>
+/// <param name="RequesterPosition">
+/// The requester's last entry at the time of the request. The response is stale if that has changed.
+/// </param>
+/// <param name="LastPosition">The responder's last entry. The requester keeps fetching until it has that.</param>
 public sealed record FetchResponse(
     long FirstIndex,
     int Count,
     IReadOnlyList<TermStart>? Terms,
     IReadOnlyList<ConfigEntry>? Configs,
     [property: JsonPropertyName("Asked")] LogPosition RequesterPosition,
-    [property: JsonPropertyName("End")] LogPosition LastPosition)
-    : EntriesMessage(FirstIndex, Count, Terms, Configs);
+    [property: JsonPropertyName("End")] LogPosition LastPosition) : EntriesMessage(FirstIndex, Count, Terms, Configs);
 
-/// <summary>A part of the sender's state, which ends at an index.</summary>
-/// <param name="ChunkNumber">Counts from 0.</param>
-/// <param name="Terms">In the first part: where each term began, up to the index.</param>
-/// <param name="Config">In the first part: the CONFIG that was committed there.</param>
+/// <summary>One chunk of a snapshot of the sender's state machine.</summary>
+/// <param name="Index">The last log index that the snapshot includes.</param>
+/// <param name="ChunkNumber">The zero-based number of the chunk.</param>
+/// <param name="Terms">In the first chunk, the term starts up to <paramref name="Index"/>; otherwise null.</param>
+/// <param name="Config">In the first chunk, the configuration at <paramref name="Index"/>; otherwise null.</param>
 public sealed record InstallSnapshot(
     long Index,
     [property: JsonPropertyName("Number")] int ChunkNumber,
@@ -176,30 +196,37 @@ public sealed record InstallSnapshot(
     ClusterConfig? Config) : Message
 {
     /// <summary>
-    /// The same in all parts of one snapshot. Those of another one at the same index may be cut at other keys.
+    /// Identifies the transfer. Two snapshots at the same index may be split at different keys, so their chunks must
+    /// not be mixed.
     /// </summary>
     [JsonPropertyName("Id")]
     public long SnapshotId { get; init; }
 
-    /// <summary>Set by who reads the state.</summary>
-    public bool IsLast { get; set; }
+    /// <summary>Whether this is the final chunk.</summary>
+    public bool IsLast { get; init; }
 
-    /// <summary>In answer to <see cref="FetchRequest"/>: up to where the logs match, and what was asked.</summary>
+    /// <summary>
+    /// Null if the leader is replicating to a follower. If the snapshot responds to a <see cref="FetchRequest"/>, the
+    /// first chunk has the requester's last entry at the time of the request; in later chunks the value is arbitrary.
+    /// </summary>
     [JsonPropertyName("Asked")]
     public LogPosition? RequesterPosition { get; init; }
 
-    /// <summary>The same.</summary>
+    /// <summary>In the first chunk of a fetched snapshot, the match index of the two logs.</summary>
     public long MatchIndex { get; init; }
 }
 
-/// <summary>The part of a snapshot that is wanted next.</summary>
-public sealed record SnapshotResponse(long Index, [property: JsonPropertyName("NextNumber")] int NextChunkNumber)
-    : Message;
+/// <summary>Acknowledges snapshot chunks by naming the one that the receiver expects next.</summary>
+/// <param name="Index">The last log index that the snapshot includes.</param>
+public sealed record SnapshotResponse(
+    long Index,
+    [property: JsonPropertyName("NextNumber")] int NextChunkNumber) : Message;
 
-/// <summary>I take nothing from you.</summary>
-/// <param name="Reason">Why, as a sentence that says what to do.</param>
+/// <summary>Refuses a message because of its term, its cluster ID, or the state of its sender's store.</summary>
+/// <param name="Reason">An explanation for the operator.</param>
 /// <param name="IsStaleStore">
-/// The receiver's disk lacks what it had said to have: it is an old copy, and must count as a new one.
+/// The receiver's store lacks entries that it acknowledged earlier, so it must rejoin as a learner under a new ID.
 /// </param>
-public sealed record Rejected(string Reason, [property: JsonPropertyName("IsOldCopy")] bool IsStaleStore = false)
-    : Message;
+public sealed record Rejected(
+    string Reason,
+    [property: JsonPropertyName("IsOldCopy")] bool IsStaleStore = false) : Message;

@@ -1,35 +1,38 @@
 namespace KvStore.Raft;
 
-/// <summary>What a node knows of another one, whoever leads.</summary>
+/// <summary>What a node knows about another node, regardless of role and term.</summary>
 public sealed class Peer(string id)
 {
-    /// <summary>Its name.</summary>
+    /// <summary>The peer's node ID.</summary>
     public string Id => id;
 
-    /// <summary>Whether there is a connection.</summary>
+    /// <summary>Whether a connection to the peer is open.</summary>
     public bool IsConnected { get; internal set; }
 
-    /// <summary>The newest format that it can read, as it has said with its last connection.</summary>
+    /// <summary>The latest format that the peer can read, as announced when it last connected.</summary>
     public int Format { get; internal set; }
 
-    /// <summary>When it was last heard; null for never.</summary>
+    /// <summary>The monotonic time of the peer's last message; null if it has sent none.</summary>
     public TimeSpan? LastContactAt { get; internal set; }
 
-    /// <summary>Its disk, as its last message said.</summary>
+    /// <summary>The store ID in the peer's last message.</summary>
     public string StoreId { get; internal set; } = "";
 
-    /// <summary>Why it takes nothing from this node; null when it does.</summary>
+    /// <summary>Why the peer refuses to join this node's cluster; null if it has not refused.</summary>
     public string? RejectionReason { get; internal set; }
 
-    /// <summary>Up to here it knows the log to be committed, as its last message said.</summary>
-    internal long CommitIndex { get; set; }
-
-    /// <summary>The index of the state that it is being sent; 0 for none.</summary>
+    /// <summary>The index of the snapshot that is being sent to the peer; 0 for none.</summary>
     public long SnapshotIndex { get; internal set; }
+
+    /// <summary>The commit index in the peer's last message.</summary>
+    internal long CommitIndex { get; set; }
 
     /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
     internal long SnapshotId { get; set; }
 
-    /// <summary>The part of it that it was sent last, and when that or an answer to another one was.</summary>
-    internal (int Number, TimeSpan MovedAt) SnapshotPart { get; set; }
+    /// <summary>The number of the last snapshot chunk that the driver was asked to send to the peer.</summary>
+    internal int LastChunkNumber { get; set; }
+
+    /// <summary>When a snapshot chunk was last sent to the peer or acknowledged by it.</summary>
+    internal TimeSpan LastSnapshotActivityAt { get; set; }
 }

@@ -1,55 +1,63 @@
 namespace KvStore.Raft;
 
-/// <summary>What a leader knows of a follower.</summary>
+/// <summary>The leader's view of one follower's replication progress in the current term.</summary>
 public sealed class Progress(Peer peer)
 {
     /// <summary>The follower.</summary>
     public Peer Peer => peer;
 
-    /// <summary>Whether it has said up to where its log is the leader's.</summary>
+    /// <summary>Whether the follower has responded to a probe, so that it can be sent entries (Rule 8).</summary>
     public bool IsProbed { get; internal set; }
 
-    /// <summary>Whether its disk counts towards commits (Rule 11).</summary>
+    /// <summary>Whether the follower's store counts towards the commit quorum (Rule 11).</summary>
     public bool IsVoter { get; internal set; }
 
-    /// <summary>By hand: it gets no entries.</summary>
+    /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
 
-    /// <summary>Up to here its log is the leader's, on disk. Never falls while the disk is the same.</summary>
+    /// <summary>
+    /// The highest index up to which the follower has persisted the leader's log. Never decreases for the same store.
+    /// </summary>
     public long MatchIndex { get; internal set; }
 
-    /// <summary>What it missed: entries up to here come without a lag.</summary>
+    /// <summary>
+    /// The last entry that the follower missed, for example while it was disconnected. The follower has caught up when
+    /// its match index reaches this index. Entries up to it are sent without simulated lag.
+    /// </summary>
     public long CatchUpIndex { get; internal set; }
 
-    /// <summary>What its readers see.</summary>
+    /// <summary>The entries that are visible to readers on the follower.</summary>
     public VisibleEntries Visible { get; } = new();
 
-    /// <summary>The disk that <see cref="MatchIndex"/> is of.</summary>
+    /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
 
-    /// <summary>Whether that disk lacks what it had: <see cref="MatchIndex"/> is not true any more.</summary>
+    /// <summary>Whether the store has lost acknowledged entries, which invalidates <see cref="MatchIndex"/>.</summary>
     internal bool IsStaleStore { get; set; }
 
-    /// <summary>What it is sent next; above <see cref="MatchIndex"/>.</summary>
+    /// <summary>The next entry to send. Greater than <see cref="MatchIndex"/> once the follower is probed.</summary>
     internal long NextIndex { get; set; }
 
-    /// <summary>When it was sent entries last.</summary>
-    internal TimeSpan SentAt { get; set; }
+    /// <summary>When entries were last sent.</summary>
+    internal TimeSpan EntriesSentAt { get; set; }
 
-    /// <summary>The newest probe, and when it left; an answer to an earlier one is out of date.</summary>
-    internal (long Number, TimeSpan At) ProbeSent { get; set; }
+    /// <summary>The probe whose response is awaited; 0 for none. Responses to other probes are stale.</summary>
+    internal long PendingProbeNumber { get; set; }
 
-    /// <summary>What it has said last.</summary>
+    /// <summary>When the last probe was sent.</summary>
+    internal TimeSpan ProbeSentAt { get; set; }
+
+    /// <summary>The follower's last response; null before the first.</summary>
     internal AppendResponse? LastResponse { get; set; }
 
-    /// <summary>How its wall clock differed from elapsed time, in milliseconds; null before it has said so.</summary>
-    internal long? WallOffsetMs { get; set; }
+    /// <summary>The follower's wall clock minus the leader's monotonic time; null before the first response.</summary>
+    internal long? WallClockOffsetMs { get; set; }
 
-    /// <summary>Since when it has kept up with the log; null while it does not.</summary>
-    internal TimeSpan? KeepsUpSince { get; set; }
+    /// <summary>Since when the preferred leader has been ready to take over; null while it is not.</summary>
+    internal TimeSpan? ReadyToLeadSince { get; set; }
 
-    /// <summary>Sends again what is not on its disk.</summary>
-    internal void GoBack()
+    /// <summary>Makes the leader resend everything after <see cref="MatchIndex"/>.</summary>
+    internal void Rewind()
     {
         CatchUpIndex = Math.Max(CatchUpIndex, NextIndex - 1);
         NextIndex = MatchIndex + 1;

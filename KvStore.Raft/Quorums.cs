@@ -1,18 +1,18 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// How many nodes elect, and how many followers commit together with the leader. The two sets always share a node, so
-/// whoever is elected has met every committed entry (COMMITTED STAYS).
+/// The sizes of the election quorum and the commit quorum. Every election quorum overlaps every set of nodes that has
+/// committed an entry, which guarantees Leader Completeness.
 /// </summary>
-/// <param name="Election">E: votes that elect, the candidate's own among them.</param>
-/// <param name="Commit">S: followers that must have an entry on disk beside the leader.</param>
+/// <param name="Election">E: the votes needed to become leader, including the candidate's own.</param>
+/// <param name="Commit">S: the followers that must persist an entry, in addition to the leader, to commit it.</param>
 public readonly record struct Quorums(int Election, int Commit)
 {
-    /// <summary>The quorums of a cluster. With an even number of nodes, half of them is enough to commit.</summary>
+    /// <summary>Computes the quorums. In a cluster of even size, half of the nodes are enough to commit.</summary>
     public static Quorums ForClusterSize(int nodeCount)
     {
-        var election = (nodeCount / 2) + 1;
-        return new Quorums(
-            BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : election, nodeCount - election);
+        var majority = (nodeCount / 2) + 1;
+        var election = BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : majority;
+        return new Quorums(election, Commit: nodeCount - majority);
     }
 }

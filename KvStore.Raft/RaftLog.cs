@@ -1,29 +1,33 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// What the core knows of its log: where it begins and ends, its terms, its CONFIGs, and how many bytes it has.
+/// The log's metadata: its bounds, terms, configuration entries and size. The entries themselves are in the driver's
+/// store. Sizes are tracked per batch, which is a run of entries that was appended together.
 /// </summary>
 internal sealed class RaftLog
 {
-    /// <summary>About what a CONFIG takes on disk.</summary>
+    /// <summary>The approximate size of a configuration entry in the log.</summary>
     public const int ConfigBytes = 32;
 
-    // For each row, which is what was appended at once: its last entry, and all bytes that were appended until then.
-    private readonly List<(long Last, long Bytes)> _rows = [];
+    // EndOffset is the total number of bytes appended up to and including the batch.
+    private readonly List<(long LastIndex, long EndOffset)> _batches = [];
     private readonly List<ConfigEntry> _configs = [];
-    private long _bytesBefore; // What was appended before the first row.
+    private long _startOffset; // The total number of bytes appended before the first batch.
 
-    public RaftLog(HardState saved, LogBounds bounds)
+    public RaftLog(HardState hardState, LogBounds bounds)
     {
-        Terms = LogTerms.From(saved.Terms);
-        (FirstIndex, LastIndex, PersistedIndex) = (bounds.FirstIndex, bounds.LastIndex, bounds.LastIndex);
-        (AppliedIndex, CommitIndex) = (bounds.AppliedIndex, Math.Max(bounds.AppliedIndex, saved.CommitIndex));
-        foreach (var (last, bytes) in bounds.Batches)
+        Terms = LogTerms.From(hardState.Terms);
+        FirstIndex = bounds.FirstIndex;
+        LastIndex = bounds.LastIndex;
+        PersistedIndex = bounds.LastIndex;
+        AppliedIndex = bounds.AppliedIndex;
+        CommitIndex = Math.Max(bounds.AppliedIndex, hardState.CommitIndex);
+        foreach (var (lastIndex, bytes) in bounds.Batches)
         {
-            AddRow(last, bytes);
+            AddBatch(lastIndex, bytes);
         }
 
-        AddConfigs(saved.Configs);
+        AddConfigs(hardState.Configs);
     }
 
     public long FirstIndex { get; private set; }
@@ -34,79 +38,87 @@ internal sealed class RaftLog
 
     public long CommitIndex { get; set; }
 
-    /// <summary>Where the state is.</summary>
     public long AppliedIndex { get; set; }
 
     public LogTerms Terms { get; private set; }
 
     /// <summary>
-    /// The newest CONFIG before the log, and those in it, without copies: each leader begins with one of the last.
+    /// The last configuration before <see cref="FirstIndex"/> and every change since. The unchanged copy with which
+    /// each leader starts its term is omitted.
     /// </summary>
     public IReadOnlyList<ConfigEntry> Configs => _configs;
 
-    /// <summary>Where the log ends.</summary>
+    /// <summary>The term and index of the last entry.</summary>
     public LogPosition LastPosition => new(Terms.LastTerm, LastIndex);
 
-    private long Bytes => BytesBefore(_rows.Count);
+    private long EndOffset => StartOffsetOf(_batches.Count);
 
-    /// <summary>Appends entries.</summary>
-    /// <param name="terms">Those that begin among them, and perhaps before; null for none.</param>
-    /// <param name="configs">The CONFIGs among them, likewise.</param>
-    /// <returns>Whether a new term or another CONFIG is among them, which must be saved.</returns>
+    /// <summary>Appends a batch of entries.</summary>
+    /// <param name="terms">The terms that start in the batch; null for none. Known terms are ignored.</param>
+    /// <param name="configs">The configuration entries in the batch; null for none. Known entries are ignored.</param>
+    /// <returns>Whether a term or a configuration was added, so that the hard state must be persisted.</returns>
     public bool Append(
-        long first, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<ConfigEntry>? configs)
+        long firstIndex, int count, int bytes, IReadOnlyList<TermStart>? terms, IReadOnlyList<ConfigEntry>? configs)
     {
-        Invariant.Check(first == LastIndex + 1, $"SAME LOG: entry {first} follows entry {LastIndex}.");
+        Invariant.Check(
+            firstIndex == LastIndex + 1, $"Log Matching: cannot append entry {firstIndex} after entry {LastIndex}.");
         LastIndex += count;
-        AddRow(LastIndex, bytes);
-        var termsBefore = Terms;
-        var configsBefore = _configs.Count;
+        AddBatch(LastIndex, bytes);
+        var previousTerms = Terms;
+        var previousConfigCount = _configs.Count;
         foreach (var start in terms ?? [])
         {
             Terms = Terms.Append(start);
         }
 
         AddConfigs(configs ?? []);
-        return Terms != termsBefore || _configs.Count > configsBefore;
+        return Terms != previousTerms || _configs.Count > previousConfigCount;
     }
 
-    /// <summary>One CONFIG stands before everything else, and holds at once; null for none yet.</summary>
+    /// <summary>Replaces all configurations with one that is in effect from an index on, or with none.</summary>
     public void ResetConfig(long index, ClusterConfig? config)
     {
         _configs.Clear();
-        _configs.AddRange(config is null ? [] : [new ConfigEntry(index, config)]);
+        if (config is not null)
+        {
+            _configs.Add(new ConfigEntry(index, config));
+        }
     }
 
-    /// <summary>The newest CONFIG up to an index; null before the cluster is founded.</summary>
-    public ClusterConfig? ConfigAt(long index) =>
-        CountConfigs(index) is > 0 and var count ? _configs[count - 1].Config : null;
+    /// <summary>Returns the configuration in effect at an index, or null if there is none yet.</summary>
+    public ClusterConfig? ConfigAt(long index)
+    {
+        var count = CountConfigsUpTo(index);
+        return count > 0 ? _configs[count - 1].Config : null;
+    }
 
-    /// <summary>
-    /// The CONFIGs among some entries that are not copies of the one before; null for none, as nearly always.
-    /// </summary>
-    public IReadOnlyList<ConfigEntry>? ConfigsBetween(long first, long last) =>
-        (CountConfigs(first - 1), CountConfigs(last)) is var (from, upTo) && from < upTo
-            ? _configs.GetRange(from, upTo - from)
-            : null;
+    /// <summary>Returns the configuration changes in an inclusive index range, or null if there are none.</summary>
+    public IReadOnlyList<ConfigEntry>? ConfigsBetween(long firstIndex, long lastIndex)
+    {
+        var start = CountConfigsUpTo(firstIndex - 1);
+        var end = CountConfigsUpTo(lastIndex);
+        return start < end ? _configs.GetRange(start, end - start) : null;
+    }
 
-    /// <summary>Cuts off what stands behind an index.</summary>
+    /// <summary>Removes all entries after an index.</summary>
     public void Truncate(long lastIndex)
     {
         Invariant.Check(
             lastIndex >= CommitIndex,
-            $"COMMITTED STAYS: the log is cut after {lastIndex}, and committed up to {CommitIndex}.");
-        (LastIndex, PersistedIndex, Terms) =
-            (lastIndex, Math.Min(PersistedIndex, lastIndex), Terms.Truncate(lastIndex));
+            $"Leader Completeness: cannot truncate the log after index {lastIndex}; {CommitIndex} is committed.");
+        LastIndex = lastIndex;
+        PersistedIndex = Math.Min(PersistedIndex, lastIndex);
+        Terms = Terms.Truncate(lastIndex);
         _configs.RemoveAll(config => config.Index > lastIndex);
-        var kept = RowOf(lastIndex + 1);
-        _rows.RemoveRange(kept, _rows.Count - kept);
-        if (_rows.Count == 0 || _rows[^1].Last < lastIndex)
+        var keptCount = FindBatch(lastIndex + 1);
+        _batches.RemoveRange(keptCount, _batches.Count - keptCount);
+        if (_batches.Count == 0 || _batches[^1].LastIndex < lastIndex)
         {
-            AddRow(lastIndex, 0); // The cut went through a row.
+            AddBatch(lastIndex, 0); // The truncation split a batch, and the size of the remainder is unknown.
         }
     }
 
-    /// <summary>A snapshot takes the place of the whole log.</summary>
+    /// <summary>Replaces the whole log with a snapshot, which is not persisted until the step ends.</summary>
     public void Restore(long lastIndex, LogTerms terms, ClusterConfig config)
     {
         ResetConfig(lastIndex, config);
@@ -116,78 +128,86 @@ internal sealed class RaftLog
         CommitIndex = lastIndex;
         AppliedIndex = lastIndex;
         Terms = terms;
-        _bytesBefore = Bytes;
-        _rows.Clear();
+        _startOffset = EndOffset;
+        _batches.Clear();
     }
 
-    /// <summary>How many bytes stand behind an index, up to another. About: rows are not split.</summary>
-    public long BytesBetween(long after, long upTo) => upTo <= after ? 0 : BytesAt(upTo) - BytesAt(after);
+    /// <summary>Returns the size of the entries in (<c>after</c>, <c>upTo</c>], rounded to whole batches.</summary>
+    public long BytesBetween(long after, long upTo) => upTo <= after ? 0 : OffsetAfter(upTo) - OffsetAfter(after);
 
     /// <summary>
-    /// Where a message ends that begins with an entry and has about so many bytes; at least one row is taken.
+    /// Returns the last index of a message that starts at <paramref name="firstIndex"/> and holds as many whole
+    /// batches as fit into <paramref name="maxBytes"/>, but at least one.
     /// </summary>
-    public long LastIndexOfMessage(long first, int maxBytes)
+    public long LastIndexOfMessage(long firstIndex, int maxBytes)
     {
-        var row = RowOf(first);
-        var end = BytesBefore(row) + maxBytes;
-        while (row + 1 < _rows.Count && _rows[row + 1].Bytes <= end)
+        var batch = FindBatch(firstIndex);
+        var maxOffset = StartOffsetOf(batch) + maxBytes;
+        while (batch + 1 < _batches.Count && _batches[batch + 1].EndOffset <= maxOffset)
         {
-            row++;
+            batch++;
         }
 
-        return _rows[row].Last;
+        return _batches[batch].LastIndex;
     }
 
     /// <summary>
-    /// Whether there is so much more than enough that cutting is worth it: many rows at once cost no more than one.
+    /// Whether the log exceeds its retained size by a sixteenth. The margin amortizes compaction, which costs the same
+    /// for many batches as for one.
     /// </summary>
-    public bool ShouldCompact(long bytesKept) =>
-        _rows.Count > 0 && Bytes - _rows[0].Bytes >= bytesKept + (bytesKept / 16);
+    public bool ShouldCompact(long retainedBytes) =>
+        _batches.Count > 0 && EndOffset - _batches[0].EndOffset >= retainedBytes + (retainedBytes / 16);
 
-    /// <summary>Cuts off the beginning, as far as there is more than enough of it behind the state.</summary>
-    /// <param name="retainedBytes">How much is enough.</param>
-    /// <param name="upTo">What comes after it stays in any case.</param>
-    /// <returns>Whether there was something to cut.</returns>
+    /// <summary>Discards the oldest batches.</summary>
+    /// <param name="retainedBytes">The minimum size of the remaining log.</param>
+    /// <param name="upTo">The highest index that may be discarded.</param>
+    /// <returns>Whether anything was discarded.</returns>
     public bool Compact(long retainedBytes, long upTo)
     {
-        var fewest = _rows.Count / 64; // To cut many rows at once costs no more than one.
-        var row = fewest;
-        while (row < _rows.Count && _rows[row].Last <= upTo && Bytes - _rows[row].Bytes >= retainedBytes)
+        // To amortize the cost, discard either nothing or more than 1/64 of the batches.
+        var threshold = _batches.Count / 64;
+        var count = threshold;
+        while (count < _batches.Count
+            && _batches[count].LastIndex <= upTo
+            && EndOffset - _batches[count].EndOffset >= retainedBytes)
         {
-            row++;
+            count++;
         }
 
-        if (row == fewest)
+        if (count == threshold)
         {
             return false;
         }
 
-        (FirstIndex, _bytesBefore) = (_rows[row - 1].Last + 1, BytesBefore(row));
-        _rows.RemoveRange(0, row);
-        _configs.RemoveRange(0, Math.Max(0, CountConfigs(FirstIndex - 1) - 1));
+        FirstIndex = _batches[count - 1].LastIndex + 1;
+        _startOffset = StartOffsetOf(count);
+        _batches.RemoveRange(0, count);
+        _configs.RemoveRange(0, Math.Max(0, CountConfigsUpTo(FirstIndex - 1) - 1));
         return true;
     }
 
-    // Those that are here already may come once more.
-    private void AddConfigs(IEnumerable<ConfigEntry> configs)
+    // Record equality would compare the voter lists by reference.
+    private static bool AreEquivalent(ClusterConfig a, ClusterConfig b) =>
+        a with { Voters = b.Voters } == b && a.Voters.SequenceEqual(b.Voters);
+
+    // Skips entries that are already known or that repeat the previous configuration.
+    private void AddConfigs(IEnumerable<ConfigEntry> entries)
     {
-        foreach (var (index, config) in configs)
+        foreach (var entry in entries)
         {
-            if (_configs is not [.., var (newest, before)]
-                || (index > newest
-                    && (config with { Voters = before.Voters } != before
-                        || !config.Voters.SequenceEqual(before.Voters))))
+            if (_configs is not [.., var latest]
+                || (entry.Index > latest.Index && !AreEquivalent(entry.Config, latest.Config)))
             {
-                _configs.Add(new ConfigEntry(index, config));
+                _configs.Add(entry);
             }
         }
     }
 
-    // How many there are up to an index. It is nearly always all of them.
-    private int CountConfigs(long upTo)
+    // Searches backwards, because the result is nearly always the whole list.
+    private int CountConfigsUpTo(long index)
     {
         var count = _configs.Count;
-        while (count > 0 && _configs[count - 1].Index > upTo)
+        while (count > 0 && _configs[count - 1].Index > index)
         {
             count--;
         }
@@ -195,13 +215,14 @@ internal sealed class RaftLog
         return count;
     }
 
-    private void AddRow(long last, int bytes) => _rows.Add((last, Bytes + bytes));
+    private void AddBatch(long lastIndex, int bytes) => _batches.Add((lastIndex, EndOffset + bytes));
 
-    private long BytesAt(long index) =>
-        index < FirstIndex ? _bytesBefore : BytesBefore(Math.Min(RowOf(index) + 1, _rows.Count));
+    // Returns the end offset of the batch that contains an index.
+    private long OffsetAfter(long index) =>
+        index < FirstIndex ? _startOffset : StartOffsetOf(Math.Min(FindBatch(index) + 1, _batches.Count));
 
-    private long BytesBefore(int row) => row > 0 ? _rows[row - 1].Bytes : _bytesBefore;
+    private long StartOffsetOf(int batch) => batch > 0 ? _batches[batch - 1].EndOffset : _startOffset;
 
-    // The first row that ends at or behind an index: no row is equal to what is looked for.
-    private int RowOf(long index) => ~_rows.BinarySearch((index, -1));
+    // Returns the first batch that ends at or after an index. No offset is -1, so the search never finds an exact hit.
+    private int FindBatch(long index) => ~_batches.BinarySearch((index, -1));
 }

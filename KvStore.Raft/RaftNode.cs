@@ -1,211 +1,206 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// The protocol of one node: Raft with two quorums, and a lag behind the log. Messages, proposals and times go in; what
-/// to do comes out as data. It does nothing itself, and knows places in the log, never values.
+/// One node's Raft protocol as a deterministic state machine. Messages, proposals and clock readings go in, and a
+/// <see cref="Raft.Ready"/> comes out that tells the caller, the driver, what to persist and send. The node performs
+/// no I/O and sees only the indexes, terms and sizes of entries, never their contents.
 /// </summary>
 /// <remarks>
-/// A step is: <see cref="Tick"/>; <see cref="Propose(int, int)"/> and <see cref="Step"/> for whatever has come;
-/// <see cref="Ready"/>, which is carried out; <see cref="Advance"/>. Properties are read between steps. One thread does
-/// all this. This class hands each message to the role that it is for. docs/replication.md has the rules that the
-/// comments name.
+/// The driver runs the node in steps, on a single thread, and reads its properties between steps:
+/// <list type="number">
+/// <item>Call <see cref="Tick"/>.</item>
+/// <item>Call <see cref="Propose(int, int)"/> for new writes and <see cref="Step"/> for each received message.</item>
+/// <item>Call <see cref="Ready"/> and process the result.</item>
+/// <item>Call <see cref="Advance"/>.</item>
+/// </list>
+/// Comments in this project cite the numbered rules of docs/replication.md.
 /// </remarks>
 public sealed class RaftNode : RaftState
 {
-    private const int NeededLogs = 4; // So much more than usual is kept for who would else need a snapshot.
+    // While a peer is catching up, the log may grow to this multiple of its retained size.
+    private const int CatchUpRetentionFactor = 4;
 
-    private static readonly TimeSpan TickPauseMax = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan SlowSync = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan MaxTickInterval = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan SlowSyncThreshold = TimeSpan.FromSeconds(1.5);
 
     private readonly Membership _membership;
+    private readonly SnapshotTransfer _snapshots;
     private readonly Election _election;
-    private readonly SnapshotTransfer _supply;
-    private long _durableIndex; // Where the state is on disk, which needs no log up to there.
-    private TimeSpan _syncTime; // On average, of the newest few.
+    private readonly LogFetch _logFetch;
+    private long _durableIndex; // The state machine is persisted up to this index, so the log may be compacted to it.
+    private TimeSpan _averageSyncTime; // An exponential moving average.
     private bool _hasTicked;
 
-    /// <summary>Begins as a follower on what is on disk.</summary>
-    /// <param name="options">What the node is told at its start.</param>
-    /// <param name="storeId">Its disk: an empty one gets another id.</param>
-    /// <param name="saved">The newest <see cref="Ready.HardState"/>.</param>
-    /// <param name="bounds">What is in the log.</param>
-    /// <param name="random">For time-outs and lags.</param>
-    public RaftNode(RaftOptions options, string storeId, HardState saved, LogBounds bounds, Random random)
-        : base(options, storeId, saved, bounds, random)
+    /// <summary>Creates a follower from the persisted state.</summary>
+    /// <param name="options">The node's startup options.</param>
+    /// <param name="storeId">The ID of the node's store. A wiped store must have a new ID.</param>
+    /// <param name="hardState">The last persisted <see cref="Ready.HardState"/>.</param>
+    /// <param name="bounds">The extent of the persisted log.</param>
+    /// <param name="random">The source of timeout jitter, simulated lags and IDs.</param>
+    public RaftNode(RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
+        : base(options, storeId, hardState, bounds, random)
     {
         _membership = new Membership(this);
-        _election = new Election(this, _membership);
-        _supply = new SnapshotTransfer(this, _election);
+        _snapshots = new SnapshotTransfer(this);
+        _election = new Election(this, _membership, _snapshots);
+        _logFetch = new LogFetch(this, _election, _snapshots);
         if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm)
             && VotedFor == options.NodeId
             && Terms.LastTerm == Term)
         {
-            Lead();
+            BecomeLeader();
         }
     }
 
-    /// <summary>When the next step is due at the latest.</summary>
-    public TimeSpan NextTimer =>
-        new[]
-        {
-            IsHardStateDirty ? Now : Leader?.NextTimer ?? _election.NextTimer,
-            Visibility.NextTimer,
-            Now + TickPauseMax
-        }.Min();
-
-    /// <summary>Tells what time it is, before anything else of a step.</summary>
-    /// <param name="now">Elapsed time, from any fixed instant.</param>
-    /// <param name="wallMs">
-    /// The machine's wall clock, in milliseconds since 1970: only ever one voice among many.
-    /// </param>
-    public void Tick(TimeSpan now, long wallMs)
+    /// <summary>The monotonic time by which the driver must run the next step.</summary>
+    public TimeSpan NextTimer
     {
-        var pause = now - Now;
-        WasProcessPaused = pause > 2 * TickPauseMax && _hasTicked;
+        get
+        {
+            var roleTimer = IsHardStateDirty ? Now : Leader?.NextTimer ?? _election.NextTimer;
+            return TimeSpans.Min(TimeSpans.Min(roleTimer, Visibility.NextTimer), Now + MaxTickInterval);
+        }
+    }
+
+    /// <summary>Starts a step by setting the current time.</summary>
+    /// <param name="now">The monotonic time, measured from any fixed instant.</param>
+    /// <param name="wallClockMs">The wall clock in Unix milliseconds, one of many inputs to the cluster time.</param>
+    public void Tick(TimeSpan now, long wallClockMs)
+    {
+        var elapsed = now - Now;
+        WasProcessPaused = _hasTicked && elapsed > 2 * MaxTickInterval;
         _hasTicked = true;
         if (WasProcessPaused)
         {
-            _election.OnProcessPause(pause);
+            _election.OnProcessPause(elapsed);
         }
 
         Now = now;
-        WallMs = wallMs;
-        Clock.ObserveWallClock(wallMs, now);
+        WallClockMs = wallClockMs;
+        Clock.ObserveWallClock(wallClockMs, now);
     }
 
-    /// <summary>There is a connection to another node now, or none any more.</summary>
-    /// <param name="format">The newest format that it can read; null for what it has said before.</param>
+    /// <summary>Reports that the connection to a peer has opened or closed.</summary>
+    /// <param name="format">The latest format that the peer can read; null to keep the previous value.</param>
+    /// <exception cref="ArgumentException">The peer is not a node of this cluster.</exception>
     public void SetConnected(string peerId, bool isConnected, int? format = null)
     {
-        var peer = PeerOf(peerId);
+        var peer = GetPeer(peerId);
         peer.IsConnected = isConnected;
         peer.Format = format ?? peer.Format;
         peer.RejectionReason = null;
         peer.SnapshotIndex = 0;
-        Leader?.Probe(peer);
-        _election.Connected(peer);
+        Leader?.SendProbe(peer);
+        _election.OnConnectionChanged(peer);
     }
 
     /// <summary>
-    /// Puts entries of this leader's term at the end of the log, after <see cref="RaftState.LastIndex"/>.
+    /// Appends entries to the leader's log, after <see cref="RaftState.LastIndex"/>. The driver writes their contents
+    /// to the store itself, so they do not appear in <see cref="Ready.LogChanges"/>.
     /// </summary>
-    /// <param name="count">How many.</param>
-    /// <param name="bytes">How many bytes they have in the log.</param>
+    /// <param name="count">The number of entries.</param>
+    /// <param name="bytes">Their total size in the log.</param>
     public void Propose(int count, int bytes)
     {
-        Invariant.Check(Leader is not null, $"ONE LEADER: {Options.NodeId} takes writes and does not lead.");
-        Append(count, bytes);
+        Invariant.Check(Leader is not null, $"Election Safety: {Options.NodeId} proposed entries but is not leader.");
+        AppendAsLeader(count, bytes);
     }
 
-    /// <summary>Puts new settings at the end of this leader's log, as an entry without a value.</summary>
-    /// <returns>Its index. The settings hold once it is on disk, and for good once it is committed.</returns>
+    /// <summary>
+    /// Appends a configuration entry with new settings to the leader's log. The settings take effect on the leader
+    /// when the entry is persisted, and are permanent when it is committed.
+    /// </summary>
+    /// <returns>The index of the entry.</returns>
     public long Propose(ClusterSettings settings) =>
-        Append(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
+        AppendAsLeader(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
 
-    /// <summary>Stops or resumes sending entries to a follower. What it misses meanwhile comes without a lag.</summary>
-    public void SetReplicationPaused(string follower, bool isPaused) => Leader?.Pause(follower, isPaused);
+    /// <summary>Pauses or resumes replication to a follower, which then catches up without simulated lag.</summary>
+    public void SetReplicationPaused(string followerId, bool isPaused) =>
+        Leader?.SetReplicationPaused(followerId, isPaused);
 
     /// <summary>
-    /// Asks all followers whether this leader's term is still the newest they know (section 6.4 of Ongaro's thesis).
+    /// Starts a read-index round: a heartbeat by which the leader confirms that its term is still current (section 6.4
+    /// of Ongaro's thesis). Only valid on the leader.
     /// </summary>
-    /// <returns>The round, for <see cref="IsTermConfirmed"/>.</returns>
+    /// <returns>The round number to pass to <see cref="IsTermConfirmed"/>.</returns>
     public long ReadIndex() => Leader!.ReadIndex();
 
     /// <summary>
-    /// Whether nobody led a later term when a round began: every election needs one of those who have answered it.
+    /// Whether a commit quorum has responded to a read-index round. Every election quorum overlaps that quorum, so no
+    /// later term had a leader when the round started.
     /// </summary>
     public bool IsTermConfirmed(long round) => Leader?.IsTermConfirmed(round) ?? false;
 
-    /// <summary>
-    /// Transfers leadership to whichever follower is nearest, if this node leads: it is about to stop.
-    /// </summary>
-    public void TransferLeadership() => Leader?.Transfer.Leave();
+    /// <summary>On the leader, transfers leadership to the most up-to-date follower before a shutdown.</summary>
+    public void TransferLeadership() => Leader?.Transfer.StartForShutdown();
 
-    /// <summary>
-    /// A person asks for the preferred leader: it need not wait longer for how often it has died (Rule 13).
-    /// </summary>
-    public void ResetFailbackBackoff() => FailbackBackoff.Forget();
+    /// <summary>Resets the failback delay to its minimum, at the operator's request (Rule 13).</summary>
+    public void ResetFailbackBackoff() => FailbackBackoff.Reset();
 
-    /// <summary>The state has come so far; a follower that needs it gets it as it is then.</summary>
+    /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
     public void AppliedTo(long index) => Log.AppliedIndex = index;
 
-    /// <summary>Takes a message.</summary>
-    /// <exception cref="ArgumentException">The sender is no node of this cluster.</exception>
+    /// <summary>Processes a message from a peer.</summary>
+    /// <exception cref="ArgumentException">The sender is not a node of this cluster.</exception>
     public void Step(string from, Message message)
     {
-        var peer = PeerOf(from);
+        var peer = GetPeer(from);
         if (peer.Format < Format)
         {
-            return; // Rule 16. It is sent nothing either.
+            return; // Rule 16: a peer that cannot read the cluster's format is ignored.
         }
 
         peer.LastContactAt = Now;
         peer.StoreId = message.StoreId;
         peer.CommitIndex = message.CommitIndex;
-        if (!_membership.Admits(peer, message) || !(ChangesNoTerm(message) || IsOfThisTerm(peer, message)))
+        if (_membership.Admit(peer, message) && (IsExemptFromTermCheck(message) || CheckTerm(peer, message)))
         {
-            return;
-        }
-
-        switch (message)
-        {
-            case PreVote ask: _election.Take(peer, ask); break;
-            case PreVoteResponse response: _election.Take(peer, response); break;
-            case RequestVote request: _election.Take(peer, request); break;
-            case VoteResponse response when _election.Take(peer, response): Lead(); break;
-            // Without asking, as its leader wants.
-            case TimeoutNow when IsLeader(peer) && IsVoter: _election.Campaign(); break;
-            case Probe probe: Follow(peer).Take(probe); break;
-            case AppendEntries entries: Follow(peer).Take(entries); break;
-            case AppendResponse response: Leader?.Take(peer, response); break;
-            case FetchRequest fetch: _supply.Take(peer, fetch); break;
-            case FetchResponse entries: _supply.Take(peer, entries); break;
-            case InstallSnapshot { RequesterPosition: not null } part: _supply.TakeAsked(peer, part); break;
-            case InstallSnapshot part: Follow(peer).Take(part); break;
-            case SnapshotResponse response: _supply.Take(peer, response); break;
-            case Rejected { IsStaleStore: true } when IsLeader(peer): _membership.RenewDisk(); break;
+            Dispatch(peer, message);
         }
     }
 
-    /// <summary>Ends the step.</summary>
-    /// <returns>What it has decided.</returns>
+    /// <summary>Runs the timers that are due and collects the output of this step.</summary>
+    /// <returns>The work that the driver must do before it calls <see cref="Advance"/>.</returns>
     public Ready Ready()
     {
-        var isCompacted = Compact();
+        var isCompacted = CompactLog();
         if (Leader is null)
         {
             _election.Tick();
         }
 
         Leader?.Tick();
-        _supply.Tick();
-        var hasLagEnded = Visibility.Show(Visible, Now);
-        Leader?.SendEntries();
-        Follower?.Respond(hasLagEnded);
-        return MakeReady(isCompacted ? FirstIndex : null);
+        _logFetch.RespondToRequests();
+        _snapshots.AbortStalledTransfers();
+        var hasLagElapsed = Visibility.MakeDueEntriesVisible(NewlyVisible, Now);
+        Leader?.BroadcastEntries();
+        Follower?.CommitAndRespond(hasLagElapsed);
+        return CreateReady(isCompacted ? FirstIndex : null);
     }
 
-    /// <summary>What the last <see cref="Ready"/> says is done, and on disk.</summary>
-    /// <param name="syncTime">
-    /// How long the fsync took, which tells whether the disk is fit for a leader; null when there was none.
-    /// </param>
-    /// <param name="durableIndex">Up to here the state is on disk, so that the log is no longer needed for it.</param>
+    /// <summary>Ends a step by reporting that the last <see cref="Raft.Ready"/> is processed and persisted.</summary>
+    /// <param name="syncTime">The duration of the fsync, used to detect a slow disk; null if there was none.</param>
+    /// <param name="durableIndex">The index up to which the state machine is persisted.</param>
     public void Advance(TimeSpan? syncTime, long durableIndex)
     {
-        _syncTime += ((syncTime ?? _syncTime) - _syncTime) / 4;
-        IsSlow = _syncTime > SlowSync;
+        if (syncTime is { } sample)
+        {
+            _averageSyncTime += (sample - _averageSyncTime) / 4;
+        }
+
+        IsDiskSlow = _averageSyncTime > SlowSyncThreshold;
         _durableIndex = durableIndex;
-        EndStep();
-        Leader?.Commit(); // Rule 6: the leader's own copy counts from now on.
+        CompleteStep();
+        Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }
 
-    // What only asks or gives: whoever cannot be elected must not disturb a leader.
-    private static bool ChangesNoTerm(Message message) =>
-        message is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse
-            or InstallSnapshot { RequesterPosition: not null };
+    // Pre-vote and log fetch work across terms, so that a node that cannot be elected never deposes a leader.
+    private static bool IsExemptFromTermCheck(Message message) => message
+        is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse
+        or InstallSnapshot { RequesterPosition: not null };
 
-    // Rule 1: a higher term is stored before its answer leaves, and a lower one is rejected.
-    private bool IsOfThisTerm(Peer peer, Message message)
+    // Rule 1: adopts a higher term and rejects a lower one. Returns whether the message belongs to the current term.
+    private bool CheckTerm(Peer peer, Message message)
     {
         if (message.Term > Term)
         {
@@ -213,51 +208,115 @@ public sealed class RaftNode : RaftState
         }
         else if (message.Term < Term)
         {
-            Respond(peer, new Rejected($"Term {Term} has begun."));
+            SendAfterSync(peer, new Rejected($"The current term is {Term}."));
         }
 
         return message.Term == Term;
     }
 
-    private bool IsLeader(Peer peer) => Follower?.Leader == peer;
-
-    private void Lead()
+    private void Dispatch(Peer peer, Message message)
     {
-        Leader = new LeaderState(this, _membership, _supply);
-        Leader.Begin(_election.Clocks);
+        switch (message)
+        {
+            case PreVote request:
+                _election.HandlePreVote(peer, request);
+                break;
+            case PreVoteResponse response:
+                _election.HandlePreVoteResponse(peer, response);
+                break;
+            case RequestVote request:
+                _election.HandleRequestVote(peer, request);
+                break;
+            case VoteResponse response:
+                if (_election.HandleVoteResponse(peer, response))
+                {
+                    BecomeLeader();
+                }
+
+                break;
+            case TimeoutNow when IsCurrentLeader(peer) && IsVoter:
+                _election.Campaign();
+                break;
+            case Probe probe:
+                Follow(peer).HandleProbe(probe);
+                break;
+            case AppendEntries entries:
+                Follow(peer).HandleAppendEntries(entries);
+                break;
+            case AppendResponse response:
+                Leader?.HandleAppendResponse(peer, response);
+                break;
+            case FetchRequest request:
+                _logFetch.HandleFetchRequest(peer, request);
+                break;
+            case FetchResponse response:
+                _logFetch.HandleFetchResponse(peer, response);
+                break;
+            case InstallSnapshot { RequesterPosition: not null } chunk:
+                _logFetch.HandleInstallSnapshot(peer, chunk);
+                break;
+            case InstallSnapshot chunk:
+                Follow(peer).HandleInstallSnapshot(chunk);
+                break;
+            case SnapshotResponse response:
+                _snapshots.HandleSnapshotResponse(peer, response);
+                break;
+            case Rejected { IsStaleStore: true } when IsCurrentLeader(peer):
+                _membership.OnStaleStore();
+                break;
+        }
     }
 
-    // The term's leader spoke.
+    private bool IsCurrentLeader(Peer peer) => Follower?.Leader == peer;
+
+    private void BecomeLeader()
+    {
+        Leader = new LeaderState(this, _membership, _snapshots);
+        Leader.Start(_election.EstimatePeerClocks());
+    }
+
+    // Returns the follower state, creating it on the first message from the current term's leader.
     private FollowerState Follow(Peer leader)
     {
         Invariant.Check(
-            Leader is null && (Follower is null || IsLeader(leader)),
-            $"ONE LEADER: term {Term} has {LeaderId}, and {leader.Id} leads it too.");
+            Leader is null && (Follower is null || IsCurrentLeader(leader)),
+            $"Election Safety: both {LeaderId} and {leader.Id} are leader of term {Term}.");
         if (Follower is null)
         {
-            Follower = new FollowerState(this, leader, _election, _supply);
-            NoteLeader(leader.Id);
-            Note(RaftEvent.Following, $"{leader.Id} leads term {Term}");
+            Follower = new FollowerState(this, leader, _election, _snapshots);
+            OnLeaderElected(leader.Id);
+            Emit(new RaftEvent.LeaderDiscovered(leader.Id, Term));
         }
 
         return Follower;
     }
 
-    // Rule 12.
-    private bool Compact()
+    // Rule 12. Returns whether entries were discarded.
+    private bool CompactLog()
     {
-        var bytes = Options.Limits.RetainedLogBytes;
-        if (!Log.ShouldCompact(bytes))
+        var retainedBytes = Options.Limits.RetainedLogBytes;
+        if (!Log.ShouldCompact(retainedBytes))
         {
             return false;
         }
 
-        var neededAfter = Math.Min(_supply.NeededAfter ?? long.MaxValue, Leader?.NeededAfter ?? long.MaxValue);
-        // Whoever is slower begins anew (BOUNDED).
-        var isBounded = Log.BytesBetween(neededAfter, LastIndex) <= NeededLogs * bytes;
-        return Log.Compact(bytes, isBounded ? Math.Min(_durableIndex, neededAfter) : _durableIndex);
+        // Keep the entries that lagging peers still need, within bounds. A peer that is further behind starts over
+        // with a new snapshot (Bounded Resources).
+        var limit = Math.Min(_snapshots.CompactionLimit ?? long.MaxValue, Leader?.CompactionLimit ?? long.MaxValue);
+        var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
+        return Log.Compact(retainedBytes, canRetain ? Math.Min(_durableIndex, limit) : _durableIndex);
     }
 
-    private Peer PeerOf(string id) =>
-        Peers.FirstOrDefault(peer => peer.Id == id) ?? throw new ArgumentException($"'{id}' is not in NODES.");
+    private Peer GetPeer(string id)
+    {
+        for (var i = 0; i < Peers.Count; i++)
+        {
+            if (Peers[i].Id == id)
+            {
+                return Peers[i];
+            }
+        }
+
+        throw new ArgumentException($"'{id}' is not in NODES.");
+    }
 }

@@ -2,128 +2,125 @@ using System.Collections.ObjectModel;
 
 namespace KvStore.Raft;
 
-/// <summary>What a node is in its term.</summary>
-public enum Role
-{
-    /// <summary>It follows a leader, or looks for one.</summary>
-    Follower,
-
-    /// <summary>It asks for votes.</summary>
-    Candidate,
-
-    /// <summary>It leads.</summary>
-    Leader,
-}
-
 /// <summary>
-/// What a node knows in every role, as in figure 2 of the Raft paper: its term and vote, its log, the other nodes and
-/// the time; and what this step has decided. The roles share it, and <see cref="RaftNode"/> hands them what comes in.
-/// Others read it between steps.
+/// The state that all roles share: term, vote and log, as in figure 2 of the Raft paper, plus the peers, the clocks
+/// and the output of the current step. Code outside this assembly reads it between steps of <see cref="RaftNode"/>.
 /// </summary>
-public abstract class RaftState(RaftOptions options, string storeId, HardState saved, LogBounds bounds, Random random)
+public abstract class RaftState(
+    RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
 {
-    /// <summary>Who has been silent for so long does not answer.</summary>
+    /// <summary>How long a request waits for its response. A peer that is silent for this long is inactive.</summary>
     internal static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(4);
 
-    /// <summary>So long a leader may be silent: longer than an fsync may take it.</summary>
+    /// <summary>How long a connected leader may be silent. Long enough to tolerate a slow fsync.</summary>
     internal static readonly TimeSpan ElectionTimeout = TimeSpan.FromSeconds(6);
 
-    private readonly int _restoredFormat = saved.Format; // Of a snapshot, which has no CONFIG.
+    // A store that was restored from a snapshot file has a format but no configuration yet.
+    private readonly int _initialFormat = hardState.Format;
 
-    // What this step has decided so far.
-    private readonly List<(RaftEvent What, string Text)> _events = [];
-    private readonly List<LogChange> _changes = [];
-    private readonly List<ProgressUpdate> _progress = [];
-    private readonly List<(string To, Message Message)> _messages = [];
-    private readonly List<(string To, Message Message)> _responses = [];
+    // The output of the current step.
+    private readonly List<RaftEvent> _events = [];
+    private readonly List<LogChange> _logChanges = [];
+    private readonly List<ProgressUpdate> _progressUpdates = [];
+    private readonly List<SendRequest> _sendRequests = [];
+    private readonly List<(string To, Message Message)> _messagesAfterSync = [];
 
-    /// <summary>The newest term that this node has seen.</summary>
-    public long Term { get; internal set; } = saved.Term;
+    /// <summary>The current term, which is the highest that this node has adopted.</summary>
+    public long Term { get; internal set; } = hardState.Term;
 
-    /// <summary>What the node is in it.</summary>
-    public Role Role => Leader is not null ? Role.Leader : IsCandidate ? Role.Candidate : Role.Follower;
+    /// <summary>The node's role in the current term.</summary>
+    public Role Role
+    {
+        get
+        {
+            if (Leader is not null)
+            {
+                return Role.Leader;
+            }
 
-    /// <summary>Who leads the term, as far as this node knows; it may be silent.</summary>
+            return IsCandidate ? Role.Candidate : Role.Follower;
+        }
+    }
+
+    /// <summary>The leader of the current term, even if it is inactive; null if this node knows none.</summary>
     public string? LeaderId => Leader is not null ? Options.NodeId : Follower?.Leader.Id;
 
-    /// <summary>The leader, if it is heard now; null while nobody can tell.</summary>
-    public string? ActiveLeaderId => Follower is { Leader: var leader } && !IsActive(leader) ? null : LeaderId;
+    /// <summary>The leader of the current term; null if it is unknown or inactive.</summary>
+    public string? ActiveLeaderId => Follower is not null && !IsActive(Follower.Leader) ? null : LeaderId;
 
-    /// <summary>Whether this node hears a leader whom a majority follows, or is one (Rule 4).</summary>
-    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LeaderHeardAt < ElectionTimeout);
+    /// <summary>Whether this node is, or is in contact with, a leader that reaches a majority (Rule 4).</summary>
+    public bool HasActiveLeader => Leader?.HasMajority ?? (Now - LastLeaderContactAt < ElectionTimeout);
 
-    /// <summary>Whether this node leads, and enough followers answer for an entry to be committed.</summary>
+    /// <summary>Whether this node is the leader and enough voters are active to commit an entry.</summary>
     public bool CanCommit => Leader?.CanCommit ?? false;
 
     /// <summary>
-    /// Whether this node leads, but for a while too few have answered for it to know that no other node does.
+    /// Whether this node is the leader but has lacked a commit quorum for a while, so that it may have been replaced.
     /// </summary>
-    public bool IsIsolated => Leader?.IsAlone ?? false;
+    public bool IsIsolated => Leader?.IsIsolated ?? false;
 
-    /// <summary>Whether new proposals must wait, since leadership is being transferred.</summary>
-    public bool IsTransferringLeadership => Leader?.Transfer.IsUnderWay ?? false;
+    /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
+    public bool IsTransferringLeadership => Leader?.Transfer.IsInProgress ?? false;
 
-    /// <summary>Why this node cannot take part, as a sentence that says what to do; null when it can.</summary>
+    /// <summary>Why this node cannot participate and what the operator should do; null if it can.</summary>
     public string? ExclusionReason { get; internal set; }
 
-    /// <summary>The cluster; empty while the node has heard of none.</summary>
-    public string ClusterId { get; internal set; } = saved.ClusterId;
+    /// <summary>The ID of this node's cluster; empty until the node has bootstrapped or joined one.</summary>
+    public string ClusterId { get; internal set; } = hardState.ClusterId;
 
-    /// <summary>Whether the log holds more than a founding CONFIG (Rule 11).</summary>
+    /// <summary>Whether the log has an entry after the bootstrap configuration (Rule 11).</summary>
     public bool BelongsToCluster => ClusterId.Length > 0 && LastIndex > BootstrapIndex;
 
-    /// <summary>Rule 11: whether this node's own disk votes and stands.</summary>
+    /// <summary>Whether the latest committed configuration lists this node's store as a voter (Rule 11).</summary>
     public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId
         || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
         || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
 
-    /// <summary>The settings that hold here; null before the cluster is founded.</summary>
+    /// <summary>
+    /// The settings in effect: the latest persisted ones on the leader, and the latest committed ones on other nodes.
+    /// Null before bootstrap.
+    /// </summary>
     public ClusterSettings? Settings => Log.ConfigAt(Leader is null ? CommitIndex : PersistedIndex)?.Settings;
 
-    /// <summary>The newest settings in the log, committed or not; null before the cluster is founded.</summary>
+    /// <summary>The latest settings in the log, committed or not; null before bootstrap.</summary>
     public ClusterSettings? LatestSettings => Log.ConfigAt(LastIndex)?.Settings;
 
-    /// <summary>What log and state may hold: the newest CONFIG says so, committed or not (Rule 16).</summary>
-    public int Format => Log.ConfigAt(LastIndex)?.Format ?? _restoredFormat;
+    /// <summary>The cluster's format according to the latest configuration, committed or not (Rule 16).</summary>
+    public int Format => Log.ConfigAt(LastIndex)?.Format ?? _initialFormat;
 
-    /// <summary>Where each term of the log began.</summary>
+    /// <summary>The terms of the log's entries.</summary>
     public LogTerms Terms => Log.Terms;
 
-    /// <summary>The oldest entry in the log; the one after the last when it is empty.</summary>
+    /// <summary>The index of the oldest entry that is not compacted; <c>LastIndex + 1</c> if there is none.</summary>
     public long FirstIndex => Log.FirstIndex;
 
-    /// <summary>The end of the log.</summary>
+    /// <summary>The index of the last entry.</summary>
     public long LastIndex => Log.LastIndex;
 
-    /// <summary>Up to here the log is on this node's disk.</summary>
+    /// <summary>The highest index that is persisted on this node.</summary>
     public long PersistedIndex => Log.PersistedIndex;
 
-    /// <summary>Up to here this node knows the log to be committed. Never falls.</summary>
+    /// <summary>The highest index that this node knows to be committed. Never decreases.</summary>
     public long CommitIndex => Log.CommitIndex;
 
-    /// <summary>About how many bytes the entries have that this node does not know to be committed.</summary>
+    /// <summary>The approximate size of the entries after <see cref="CommitIndex"/>.</summary>
     public long UncommittedBytes => Log.BytesBetween(CommitIndex, LastIndex);
 
-    /// <summary>Up to here everything is committed and visible: so far the state may go.</summary>
+    /// <summary>The index up to which all entries are committed and visible, and may therefore be applied.</summary>
     public long ApplicableIndex => Math.Min(CommitIndex, VisibleIndex);
 
-    /// <summary>Up to here everything is visible.</summary>
+    /// <summary>The index up to which all entries are visible to readers on this node.</summary>
     public long VisibleIndex => Visibility.Entries.UpTo;
 
-    /// <summary>The other nodes.</summary>
+    /// <summary>The other nodes, in the order of <see cref="RaftOptions.Nodes"/>.</summary>
     public ReadOnlyCollection<Peer> Peers { get; } =
         options.Nodes.Where(node => node != options.NodeId).Select(node => new Peer(node)).ToList().AsReadOnly();
 
-    /// <summary>What the leader knows of its followers; null elsewhere.</summary>
+    /// <summary>The progress of each follower; null unless this node is the leader.</summary>
     public IReadOnlyList<Progress>? Followers => Leader?.Followers;
 
-    /// <summary>
-    /// The cluster's time since 1970, less the elapsed time that <see cref="RaftNode.Tick"/> is told.
-    /// </summary>
+    /// <summary>The cluster time since the Unix epoch, minus the time passed to <see cref="RaftNode.Tick"/>.</summary>
     public TimeSpan ClockOffset => Clock.Offset;
-
-    /// <summary>When the newest part came of a snapshot that this node fetches; null when it fetches none.</summary>
-    internal TimeSpan? PartFetchedAt { get; set; }
 
     internal RaftOptions Options { get; } = options;
 
@@ -131,150 +128,193 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
 
     internal Random Random { get; } = random;
 
-    internal RaftLog Log { get; } = new(saved, bounds);
+    internal RaftLog Log { get; } = new(hardState, bounds);
 
     internal VisibilityTracker Visibility { get; } = new(bounds.LastIndex);
 
-    /// <summary>Entries that become visible with this step.</summary>
-    internal List<long> Visible { get; } = [];
+    /// <summary>The entries that become visible in this step.</summary>
+    internal List<long> NewlyVisible { get; } = [];
 
-    internal ClusterClock Clock { get; } = new(Math.Max(saved.ClusterTimeMs, bounds.TimeMs));
+    internal ClusterClock Clock { get; } = new(Math.Max(hardState.ClusterTimeMs, bounds.TimeMs));
 
     internal FailbackBackoff FailbackBackoff { get; } = new();
 
-    /// <summary>This node as the leader of the term; null while it is not.</summary>
+    /// <summary>This node's leader state; null unless it is the leader.</summary>
     internal LeaderState? Leader { get; set; }
 
-    /// <summary>This node as a follower of the term's leader; null while it knows none.</summary>
+    /// <summary>This node's follower state; null unless another node is known to lead the current term.</summary>
     internal FollowerState? Follower { get; set; }
 
     internal bool IsCandidate { get; set; }
 
-    /// <summary>Who has this node's vote in the term; empty for nobody.</summary>
-    internal string VotedFor { get; set; } = saved.VotedFor;
+    /// <summary>The node that this node voted for in the current term; empty for none.</summary>
+    internal string VotedFor { get; set; } = hardState.VotedFor;
 
     /// <summary>
-    /// When it last heard a leader whom a majority follows; null when the connection to it has closed since.
+    /// The time of the last message from a leader with a majority. Null if the leader has since lost its majority, its
+    /// connection or its term.
     /// </summary>
-    internal TimeSpan? LeaderHeardAt { get; set; }
+    internal TimeSpan? LastLeaderContactAt { get; set; }
 
-    /// <summary>Where the founding CONFIG stands.</summary>
-    internal long BootstrapIndex { get; set; } = saved.BootstrapIndex;
+    /// <inheritdoc cref="HardState.BootstrapIndex"/>
+    internal long BootstrapIndex { get; set; } = hardState.BootstrapIndex;
 
-    /// <summary>This node's disk, and what it is to be called from the next fsync on.</summary>
+    /// <summary>The ID of this node's store.</summary>
     internal string StoreId { get; private set; } = storeId;
 
-    internal string? NextStoreId { get; set; }
+    /// <summary>The ID that the store takes when this step is persisted; null to keep the current one.</summary>
+    internal string? NewStoreId { get; set; }
 
-    /// <inheritdoc cref="HardState" path="/param[@name='StartSettings']"/>
-    internal ClusterSettings? StartSettings { get; set; } = saved.StartupSettings;
+    /// <inheritdoc cref="HardState.StartupSettings"/>
+    internal ClusterSettings? StartupSettings { get; set; } = hardState.StartupSettings;
 
-    /// <summary>Elapsed time, from any fixed instant.</summary>
+    /// <summary>The monotonic time of the current step.</summary>
     internal TimeSpan Now { get; set; }
 
-    internal long WallMs { get; set; }
+    /// <summary>The wall clock of the current step, in Unix milliseconds.</summary>
+    internal long WallClockMs { get; set; }
 
-    /// <summary>
-    /// Whether what comes in this step may have waited here to be read, since the whole machine stood still.
-    /// </summary>
+    /// <summary>Whether a process pause preceded this step, so that its messages may be old.</summary>
     internal bool WasProcessPaused { get; set; }
 
-    /// <summary>Whether this node's disk is so slow that another should lead.</summary>
-    internal bool IsSlow { get; set; }
+    /// <summary>Whether this node's fsyncs are so slow that another node should be leader.</summary>
+    internal bool IsDiskSlow { get; set; }
 
-    /// <summary>Whether the next <see cref="Ready"/> has a <see cref="HardState"/>.</summary>
+    /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }
 
     internal bool IsPreferredLeader =>
         (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
 
-    internal ClockReading ClockReading => Clock.IsSynchronized ? new(Clock.GetTimeMs(Now), true) : new(WallMs, false);
+    internal ClockReading ClockReading => Clock.IsSynchronized
+        ? new ClockReading(Clock.GetTimeMs(Now), IsClusterTime: true)
+        : new ClockReading(WallClockMs, IsClusterTime: false);
 
-    /// <summary>Whether another node answers.</summary>
+    /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
 
-    /// <summary>
-    /// Whether an entry is in the log. False when it is lost for good, and null while this node cannot know.
-    /// </summary>
-    public bool? ContainsEntry(LogPosition at) =>
-        at.Index <= LastIndex && Terms.TermAt(at.Index) == at.Term ? true
-        // Its own end of the log may be what is cut.
-        : at.Index <= CommitIndex || Terms.TermAt(CommitIndex) > at.Term ? false
-        : null;
+    /// <summary>Checks whether the log contains the entry at a position.</summary>
+    /// <returns>True if it does, false if the entry is permanently lost, and null if it may still arrive.</returns>
+    public bool? ContainsEntry(LogPosition position)
+    {
+        if (position.Index <= LastIndex && Terms.TermAt(position.Index) == position.Term)
+        {
+            return true;
+        }
 
-    /// <summary>Whether an entry is on disk here and readers see it.</summary>
+        // Only committed entries prove a loss, because the uncommitted local entries may yet be truncated.
+        var isLost = position.Index <= CommitIndex || Terms.TermAt(CommitIndex) > position.Term;
+        return isLost ? false : null;
+    }
+
+    /// <summary>Whether an entry is persisted on this node and visible to its readers.</summary>
     public bool IsVisible(long index) => Visibility.Entries.Contains(index);
 
     /// <summary>
-    /// How many followers have an entry on disk and show it. Whoever does not lead goes by what the leader has said
-    /// last, and only for what is committed.
+    /// Counts the followers on which an entry is persisted and visible. A follower uses the figures in the leader's
+    /// last message, and returns 0 for an uncommitted entry.
     /// </summary>
-    public int CountAcknowledgements(long index) =>
-        Leader?.AcknowledgedBy(index) ?? (index <= CommitIndex ? Follower?.AcknowledgedBy(index) ?? 0 : 0);
-
-    /// <summary>Sends a message now: it says nothing that is not on disk.</summary>
-    internal void Send(Peer peer, Message message) => Add(_messages, peer, message);
-
-    /// <summary>Sends a message when this step's fsync is done.</summary>
-    internal void Respond(Peer peer, Message message) => Add(_responses, peer, message);
-
-    internal void Note(RaftEvent what, string text) => _events.Add((what, text));
-
-    internal void Progressed(string follower, long from, long to, bool isVisible) =>
-        _progress.Add(new(follower, from, to, isVisible));
-
-    /// <summary>A change of the log on disk.</summary>
-    internal void Change(LogChange change) => _changes.Add(change);
-
-    /// <summary>Somebody has begun to lead the term.</summary>
-    internal void NoteLeader(string leader)
+    public int CountAcknowledgements(long index)
     {
-        if (leader == LatestSettings?.PreferredLeader)
+        if (Leader is not null)
         {
-            FailbackBackoff.Note(leader, Now);
+            return Leader.CountAcknowledgements(index);
+        }
+
+        return Follower is not null && index <= CommitIndex ? Follower.CountAcknowledgements(index) : 0;
+    }
+
+    /// <summary>Sends a message before this step's fsync. The message must not vouch for unpersisted state.</summary>
+    internal void Send(Peer peer, Message message)
+    {
+        if (CanReadFormat(peer))
+        {
+            _sendRequests.Add(new SendRequest.Complete(peer.Id, WithHeader(message)));
         }
     }
 
-    /// <summary>Puts entries of this leader's own at the end of the log.</summary>
-    /// <returns>The index of the first.</returns>
-    internal long Append(int count, int bytes, ClusterConfig? config = null)
+    /// <summary>Has the driver read log entries and send them before this step's fsync.</summary>
+    internal void SendEntries(Peer peer, EntriesMessage template)
     {
-        var first = LastIndex + 1;
-        IsHardStateDirty |= Log.Append(
-            first,
-            count,
-            bytes,
-            Terms.LastTerm == Term ? null : [new(Term, first)],
-            config is null ? null : [new(first, config)]);
-        Visibility.Add(first, count, null, 0, Now);
-        return first;
+        if (CanReadFormat(peer))
+        {
+            _sendRequests.Add(new SendRequest.Entries(peer.Id, WithHeader(template)));
+        }
     }
 
-    /// <summary>Appends what of some entries is new here.</summary>
-    internal void Append(EntriesMessage message, IReadOnlyList<int>? lagMs)
+    /// <summary>Has the driver read the next snapshot chunk and send it.</summary>
+    internal void SendChunk(Peer peer, InstallSnapshot template)
     {
-        var first = LastIndex + 1;
+        if (CanReadFormat(peer))
+        {
+            _sendRequests.Add(new SendRequest.Chunk(peer.Id, WithHeader(template)));
+        }
+    }
+
+    /// <summary>Sends a message after this step's fsync.</summary>
+    internal void SendAfterSync(Peer peer, Message message)
+    {
+        if (CanReadFormat(peer))
+        {
+            _messagesAfterSync.Add((peer.Id, WithHeader(message)));
+        }
+    }
+
+    internal void Emit(RaftEvent raftEvent) => _events.Add(raftEvent);
+
+    internal void ReportProgress(string followerId, long firstIndex, long lastIndex, bool isVisible) =>
+        _progressUpdates.Add(new ProgressUpdate(followerId, firstIndex, lastIndex, isVisible));
+
+    internal void AddLogChange(LogChange change) => _logChanges.Add(change);
+
+    /// <summary>Records a failback if the current term's leader is the preferred leader.</summary>
+    internal void OnLeaderElected(string leaderId)
+    {
+        if (leaderId == LatestSettings?.PreferredLeader)
+        {
+            FailbackBackoff.RecordAttempt(leaderId, Now);
+        }
+    }
+
+    /// <summary>Appends new entries of the current term.</summary>
+    /// <param name="config">The configuration, if the first entry is a configuration entry.</param>
+    /// <returns>The index of the first entry.</returns>
+    internal long AppendAsLeader(int count, int bytes, ClusterConfig? config = null)
+    {
+        var firstIndex = LastIndex + 1;
+        TermStart[]? terms = Terms.LastTerm == Term ? null : [new TermStart(Term, firstIndex)];
+        ConfigEntry[]? configs = config is null ? null : [new ConfigEntry(firstIndex, config)];
+        IsHardStateDirty |= Log.Append(firstIndex, count, bytes, terms, configs);
+        Visibility.Add(firstIndex, count, lagMs: null, lagOffset: 0, Now);
+        return firstIndex;
+    }
+
+    /// <summary>Appends the entries of a message, skipping those that the log already has.</summary>
+    internal void AppendReceived(EntriesMessage message, IReadOnlyList<int>? lagMs)
+    {
+        var firstIndex = LastIndex + 1;
         var count = (int)(message.LastIndex - LastIndex);
         if (count > 0)
         {
-            Change(new LogChange.Append(message, first));
-            IsHardStateDirty |= Log.Append(first, count, message.PayloadBytes, message.Terms, message.Configs);
-            Visibility.Add(first, count, lagMs, (int)(first - message.FirstIndex), Now);
+            AddLogChange(new LogChange.Append(message, firstIndex));
+            IsHardStateDirty |= Log.Append(firstIndex, count, message.PayloadBytes, message.Terms, message.Configs);
+            Visibility.Add(firstIndex, count, lagMs, lagOffset: (int)(firstIndex - message.FirstIndex), Now);
         }
     }
 
-    /// <summary>Cuts off what another node lacks that has been elected, or whose log is newer.</summary>
-    /// <returns>False when that is committed: no such node can be, unless disks have been put back.</returns>
-    internal bool TryTruncate(long lastIndex, string by)
+    /// <summary>Removes the entries after an index, which the leader or a peer with a newer log lacks.</summary>
+    /// <returns>
+    /// False, without truncating, if any of them is committed. That happens only if stores were replaced by stale
+    /// copies.
+    /// </returns>
+    internal bool TryTruncate(long lastIndex, string peerId)
     {
         if (lastIndex < CommitIndex)
         {
-            ExclusionReason =
-                $"{by} lacks what was committed here up to version {CommitIndex}: its disk, and others, are old copies. "
-                    + $"Stop all nodes, and found a new cluster with the data of {Options.NodeId}.";
-            Note(
-                RaftEvent.CommittedLost,
-                $"{by} lacks what was committed here up to version {CommitIndex}: disks have been put back");
+            ExclusionReason = $"{peerId} lacks committed entries that {Options.NodeId} has, up to index {CommitIndex}, "
+                + "because data directories were replaced by stale copies. "
+                + $"Stop all nodes and bootstrap a new cluster from the data of {Options.NodeId}.";
+            Emit(new RaftEvent.CommittedEntriesMissing(peerId, CommitIndex));
             return false;
         }
 
@@ -284,68 +324,67 @@ public abstract class RaftState(RaftOptions options, string storeId, HardState s
             Log.Truncate(lastIndex);
             Visibility.Truncate(lastIndex);
             IsHardStateDirty = true;
-            Change(new LogChange.Truncate(lastIndex, by));
-            Note(
-                RaftEvent.Truncated,
-                $"What this node had after version {lastIndex} was never committed, and {by} lacks it: "
-                    + "it is saved to the folder 'cut', and cut from the log");
+            AddLogChange(new LogChange.Truncate(lastIndex, peerId));
+            Emit(new RaftEvent.LogTruncated(peerId, lastIndex));
         }
 
         return true;
     }
 
-    /// <summary>This node knows more to be committed.</summary>
-    internal void Commit(long index)
+    /// <summary>Advances the commit index. A lower index is ignored.</summary>
+    internal void CommitTo(long index)
     {
         if (index > CommitIndex)
         {
-            // What a CONFIG names votes once that is committed, also after a restart: so it is saved that it is.
+            // Voters are defined by the committed configuration, so its commitment must survive a restart.
             IsHardStateDirty |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
             Log.CommitIndex = index;
         }
     }
 
-    /// <summary>All that this step has decided.</summary>
-    private protected Ready MakeReady(long? firstIndex)
+    /// <summary>Collects the output of this step.</summary>
+    /// <param name="firstIndex">The new first index if the log was compacted; otherwise null.</param>
+    private protected Ready CreateReady(long? firstIndex) => new(
+        _events,
+        _logChanges,
+        firstIndex,
+        _progressUpdates,
+        _sendRequests,
+        NewStoreId,
+        IsHardStateDirty ? CreateHardState() : null,
+        NewlyVisible,
+        _messagesAfterSync);
+
+    /// <summary>Marks this step's changes as persisted and clears its output.</summary>
+    private protected void CompleteStep()
     {
-        var state = !IsHardStateDirty ? null : new HardState(
-            Term,
-            VotedFor,
-            ClusterId,
-            BootstrapIndex,
-            CommitIndex,
-            Clock.IsSynchronized ? Clock.GetTimeMs(Now) : 0,
-            StartSettings,
-            Format)
+        Log.PersistedIndex = LastIndex;
+        StoreId = NewStoreId ?? StoreId;
+        NewStoreId = null;
+        IsHardStateDirty = false;
+        _events.Clear();
+        _logChanges.Clear();
+        _progressUpdates.Clear();
+        _sendRequests.Clear();
+        _messagesAfterSync.Clear();
+        NewlyVisible.Clear();
+    }
+
+    private HardState CreateHardState()
+    {
+        var clusterTimeMs = Clock.IsSynchronized ? Clock.GetTimeMs(Now) : 0;
+        return new HardState(
+            Term, VotedFor, ClusterId, BootstrapIndex, CommitIndex, clusterTimeMs, StartupSettings, Format)
         {
             Terms = Terms.Starts,
             Configs = [.. Log.Configs],
         };
-        return new Ready(_events, _changes, firstIndex, _progress, _messages, NextStoreId, state, Visible, _responses);
     }
 
-    /// <summary>That is done, and on disk.</summary>
-    private protected void EndStep()
-    {
-        Log.PersistedIndex = LastIndex;
-        StoreId = NextStoreId ?? StoreId;
-        NextStoreId = null;
-        IsHardStateDirty = false;
-        _events.Clear();
-        _changes.Clear();
-        _progress.Clear();
-        _messages.Clear();
-        _responses.Clear();
-        Visible.Clear();
-    }
+    // Rule 16: nothing is sent to a peer that cannot read the cluster's format.
+    private bool CanReadFormat(Peer peer) => peer.Format >= Format;
 
-    private void Add(List<(string To, Message Message)> messages, Peer peer, Message message)
-    {
-        (message.ClusterId, message.Term, message.StoreId, message.CommitIndex) =
-            (ClusterId, Term, StoreId, CommitIndex);
-        if (peer.Format >= Format)
-        {
-            messages.Add((peer.Id, message));
-        }
-    }
+    private T WithHeader<T>(T message)
+        where T : Message =>
+        message with { ClusterId = ClusterId, Term = Term, StoreId = StoreId, CommitIndex = CommitIndex };
 }

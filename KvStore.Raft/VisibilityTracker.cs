@@ -1,83 +1,90 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// The simulated lag (Rule 7): an entry on disk is hidden from this node's readers until its lag is over. So entries
-/// may become visible out of order, but the log never has a hole.
+/// Implements the simulated lag (Rule 7): a persisted entry stays hidden from this node's readers until its lag has
+/// elapsed. Entries can therefore become visible out of order, although the log itself never has a gap.
 /// </summary>
 internal sealed class VisibilityTracker
 {
-    private readonly List<long> _withoutLag = []; // Visible as soon as they are on disk.
-    private PriorityQueue<long, TimeSpan> _lags = new();
+    private readonly List<long> _withoutLag = []; // Become visible at the end of this step.
+    private PriorityQueue<long, TimeSpan> _lagging = new(); // Indexes by the time at which they become visible.
 
-    public VisibilityTracker(long lastIndex) => Entries.Reset(lastIndex); // A restart ends every lag.
+    /// <summary>Starts with the whole log visible, because lags do not survive a restart.</summary>
+    public VisibilityTracker(long lastIndex) => Entries.Reset(lastIndex);
 
     public VisibleEntries Entries { get; } = new();
 
-    /// <summary>When the next lag ends.</summary>
-    public TimeSpan NextTimer => _lags.TryPeek(out _, out var endsAt) ? endsAt : TimeSpan.MaxValue;
+    /// <summary>When the next lag elapses; <see cref="TimeSpan.MaxValue"/> if none is running.</summary>
+    public TimeSpan NextTimer => _lagging.TryPeek(out _, out var visibleAt) ? visibleAt : TimeSpan.MaxValue;
 
-    public void Add(long first, int count, IReadOnlyList<int>? lagMs, int lagsSkipped, TimeSpan now)
+    /// <summary>Starts the lags of newly appended entries.</summary>
+    /// <param name="lagMs">The lag of each entry; null if no entry has one.</param>
+    /// <param name="lagOffset">The position of the first entry's lag in <paramref name="lagMs"/>.</param>
+    public void Add(long firstIndex, int count, IReadOnlyList<int>? lagMs, int lagOffset, TimeSpan now)
     {
         for (var i = 0; i < count; i++)
         {
-            if (lagMs?[i + lagsSkipped] is > 0 and var lag)
+            var lag = lagMs?[lagOffset + i] ?? 0;
+            if (lag > 0)
             {
-                _lags.Enqueue(first + i, now + TimeSpan.FromMilliseconds(lag));
+                _lagging.Enqueue(firstIndex + i, now + TimeSpan.FromMilliseconds(lag));
             }
             else
             {
-                _withoutLag.Add(first + i);
+                _withoutLag.Add(firstIndex + i);
             }
         }
     }
 
-    /// <summary>All lags end: this node leads.</summary>
-    public void EndLags()
+    /// <summary>Makes all lagging entries visible at the end of this step. A leader has no lag.</summary>
+    public void CancelLags()
     {
-        _withoutLag.AddRange(_lags.UnorderedItems.Select(lag => lag.Element));
-        _lags.Clear();
+        _withoutLag.AddRange(_lagging.UnorderedItems.Select(item => item.Element));
+        _lagging.Clear();
     }
 
-    /// <summary>Shows what is on disk when this step is, and whose lag is over.</summary>
-    /// <returns>Whether a lag has ended.</returns>
-    public bool Show(List<long> visible, TimeSpan now)
+    /// <summary>Marks the entries as visible that have no lag or whose lag has elapsed.</summary>
+    /// <param name="newlyVisible">Receives the indexes of those entries.</param>
+    /// <returns>Whether any lag has elapsed.</returns>
+    public bool MakeDueEntriesVisible(List<long> newlyVisible, TimeSpan now)
     {
-        _withoutLag.ForEach(Show);
-        _withoutLag.Clear();
-        var hasEnded = false;
-        while (_lags.TryPeek(out var index, out var endsAt) && endsAt <= now)
-        {
-            Show(index);
-            _lags.Dequeue();
-            hasEnded = true;
-        }
-
-        return hasEnded;
-
-        void Show(long index)
+        foreach (var index in _withoutLag)
         {
             Entries.Add(index);
-            visible.Add(index);
+            newlyVisible.Add(index);
         }
+
+        _withoutLag.Clear();
+        var hasLagElapsed = false;
+        while (NextTimer <= now)
+        {
+            var index = _lagging.Dequeue();
+            Entries.Add(index);
+            newlyVisible.Add(index);
+            hasLagElapsed = true;
+        }
+
+        return hasLagElapsed;
     }
 
-    /// <summary>What is cut off takes its lag along, or that would show what comes in its place.</summary>
+    /// <summary>Drops truncated entries and their lags, which would otherwise expose their replacements.</summary>
     public void Truncate(long lastIndex)
     {
         if (!BugInjection.IsActive(InjectedBug.LagOutlivesEntry))
         {
-            _lags = new PriorityQueue<long, TimeSpan>(_lags.UnorderedItems.Where(lag => lag.Element <= lastIndex));
+            var remaining = _lagging.UnorderedItems.Where(item => item.Element <= lastIndex);
+            _lagging = new PriorityQueue<long, TimeSpan>(remaining);
         }
 
         _withoutLag.RemoveAll(index => index > lastIndex);
         Entries.Truncate(lastIndex);
     }
 
-    /// <summary>A snapshot took the place of the log: all of it is visible.</summary>
-    public void Replace(long lastIndex)
+    /// <summary>Makes everything up to the index of an installed snapshot visible, and drops all lags.</summary>
+    public void Restore(long lastIndex)
     {
         _withoutLag.Clear();
-        _lags.Clear();
+        _lagging.Clear();
         Entries.Reset(lastIndex);
     }
 }

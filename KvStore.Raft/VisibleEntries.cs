@@ -1,21 +1,24 @@
 namespace KvStore.Raft;
 
-/// <summary>Which entries readers of one node see: its own view, and what a leader was told of it.</summary>
+/// <summary>
+/// The set of entries that are visible to readers on one node: a contiguous prefix of the log, plus the entries whose
+/// simulated lag elapsed out of order. Each node tracks its own set, and the leader tracks one per follower.
+/// </summary>
 public sealed class VisibleEntries
 {
-    private readonly HashSet<long> _above = []; // Lags end out of order.
+    private readonly HashSet<long> _above = [];
 
-    /// <summary>Everything up to here is visible.</summary>
+    /// <summary>The index up to which all entries are visible.</summary>
     public long UpTo { get; private set; }
 
-    /// <summary>What is visible beyond the first hidden entry.</summary>
+    /// <summary>The visible entries after the first hidden one.</summary>
     public IReadOnlyCollection<long> Above => _above;
 
     /// <summary>Whether an entry is visible.</summary>
     public bool Contains(long index) => index <= UpTo || _above.Contains(index);
 
-    /// <summary>Shows an entry.</summary>
-    /// <returns>False when it was visible before.</returns>
+    /// <summary>Marks an entry as visible.</summary>
+    /// <returns>False if it was already visible.</returns>
     public bool Add(long index)
     {
         if (index == UpTo + 1)
@@ -27,28 +30,34 @@ public sealed class VisibleEntries
         return index > UpTo && _above.Add(index);
     }
 
-    /// <summary>Shows everything up to an index.</summary>
+    /// <summary>Marks all entries up to an index as visible.</summary>
     public void AddUpTo(long index)
     {
-        if (index > UpTo)
+        if (index <= UpTo)
         {
-            UpTo = index;
-            _ = _above.Count == 0 ? 0 : _above.RemoveWhere(above => above <= UpTo);
-            while (_above.Remove(UpTo + 1))
-            {
-                UpTo++;
-            }
+            return;
+        }
+
+        UpTo = index;
+        if (_above.Count > 0)
+        {
+            _above.RemoveWhere(above => above <= UpTo);
+        }
+
+        while (_above.Remove(UpTo + 1))
+        {
+            UpTo++;
         }
     }
 
-    /// <summary>The entries up to an index are visible, and nothing above.</summary>
+    /// <summary>Makes exactly the entries up to an index visible.</summary>
     public void Reset(long upTo)
     {
         UpTo = upTo;
         _above.Clear();
     }
 
-    /// <summary>The log ends at an index now.</summary>
+    /// <summary>Removes all entries after an index.</summary>
     public void Truncate(long lastIndex)
     {
         UpTo = Math.Min(UpTo, lastIndex);

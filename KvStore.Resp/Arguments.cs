@@ -2,58 +2,85 @@ using System.Buffers.Text;
 
 namespace KvStore.Resp;
 
-/// <summary>A request: the name of a command and what it is told.</summary>
-/// <param name="bytes">The request as it came.</param>
-/// <param name="ranges">Where the arguments stand in it.</param>
+/// <summary>
+/// A parsed request: the command name at index 0, followed by its arguments (<c>argv</c> in Redis). The arguments are
+/// slices of the receive buffer, so anything that outlives the read must use <see cref="Copy"/>.
+/// </summary>
+/// <param name="bytes">The buffer that contains the arguments.</param>
+/// <param name="ranges">The location of each argument. The array may be longer than <paramref name="count"/>.</param>
 internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int Length)[] ranges, int count)
 {
-    /// <summary>Makes a request of its words.</summary>
-    public static Arguments Create(params ReadOnlySpan<ReadOnlyMemory<byte>> words)
-    {
-        var bytes = new ArrayBufferWriter<byte>();
-        var ranges = new (int, int)[words.Length];
-        for (var i = 0; i < words.Length; i++)
-        {
-            ranges[i] = (bytes.WrittenCount, words[i].Length);
-            bytes.Write(words[i].Span);
-        }
-
-        return new Arguments(bytes.WrittenMemory, ranges, ranges.Length);
-    }
-
+    /// <summary>The number of arguments, including the command name.</summary>
     public int Count => count;
 
+    /// <summary>The length of <see cref="Raw"/>.</summary>
     public int ByteCount => bytes.Length;
 
-    /// <summary>The request as it came.</summary>
+    /// <summary>The underlying buffer. For a request from a client, this is the request as it was received.</summary>
     public ReadOnlyMemory<byte> Raw => bytes;
 
-    /// <summary>An argument; the first is the command's name.</summary>
+    /// <summary>The arguments after the command name.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Rest => EnumerateRest(this);
+
     public ReadOnlyMemory<byte> this[int index] => bytes.Slice(ranges[index].Start, ranges[index].Length);
 
-    /// <summary>All behind the command's name.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Rest => RestOf(this);
+    /// <summary>Creates a request by copying a command name and its arguments.</summary>
+    public static Arguments Create(params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    {
+        var buffer = new ArrayBufferWriter<byte>();
+        var ranges = new (int Start, int Length)[arguments.Length];
+        for (var i = 0; i < arguments.Length; i++)
+        {
+            ranges[i] = (buffer.WrittenCount, arguments[i].Length);
+            buffer.Write(arguments[i].Span);
+        }
 
-    /// <summary>The same in memory of its own, for what outlives the client's packet.</summary>
+        return new Arguments(buffer.WrittenMemory, ranges, ranges.Length);
+    }
+
+    /// <summary>Parses an integer by the rules of <see cref="TryParseInteger"/>.</summary>
+    /// <exception cref="CommandException">With <paramref name="error"/>, if the text is invalid.</exception>
+    public static long ParseInteger(ReadOnlySpan<byte> text, string error = CommandException.NotAnInteger) =>
+        TryParseInteger(text, out var number) ? number : throw new CommandException(error);
+
+    /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
+    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
+    {
+        number = 0;
+        var hasCanonicalStart = text is [(byte)'0']
+            or [>= (byte)'1' and <= (byte)'9', ..]
+            or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..];
+        return hasCanonicalStart && Utf8Parser.TryParse(text, out number, out var consumed) && consumed == text.Length;
+    }
+
+    /// <summary>Copies the request into memory of its own.</summary>
     public Arguments Copy() => new(bytes.ToArray(), ranges[..count], count);
 
-    /// <summary>The request that begins at an argument.</summary>
+    /// <summary>Returns the arguments from an index on, which becomes index 0.</summary>
     public Arguments Slice(int index) => new(bytes, ranges[index..count], count - index);
 
-    /// <summary>Whether an argument is a word, in capitals or not.</summary>
-    public bool Is(int index, ReadOnlySpan<byte> word) => Ascii.EqualsIgnoreCase(this[index].Span, word);
+    /// <summary>Returns whether an argument equals a keyword, ignoring ASCII case.</summary>
+    public bool Is(int index, ReadOnlySpan<byte> keyword) => Ascii.EqualsIgnoreCase(this[index].Span, keyword);
 
+    /// <summary>Decodes an argument as UTF-8.</summary>
     public string GetString(int index) => Encoding.UTF8.GetString(this[index].Span);
 
-    /// <exception cref="CommandException">It is no whole number, or too small.</exception>
-    public long GetInteger(int index, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
-        ParseInteger(this[index].Span, error) is var number && number >= min
-            ? number
-            : throw new CommandException(error);
+    /// <summary>Parses an argument as an integer.</summary>
+    /// <param name="error">The error reply for an invalid value.</param>
+    /// <exception cref="CommandException">The value is not an integer or is below <paramref name="min"/>.</exception>
+    public long GetInteger(int index, string error = CommandException.NotAnInteger, long min = long.MinValue)
+    {
+        var number = ParseInteger(this[index].Span, error);
+        CommandException.ThrowIf(number < min, error);
+        return number;
+    }
 
-    /// <summary>Reads options, behind which nothing else stands.</summary>
+    /// <summary>Parses two consecutive arguments as a start and a stop index.</summary>
+    public IndexRange GetRange(int index) => new(GetInteger(index), GetInteger(index + 1));
+
+    /// <summary>Parses all remaining arguments as options.</summary>
     /// <inheritdoc cref="RequestOptions(Arguments, int, ReadOnlySpan{string})"/>
-    /// <exception cref="CommandException">Something does.</exception>
+    /// <exception cref="CommandException">An option is unknown or lacks an argument.</exception>
     public RequestOptions ParseOptions(int from, params ReadOnlySpan<string> known)
     {
         var options = new RequestOptions(this, from, known);
@@ -61,53 +88,28 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
         return options;
     }
 
-    public IndexRange GetRange(int index) => new(GetInteger(index), GetInteger(index + 1));
-
-    /// <summary>The keys behind their number.</summary>
-    /// <param name="invalidCountError">What a client is told that says a number below 1, or none.</param>
-    /// <param name="step">How far it is from one key to the next.</param>
-    /// <exception cref="CommandException">They are not there, or one is no key.</exception>
+    /// <summary>Parses <c>numkeys key [key ...]</c>.</summary>
+    /// <param name="countIndex">The index of <c>numkeys</c>.</param>
+    /// <param name="invalidCountError">The error reply if <c>numkeys</c> is not a positive integer.</param>
+    /// <param name="tooManyError">The error reply if the request has fewer keys than <c>numkeys</c>.</param>
+    /// <param name="step">The distance between keys, such as 2 for key-value pairs.</param>
+    /// <exception cref="CommandException">The count or one of the keys is invalid.</exception>
     public ReadOnlyMemory<byte>[] GetKeys(
         int countIndex, string invalidCountError, string tooManyError = CommandException.Syntax, int step = 1)
     {
-        var keys = GetInteger(countIndex, invalidCountError, min: 1);
-        CommandException.ThrowIf(keys > (count - countIndex - 1) / step, tooManyError);
-        var request = this;
-        ReadOnlyMemory<byte>[] found =
-            [.. Enumerable.Range(0, (int)keys).Select(i => request[countIndex + 1 + (i * step)])];
-        Array.ForEach(found, key => CommandException.ThrowIfInvalidKey(key.Span));
-        return found;
+        var keyCount = GetInteger(countIndex, invalidCountError, min: 1);
+        CommandException.ThrowIf(keyCount > (count - countIndex - 1) / step, tooManyError);
+        var keys = new ReadOnlyMemory<byte>[keyCount];
+        for (var i = 0; i < keys.Length; i++)
+        {
+            keys[i] = this[countIndex + 1 + (i * step)];
+            CommandException.ThrowIfInvalidKey(keys[i].Span);
+        }
+
+        return keys;
     }
 
-    public static long ParseInteger(ReadOnlySpan<byte> text, string error = CommandException.NotAnInteger) =>
-        TryParseInteger(text, out var number) ? number : throw new CommandException(error);
-
-    /// <summary>Reads a number as Redis does: digits alone, with a minus or not, and no zero before them.</summary>
-    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
-    {
-        number = 0;
-        return text
-                is [(byte)'0'] or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..] or [>= (byte)'1' and <= (byte)'9', ..]
-            && Utf8Parser.TryParse(text, out number, out var read) && read == text.Length;
-    }
-
-    private static IEnumerable<ReadOnlyMemory<byte>> RestOf(Arguments request) =>
+    // Static because a lambda in a struct cannot capture this.
+    private static IEnumerable<ReadOnlyMemory<byte>> EnumerateRest(Arguments request) =>
         Enumerable.Range(1, request.Count - 1).Select(i => request[i]);
-}
-
-/// <summary>Two indexes, both of which may count from the end and may lie outside.</summary>
-internal readonly record struct IndexRange(long First, long Last)
-{
-    /// <summary>The first and the last of so many that are there; the last is before the first when none is.</summary>
-    public (long From, long To) Resolve(long count) =>
-        (Math.Max(First < 0 ? First + count : First, 0), Math.Min(Last < 0 ? Last + count : Last, count - 1));
-
-    /// <summary>Whether both count from the end, and the last is before the first: then nothing is meant.</summary>
-    public bool IsInverted => First < 0 && Last < First;
-
-    /// <summary>
-    /// The same as <see cref="Resolve"/> of a string, where an end that is before the first byte means that one.
-    /// </summary>
-    public (long From, long To) ResolveForString(long length) =>
-        (this with { Last = Last < 0 ? Math.Max(Last, -length) : Last }).Resolve(length);
 }

@@ -2,8 +2,8 @@ using KvStore.Storage;
 
 namespace KvStore.Resp;
 
-/// <summary>Ends a command with an error.</summary>
-/// <param name="text">Begins with a word that clients know it by, such as <c>ERR</c>.</param>
+/// <summary>Aborts a command with an error reply. The constants are Redis's own error texts.</summary>
+/// <param name="text">The full error, starting with a code such as <c>ERR</c>.</param>
 internal sealed class CommandException(string text = CommandException.Syntax) : Exception(text)
 {
     public const string Syntax = "ERR syntax error";
@@ -17,10 +17,12 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
     public const string StringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
     private static readonly string InvalidKey =
-        $"ERR a key is text in UTF-8 without U+0000, of 1 to {Limits.MaxKeyBytes} bytes";
+        $"ERR invalid key: keys must be 1 to {Limits.MaxKeyBytes} bytes of UTF-8 without U+0000";
 
+    /// <summary>The error reply to send to the client.</summary>
     public Reply Reply => Reply.Error(Message);
 
+    /// <summary>Throws the given error, by default a syntax error, if a condition is true.</summary>
     public static void ThrowIf(bool condition, string text = Syntax)
     {
         if (condition)
@@ -29,14 +31,16 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
         }
     }
 
+    /// <summary>Throws unless <see cref="Limits.IsValidKey"/> accepts the name.</summary>
     public static void ThrowIfInvalidKey(ReadOnlySpan<byte> name) => ThrowIf(!Limits.IsValidKey(name), InvalidKey);
 
+    /// <summary>Throws Redis's "wrong number of arguments" error for a request if a condition is true.</summary>
     public static void ThrowIfWrongArity(bool condition, Arguments request)
     {
         if (condition)
         {
-            throw new CommandException(
-                $"ERR wrong number of arguments for '{request.GetString(0).ToLowerInvariant()}' command");
+            var name = request.GetString(0).ToLowerInvariant();
+            throw new CommandException($"ERR wrong number of arguments for '{name}' command");
         }
     }
 }

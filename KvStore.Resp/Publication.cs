@@ -1,27 +1,13 @@
 namespace KvStore.Resp;
 
-/// <summary>What clients and their listeners tell one another, as it is named on the wire.</summary>
-internal enum PublicationKind : byte
-{
-    Plain = 252,
-
-    /// <summary>By <c>SPUBLISH</c>, whose channels are others, though they may have the same names.</summary>
-    Sharded,
-
-    /// <summary>How many subscribers do you have?</summary>
-    CountRequest,
-
-    /// <summary>So many.</summary>
-    CountResponse,
-}
-
-/// <summary>Something for the clients of other nodes.</summary>
-/// <param name="Channel">Of a question and its answer: the same number.</param>
+/// <summary>A pub/sub message, which is delivered to local subscribers and broadcast to the other nodes.</summary>
+/// <param name="Channel">The channel name or, for a count request and its responses, a correlation ID.</param>
+/// <param name="Body">The published message, or the content of a count request or response.</param>
 internal sealed record Publication(PublicationKind Kind, ReadOnlyMemory<byte> Channel, ReadOnlyMemory<byte> Body)
     : Message
 {
     private const int OverheadBytes = 200;
 
-    /// <summary>The memory that it takes.</summary>
+    /// <summary>The approximate memory footprint, for bounding queues.</summary>
     public int SizeInBytes => Channel.Length + Body.Length + OverheadBytes;
 }

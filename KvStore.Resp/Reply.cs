@@ -2,62 +2,33 @@ using System.Buffers.Text;
 
 namespace KvStore.Resp;
 
-/// <summary>
-/// The kinds of replies, by the signs that RESP3 has for them. RESP2 knows the first five, and gets the others as what
-/// comes closest.
-/// </summary>
-internal enum ReplyKind : byte
-{
-    Status = (byte)'+',
-    Error = (byte)'-',
-    Integer = (byte)':',
-    Bulk = (byte)'$',
-    Array = (byte)'*',
-    Map = (byte)'%',
-    Set = (byte)'~',
-    Verbatim = (byte)'=',
-    Double = (byte)',',
-    Push = (byte)'>',
-    Null = (byte)'_',
-    NullArray = 0,
-
-    /// <summary>Names and values: an array of pairs in RESP3, and one array of all in RESP2.</summary>
-    Pairs = 1,
-
-    /// <summary>The same as a map in RESP3, and an array of pairs in RESP2.</summary>
-    MapOrPairs = 2,
-
-    /// <summary>Several replies to one command, one after another.</summary>
-    Sequence = 3,
-
-    /// <summary>How many clients of this node hear what it tells: a number that comes when they are told.</summary>
-    ReceiverCount = 4,
-}
-
-/// <summary>What a client is told, whichever version of the protocol it speaks.</summary>
-/// <param name="Number">Of an integer.</param>
-/// <param name="Text">Of a status, an error or a string.</param>
-/// <param name="Items">Of an array, a set or a map, whose keys and values take turns.</param>
+/// <summary>A reply to a Redis client, independent of whether it is sent as RESP2 or RESP3.</summary>
+/// <param name="Number">The value of an integer.</param>
+/// <param name="Text">The content of a status, error, string or double.</param>
+/// <param name="Items">The items of an aggregate. For a map, keys and values alternate.</param>
 internal readonly record struct Reply(
     ReplyKind Kind, long Number = 0, ReadOnlyMemory<byte> Text = default, Reply[]? Items = null)
 {
-    /// <summary>Whose replies these are; clients decide by it what they may ask for.</summary>
+    /// <summary>The Redis version whose replies are imitated. Clients use it for feature detection.</summary>
     public const string RedisVersion = "8.8.0";
 
-    private const int HeadBytesMax = 32;
-    private const int ArrayBytesMax = 64 << 20;
+    private const int MaxFramingBytes = 32;
+    private const int MaxArrayBytes = 64 << 20;
 
     public static readonly Reply Ok = Status("OK");
     public static readonly Reply Null = new(ReplyKind.Null);
     public static readonly Reply NullArray = new(ReplyKind.NullArray);
 
-    /// <summary>Not a word.</summary>
+    /// <summary>Sends nothing to the client.</summary>
     public static readonly Reply None = new(ReplyKind.Sequence, Items: []);
 
     /// <summary>
-    /// What others are to be told once the command is done, and before its client has the reply; null for nothing.
+    /// The messages that the command publishes, or null if there are none. They are delivered after the command has
+    /// completed and before this reply is sent, so a command that is re-executed or rejected has no side effects.
     /// </summary>
     public IReadOnlyList<Publication>? Publications { get; init; }
+
+    private static ReadOnlySpan<byte> CrLf => "\r\n"u8;
 
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
@@ -72,15 +43,15 @@ internal readonly record struct Reply(
 
     public static implicit operator Reply(Reply[] items) => new(ReplyKind.Array, Items: items);
 
+    /// <summary>Creates a simple string.</summary>
     public static Reply Status(string text) => new(ReplyKind.Status, Text: Encoding.UTF8.GetBytes(text));
 
-    /// <param name="text">Begins with a word that clients know it by, such as <c>ERR</c>.</param>
+    /// <summary>Creates an error. Line breaks, which would corrupt the protocol, become spaces.</summary>
+    /// <param name="text">The full error, starting with a code such as <c>ERR</c>.</param>
     public static Reply Error(string text) =>
         new(ReplyKind.Error, Text: Encoding.UTF8.GetBytes(text.ReplaceLineEndings(" ")));
 
-    /// <summary>
-    /// Makes an array of replies as they come, or an error where they need too much memory (BOUNDED).
-    /// </summary>
+    /// <summary>Collects replies into an array, or returns an error as soon as they exceed the size limit.</summary>
     public static Reply Array(IEnumerable<Reply> replies)
     {
         var items = new List<Reply>();
@@ -89,9 +60,9 @@ internal readonly record struct Reply(
         {
             items.Add(reply);
             bytes += reply.Text.Length + (reply.Items?.Sum(item => item.Text.Length) ?? 0);
-            if (bytes > ArrayBytesMax)
+            if (bytes > MaxArrayBytes)
             {
-                return Error($"ERR the reply would have more than {ArrayBytesMax} bytes: ask for fewer keys at once");
+                return Error($"ERR the reply would exceed {MaxArrayBytes} bytes; request less data at a time");
             }
         }
 
@@ -102,45 +73,35 @@ internal readonly record struct Reply(
 
     public static Reply Set(params Reply[] items) => new(ReplyKind.Set, Items: items);
 
-    /// <summary>A number with a fraction, as it is written.</summary>
+    /// <summary>Creates a double from its formatted text. RESP2 sends it as a bulk string.</summary>
     public static Reply Double(string text) => new(ReplyKind.Double, Text: Encoding.UTF8.GetBytes(text));
 
-    /// <summary>The same items as a map, a set or pairs; an error stays one.</summary>
-    public Reply As(ReplyKind kind) => Kind == ReplyKind.Array ? this with { Kind = kind } : this;
-
-    /// <summary>What comes between replies, or in RESP2 in place of one.</summary>
+    /// <summary>Creates an out-of-band push message. RESP2 sends it as an array.</summary>
     public static Reply Push(params Reply[] items) => new(ReplyKind.Push, Items: items);
 
-    /// <summary>Text for people.</summary>
+    /// <summary>Creates a verbatim string of human-readable text. RESP2 sends it as a bulk string.</summary>
     public static Reply Verbatim(string text) => new(ReplyKind.Verbatim, Text: Encoding.UTF8.GetBytes(text));
 
-    /// <summary>What a status, an error or a string says.</summary>
+    /// <summary>Converts an array to another aggregate kind. Other replies, such as errors, are unchanged.</summary>
+    public Reply As(ReplyKind kind) => Kind == ReplyKind.Array ? this with { Kind = kind } : this;
+
+    /// <summary>Decodes <see cref="Text"/> as UTF-8.</summary>
     public string ToText() => Encoding.UTF8.GetString(Text.Span);
 
+    /// <summary>Serializes the reply and its items.</summary>
     public void WriteTo(IBufferWriter<byte> output, bool isResp3)
     {
-        var span = output.GetSpan(HeadBytesMax + Text.Length);
-        span[0] = (byte)Kind;
-        output.Advance(Kind switch
+        var buffer = output.GetSpan(MaxFramingBytes + Text.Length);
+        output.Advance(WriteWithoutItems(buffer, isResp3));
+        if (Items is null)
         {
-            ReplyKind.Null or ReplyKind.NullArray =>
-                Put(span, 0, isResp3 ? "_"u8 : Kind == ReplyKind.Null ? "$-1"u8 : "*-1"u8),
-            ReplyKind.Integer or ReplyKind.ReceiverCount => PutHead(span, ReplyKind.Integer, Number),
-            ReplyKind.Status or ReplyKind.Error => Put(span, 1, Text.Span),
-            ReplyKind.Verbatim when isResp3 =>
-                Put(span, Put(span, PutHead(span, Kind, Text.Length + 4), "txt:"u8) - 2, Text.Span),
-            ReplyKind.Double when isResp3 => Put(span, 1, Text.Span),
-            ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double =>
-                Put(span, PutHead(span, ReplyKind.Bulk, Text.Length), Text.Span),
-            ReplyKind.MapOrPairs => PutHead(span, isResp3 ? ReplyKind.Map : ReplyKind.Array, Items!.Length / 2),
-            ReplyKind.Sequence => 0,
-            ReplyKind.Pairs => PutHead(span, ReplyKind.Array, Items!.Length / (isResp3 ? 2 : 1)),
-            _ => PutHead(
-                span, isResp3 ? Kind : ReplyKind.Array, Items!.Length / (isResp3 && Kind == ReplyKind.Map ? 2 : 1)),
-        });
-        for (var i = 0; i < Items?.Length; i++)
+            return;
+        }
+
+        var nestsPairs = Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs);
+        for (var i = 0; i < Items.Length; i++)
         {
-            if (Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs) && i % 2 == 0)
+            if (nestsPairs && i % 2 == 0)
             {
                 output.Write("*2\r\n"u8);
             }
@@ -149,17 +110,56 @@ internal readonly record struct Reply(
         }
     }
 
-    private static int PutHead(Span<byte> span, ReplyKind kind, long number)
+    /// <summary>Writes a type prefix, a number and CRLF at the start of the buffer.</summary>
+    /// <returns>The offset after the CRLF.</returns>
+    private static int WriteHeader(Span<byte> buffer, ReplyKind kind, long number)
     {
-        span[0] = (byte)kind;
-        Utf8Formatter.TryFormat(number, span[1..], out var digits);
-        return Put(span, 1 + digits, default);
+        buffer[0] = (byte)kind;
+        Utf8Formatter.TryFormat(number, buffer[1..], out var digits);
+        return WriteLine(buffer, 1 + digits, default);
     }
 
-    private static int Put(Span<byte> span, int at, ReadOnlySpan<byte> text)
+    /// <summary>Writes text and CRLF at an offset.</summary>
+    /// <returns>The offset after the CRLF.</returns>
+    private static int WriteLine(Span<byte> buffer, int offset, ReadOnlySpan<byte> text)
     {
-        text.CopyTo(span[at..]);
-        "\r\n"u8.CopyTo(span[(at + text.Length)..]);
-        return at + text.Length + 2;
+        text.CopyTo(buffer[offset..]);
+        CrLf.CopyTo(buffer[(offset + text.Length)..]);
+        return offset + text.Length + CrLf.Length;
+    }
+
+    /// <summary>Writes a whole scalar, or the header of an aggregate.</summary>
+    /// <returns>The number of bytes written.</returns>
+    private int WriteWithoutItems(Span<byte> buffer, bool isResp3)
+    {
+        switch (Kind)
+        {
+            case ReplyKind.Null:
+                return WriteLine(buffer, 0, isResp3 ? "_"u8 : "$-1"u8);
+            case ReplyKind.NullArray:
+                return WriteLine(buffer, 0, isResp3 ? "_"u8 : "*-1"u8);
+            case ReplyKind.Integer or ReplyKind.ReceiverCount:
+                return WriteHeader(buffer, ReplyKind.Integer, Number);
+            case ReplyKind.Status or ReplyKind.Error:
+            case ReplyKind.Double when isResp3:
+                buffer[0] = (byte)Kind;
+                return WriteLine(buffer, 1, Text.Span);
+            case ReplyKind.Verbatim when isResp3:
+                var format = "txt:"u8;
+                var offset = WriteHeader(buffer, Kind, format.Length + Text.Length);
+                format.CopyTo(buffer[offset..]);
+                return WriteLine(buffer, offset + format.Length, Text.Span);
+            case ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double:
+                return WriteLine(buffer, WriteHeader(buffer, ReplyKind.Bulk, Text.Length), Text.Span);
+            case ReplyKind.Sequence:
+                return 0;
+            case ReplyKind.Map or ReplyKind.MapOrPairs when isResp3:
+                return WriteHeader(buffer, ReplyKind.Map, Items!.Length / 2);
+            case ReplyKind.MapOrPairs:
+            case ReplyKind.Pairs when isResp3:
+                return WriteHeader(buffer, ReplyKind.Array, Items!.Length / 2);
+            default:
+                return WriteHeader(buffer, isResp3 ? Kind : ReplyKind.Array, Items!.Length);
+        }
     }
 }

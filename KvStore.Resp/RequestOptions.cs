@@ -1,61 +1,79 @@
 namespace KvStore.Resp;
 
 /// <summary>
-/// What a request says in words of any order, some with arguments behind them: <c>LIMIT 0 10 ALPHA</c>.
+/// The keyword options of a request, which may come in any order and may take arguments: <c>LIMIT 0 10 ALPHA</c>. If an
+/// option is repeated, lookups by name return its last occurrence.
 /// </summary>
 internal readonly struct RequestOptions
 {
     private readonly Arguments _request;
-    private readonly List<(string Word, int At)>? _found; // Null for none, as with most requests.
+    private readonly List<(string Name, int ArgumentIndex)>? _options; // Null if there are none, which is common.
 
-    /// <summary>Reads the words from a place on, up to the first one that is not known or lacks an argument.</summary>
-    /// <param name="known">In capitals, each with how many arguments it has, if any: <c>LIMIT 2</c>.</param>
+    /// <summary>Parses options until one is unknown or lacks an argument. See <see cref="NextIndex"/>.</summary>
+    /// <param name="from">The index of the first option.</param>
+    /// <param name="known">
+    /// The accepted options in uppercase, each followed by its number of arguments if it takes any: <c>"LIMIT 2"</c>.
+    /// </param>
     public RequestOptions(Arguments request, int from, params ReadOnlySpan<string> known)
     {
         _request = request;
         NextIndex = from;
         while (NextIndex < request.Count
-            && Find(request[NextIndex].Span, known) is { } option
-            && NextIndex + option.Arguments < request.Count)
+            && Match(request[NextIndex].Span, known) is { } option
+            && NextIndex + option.ArgumentCount < request.Count)
         {
-            (_found ??= []).Add((option.Word, NextIndex + 1));
-            NextIndex += 1 + option.Arguments;
+            _options ??= [];
+            _options.Add((option.Name, NextIndex + 1));
+            NextIndex += 1 + option.ArgumentCount;
         }
     }
 
-    /// <summary>Where the first argument stands that belongs to none of them.</summary>
+    /// <summary>The index of the first argument that was not consumed.</summary>
     public int NextIndex { get; }
 
-    /// <summary>The words in their order, and where the arguments of each begin.</summary>
-    public IReadOnlyList<(string Word, int At)> All => _found ?? [];
+    /// <summary>All options in request order, each with the index of its first argument.</summary>
+    public IReadOnlyList<(string Name, int ArgumentIndex)> All => _options ?? [];
 
-    /// <summary>
-    /// The first argument of a word; null when the word is not there. If it is there twice, the last one counts.
-    /// </summary>
-    public ReadOnlyMemory<byte>? this[string word] =>
-        ArgumentIndex(word) is > 0 and var at ? _request[at] : (ReadOnlyMemory<byte>?)null;
-
-    public bool Has(string word) => ArgumentIndex(word) > 0;
-
-    /// <summary>Where the arguments of a word begin; 0 when it is not there.</summary>
-    public int ArgumentIndex(string word) => _found?.FindLast(option => option.Word == word).At ?? 0;
-
-    public string? GetString(string word) => ArgumentIndex(word) is > 0 and var at ? _request.GetString(at) : null;
-
-    /// <inheritdoc cref="Arguments.GetInteger(int, string, long)"/>
-    public long? GetInteger(string word, string error = CommandException.NotAnInteger, long min = long.MinValue) =>
-        ArgumentIndex(word) is > 0 and var at ? _request.GetInteger(at, error, min) : null;
-
-    private static (string Word, int Arguments)? Find(ReadOnlySpan<byte> text, ReadOnlySpan<string> known)
+    /// <summary>Returns an option's first argument, or null if the option is absent.</summary>
+    public ReadOnlyMemory<byte>? this[string name]
     {
-        foreach (var option in known)
+        get
         {
-            var length = option.IndexOf(' ', StringComparison.Ordinal) is > 0 and var end ? end : option.Length;
-            if (Ascii.EqualsIgnoreCase(text, option.AsSpan(0, length)))
+            var index = ArgumentIndex(name);
+            return index > 0 ? _request[index] : (ReadOnlyMemory<byte>?)null;
+        }
+    }
+
+    public bool Has(string name) => ArgumentIndex(name) > 0;
+
+    /// <summary>Returns the index in the request of an option's first argument, or 0 if the option is absent.</summary>
+    public int ArgumentIndex(string name) => _options?.FindLast(option => option.Name == name).ArgumentIndex ?? 0;
+
+    /// <summary>Decodes an option's first argument as UTF-8, or returns null if the option is absent.</summary>
+    public string? GetString(string name)
+    {
+        var index = ArgumentIndex(name);
+        return index > 0 ? _request.GetString(index) : null;
+    }
+
+    /// <summary>Parses an option's first argument as an integer, or returns null if the option is absent.</summary>
+    /// <inheritdoc cref="Arguments.GetInteger"/>
+    public long? GetInteger(string name, string error = CommandException.NotAnInteger, long min = long.MinValue)
+    {
+        var index = ArgumentIndex(name);
+        return index > 0 ? _request.GetInteger(index, error, min) : null;
+    }
+
+    private static (string Name, int ArgumentCount)? Match(ReadOnlySpan<byte> text, ReadOnlySpan<string> known)
+    {
+        foreach (var spec in known)
+        {
+            var space = spec.IndexOf(' ', StringComparison.Ordinal);
+            var nameLength = space > 0 ? space : spec.Length;
+            if (Ascii.EqualsIgnoreCase(text, spec.AsSpan(0, nameLength)))
             {
-                return (
-                    option[..length],
-                    length == option.Length ? 0 : int.Parse(option.AsSpan(length), CultureInfo.InvariantCulture));
+                var argumentCount = space > 0 ? int.Parse(spec.AsSpan(space), CultureInfo.InvariantCulture) : 0;
+                return (spec[..nameLength], argumentCount);
             }
         }
 

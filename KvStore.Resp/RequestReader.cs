@@ -1,126 +1,162 @@
 namespace KvStore.Resp;
 
 /// <summary>
-/// Takes requests out of what a client sends: arrays of bulk strings (RESP), or the words of a line, as a person types
-/// them. It goes on where it stopped when the rest of a request comes, so one in many pieces costs no more than one in
-/// a few.
+/// An incremental parser for one connection's requests: RESP arrays of bulk strings, and inline commands. It resumes
+/// where it stopped when more data arrives, so a fragmented request is not parsed repeatedly.
 /// </summary>
 internal sealed class RequestReader
 {
-    private const int BytesMax = 8 << 20;
-    private const int StrangersBytesMax = 16 << 10;
-    private const int ArgumentsMax = 100_000;
-    private const int LineBytesMax = 64 << 10;
-    private const int KeptPlaces = 1_000;
+    private const int MaxRequestBytes = 8 << 20;
+    private const int MaxUnauthenticatedRequestBytes = 16 << 10;
+    private const int MaxArguments = 100_000;
+    private const int MaxLineBytes = 64 << 10;
+    private const int InitialRanges = 8;
+    private const int MaxReusedRanges = 1_000;
+    private const int CrLfBytes = 2;
 
-    private (int Start, int Length)[] _places = new (int, int)[8];
-    private int _count;
-    private int _missing; // Arguments that have not come yet.
-    private int _bulkLength = -1; // Of the one that is coming.
-    private int _position;
+    private (int Start, int Length)[] _ranges = new (int, int)[InitialRanges];
+    private int _argumentCount;
+    private int _remainingArguments; // Announced by the array header and not yet parsed.
+    private int _bulkLength = -1; // The length of the bulk string whose content comes next, or -1.
+    private int _position; // How many bytes of the current request have been parsed.
 
-    /// <summary>What is wrong with what came, in Redis's words: nothing behind it can be read.</summary>
+    /// <summary>
+    /// The protocol error in Redis's wording, or null. After an error, no further requests can be read.
+    /// </summary>
     public string? Error { get; private set; }
 
-    /// <summary>Whether the client has yet to show the password: until then it gets little memory.</summary>
+    /// <summary>Whether the client has yet to authenticate, in which case only small requests are accepted.</summary>
     public bool IsUnauthenticated { get; set; }
 
-    /// <summary>Takes the next request, if all of it is there.</summary>
-    /// <param name="input">What has come and was not taken yet; afterwards without the request.</param>
-    /// <param name="request">It points into <paramref name="input"/>, and is good until the next call.</param>
+    /// <summary>Reads the next request. Returns false if it is incomplete or <see cref="Error"/> is set.</summary>
+    /// <param name="input">The unconsumed input. It is advanced past each complete request.</param>
+    /// <param name="request">The request. It refers to the input and is valid until the next call.</param>
     public bool TryRead(ref ReadOnlySequence<byte> input, out Arguments request)
     {
-        var rest = new SequenceReader<byte>(input);
-        rest.Advance(_position);
-        while (Error is null && TryReadPart(ref rest))
+        var reader = new SequenceReader<byte>(input);
+        reader.Advance(_position);
+        while (Error is null && TryReadToken(ref reader))
         {
-            _position = (int)rest.Consumed;
-            if (_missing > 0 || Error is not null)
+            _position = (int)reader.Consumed;
+            if (_remainingArguments > 0 || Error is not null)
             {
                 continue;
             }
 
-            var whole = input.Slice(0, rest.Position);
-            var places = _places;
-            var count = _count;
-            input = input.Slice(rest.Position);
+            var bytes = input.Slice(0, reader.Position);
+            var count = _argumentCount;
+            input = input.Slice(reader.Position);
             _position = 0;
-            _count = 0;
+            _argumentCount = 0;
             if (count > 0)
             {
-                request = new Arguments(whole.IsSingleSegment ? whole.First : whole.ToArray(), places, count);
-                _places = places.Length > KeptPlaces ? new (int, int)[8] : places;
+                request = new Arguments(bytes.IsSingleSegment ? bytes.First : bytes.ToArray(), _ranges, count);
+                if (_ranges.Length > MaxReusedRanges)
+                {
+                    _ranges = new (int, int)[InitialRanges];
+                }
+
                 return true;
             }
 
-            rest = new SequenceReader<byte>(input);
+            // An empty line or array is skipped without a reply.
+            reader = new SequenceReader<byte>(input);
         }
 
         request = default;
         return false;
     }
 
-    // An argument, or a line.
-    private bool TryReadPart(ref SequenceReader<byte> rest)
+    // Reads the content of a bulk string, or one line. Returns false if it has not fully arrived.
+    private bool TryReadToken(ref SequenceReader<byte> reader)
     {
         if (_bulkLength >= 0)
         {
-            if (rest.Remaining < _bulkLength + 2)
+            if (reader.Remaining < _bulkLength + CrLfBytes)
             {
                 return false;
             }
 
-            Add(_position, _bulkLength);
-            rest.Advance(_bulkLength + 2);
+            AddArgument(_position, _bulkLength);
+            reader.Advance(_bulkLength + CrLfBytes);
             _bulkLength = -1;
-            _missing = _missing - 1;
+            _remainingArguments--;
             return true;
         }
 
-        _ = rest.TryPeek(out var first);
-        var isWhole = rest.TryReadTo(out ReadOnlySpan<byte> line, (byte)'\n');
-        if ((isWhole ? line.Length : rest.Remaining) > LineBytesMax)
+        _ = reader.TryPeek(out var firstByte);
+        var isComplete = reader.TryReadTo(out ReadOnlySpan<byte> line, (byte)'\n');
+        if ((isComplete ? line.Length : reader.Remaining) > MaxLineBytes)
         {
-            Error = _missing > 0 ? "too big bulk count string"
-                : first == '*' ? "too big mbulk count string"
-                : "too big inline request";
+            Error = GetLineTooLongError(firstByte);
         }
-        else if (isWhole)
+        else if (isComplete)
         {
-            ReadLine(line.TrimEnd((byte)'\r'));
+            ParseLine(line.TrimEnd((byte)'\r'));
         }
 
-        return isWhole;
+        return isComplete;
     }
 
-    private void ReadLine(ReadOnlySpan<byte> line)
+    private string GetLineTooLongError(byte firstByte)
     {
-        if (_missing > 0)
+        if (_remainingArguments > 0)
         {
-            var bytes = 0L;
-            Error = line is not [(byte)'$', .. var size]
-                    ? $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'"
-                : !Arguments.TryParseInteger(size, out bytes) || bytes < 0 || bytes > BytesMax - _position
-                    ? "invalid bulk length"
-                : IsUnauthenticated && bytes > StrangersBytesMax - _position ? "unauthenticated bulk length"
-                : null;
-            _bulkLength = (int)bytes;
+            return "too big bulk count string";
         }
-        else if (line is [(byte)'*', .. var count])
+
+        return firstByte == '*' ? "too big mbulk count string" : "too big inline request";
+    }
+
+    private void ParseLine(ReadOnlySpan<byte> line)
+    {
+        if (_remainingArguments > 0)
         {
-            Error = !Arguments.TryParseInteger(count, out var arguments) || arguments > ArgumentsMax
-                ? "invalid multibulk length"
-                : null;
-            _missing = (int)Math.Max(0, arguments);
+            ParseBulkHeader(line);
+        }
+        else if (line is [(byte)'*', .. var countText])
+        {
+            ParseArrayHeader(countText);
         }
         else
         {
-            ReadWords(line);
+            ParseInlineCommand(line);
         }
     }
 
-    // A word in quotes may have spaces; there are no escapes.
-    private void ReadWords(ReadOnlySpan<byte> line)
+    private void ParseArrayHeader(ReadOnlySpan<byte> countText)
+    {
+        if (!Arguments.TryParseInteger(countText, out var count) || count > MaxArguments)
+        {
+            Error = "invalid multibulk length";
+            return;
+        }
+
+        _remainingArguments = (int)Math.Max(0, count);
+    }
+
+    private void ParseBulkHeader(ReadOnlySpan<byte> line)
+    {
+        if (line is not [(byte)'$', .. var text])
+        {
+            Error = $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'";
+        }
+        else if (!Arguments.TryParseInteger(text, out var length) || length < 0 || length > MaxRequestBytes - _position)
+        {
+            Error = "invalid bulk length";
+        }
+        else if (IsUnauthenticated && length > MaxUnauthenticatedRequestBytes - _position)
+        {
+            Error = "unauthenticated bulk length";
+        }
+        else
+        {
+            _bulkLength = (int)length;
+        }
+    }
+
+    // Splits a line at spaces and tabs. Quoted arguments may contain them; escape sequences are not supported.
+    private void ParseInlineCommand(ReadOnlySpan<byte> line)
     {
         for (var i = 0; i < line.Length; i++)
         {
@@ -132,25 +168,31 @@ internal sealed class RequestReader
             var isQuoted = line[i] is (byte)'"' or (byte)'\'';
             var start = isQuoted ? i + 1 : i;
             var length = isQuoted ? line[start..].IndexOf(line[i]) : line[start..].IndexOfAny((byte)' ', (byte)'\t');
+
+            // A closing quote must exist and be followed by whitespace or the end of the line.
             if (isQuoted && (length < 0 || line[(start + length + 1)..] is [not ((byte)' ' or (byte)'\t'), ..]))
             {
                 Error = "unbalanced quotes in request";
                 return;
             }
 
-            length = length < 0 ? line.Length - start : length;
-            Add(_position + start, length);
+            if (length < 0)
+            {
+                length = line.Length - start;
+            }
+
+            AddArgument(_position + start, length);
             i = start + length;
         }
     }
 
-    private void Add(int start, int length)
+    private void AddArgument(int start, int length)
     {
-        if (_count == _places.Length)
+        if (_argumentCount == _ranges.Length)
         {
-            Array.Resize(ref _places, 2 * _count);
+            Array.Resize(ref _ranges, 2 * _argumentCount);
         }
 
-        _places[_count++] = (start, length);
+        _ranges[_argumentCount++] = (start, length);
     }
 }

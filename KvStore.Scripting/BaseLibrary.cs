@@ -4,147 +4,180 @@ using Lua.Standard;
 
 namespace KvStore.Scripting;
 
-/// <summary>What scripts find without naming a library.</summary>
+/// <summary>Lua's basic functions, such as <c>pcall</c> and <c>tonumber</c>, and the table of shared globals.</summary>
 internal static class BaseLibrary
 {
-    /// <summary>How many values a function returns at most.</summary>
-    public const int ResultsMax = 7_999;
+    /// <summary>The most values that a library function returns from one call.</summary>
+    public const int MaxResults = 7_999;
 
-    // What the library has serves for these.
-    private static readonly string[] Taken = ["next", "rawequal", "type"];
+    // These Lua-CSharp functions are bounded and match Lua 5.1, so they are used as they are.
+    private static readonly string[] ReusedFunctions = ["next", "rawequal", "type"];
 
-    private static readonly LuaFunction Next =
+    private static readonly LuaFunction PairsIterator =
         BasicLibrary.Instance.Functions.Single(static function => function.Name == "next");
 
-    private static readonly LuaFunction NextItem = LuaCall.CreateFunction("ipairs", static call =>
-        call.GetTable(0).TryGetValue(call.GetNumber(1) + 1, out var item)
-            ? call.Return(call.GetNumber(1) + 1, item)
-            : call.Return(LuaValue.Nil));
+    private static readonly LuaFunction IpairsIterator = LuaFactory.CreateFunction("ipairs", NextArrayItem);
 
-    private static readonly LuaTable Redis = LuaCall.CreateLibrary(RedisLibrary.Members);
+    /// <summary>The globals that all scripts share. Reading an undefined global is an error, as in Redis.</summary>
+    public static readonly LuaTable Globals = CreateGlobals();
 
-    /// <summary>Everything that scripts see, but for what is each one's own.</summary>
-    public static readonly LuaTable Globals = MakeGlobals();
-
-    /// <summary>What an error was raised with: text that names the line, or anything else.</summary>
-    public static LuaValue ErrorOf(LuaRuntimeException e)
+    /// <summary>Returns the value that an error was raised with. A string includes the error's position.</summary>
+    public static LuaValue GetErrorValue(LuaRuntimeException e)
     {
-        const string Mark = "Lua-CSharp: ";
-        return e.InnerException is { } inner ? inner.Message
-            : e.ErrorObject.Type != LuaValueType.String ? e.ErrorObject
-            : e.Message.StartsWith(Mark, StringComparison.Ordinal) ? e.Message[Mark.Length..]
-            : e.Message;
+        const string Prefix = "Lua-CSharp: ";
+        if (e.InnerException is { } inner)
+        {
+            return inner.Message;
+        }
+
+        if (e.ErrorObject.Type != LuaValueType.String)
+        {
+            return e.ErrorObject;
+        }
+
+        return e.Message.StartsWith(Prefix, StringComparison.Ordinal) ? e.Message[Prefix.Length..] : e.Message;
     }
 
-    private static LuaTable MakeGlobals()
+    private static LuaTable CreateGlobals()
     {
-        var globals = LuaCall.CreateTable(
+        var reusedFunctions = BasicLibrary.Instance.Functions
+            .Where(function => ReusedFunctions.Contains(function.Name))
+            .Select(function => ((LuaValue)function.Name, (LuaValue)function));
+        var functions = LuaFactory.CreateFunctions(
+            ("assert", Assert),
+            ("collectgarbage", static call => call.Return(0)),
+            ("error", RaiseError),
+            ("getmetatable", GetMetatable),
+            ("ipairs", static call => call.Return(IpairsIterator, call.GetTable(0), 0)),
+            ("load", Load),
+            ("loadstring", Load),
+            ("pairs", static call => call.Return(PairsIterator, call.GetTable(0), LuaValue.Nil)),
+            ("pcall", static call => ProtectedCall(call, LuaValue.Nil, call.Arguments[Math.Min(call.Count, 1)..])),
+            ("rawget", RawGet),
+            ("rawset", RawSet),
+            ("select", Select),
+            ("setmetatable", SetMetatable),
+            ("tonumber", ToNumber),
+            ("tostring", static call => call.ReturnString(ToDisplayString(call, call.GetAny(0)))),
+            ("unpack", Unpack),
+            ("xpcall", static call => ProtectedCall(call, errorHandler: call.GetAny(1), arguments: [])));
+        var redis = LuaFactory.CreateLibrary(RedisLibrary.Members);
+
+        var globals = LuaFactory.CreateTable(
         [
-            .. BasicLibrary.Instance.Functions.Where(function => Taken.Contains(function.Name))
-                .Select(function => ((LuaValue)function.Name, (LuaValue)function)),
-            .. LuaCall.CreateFunctions(
-                ("assert", Assert),
-                ("collectgarbage", static call => call.Return(0)),
-                ("error", RaiseError),
-                ("getmetatable", GetMetatable),
-                ("load", Load),
-                ("loadstring", Load),
-                ("pcall", static call => Try(call, handler: LuaValue.Nil, call.Arguments[Math.Min(call.Count, 1)..])),
-                ("ipairs", static call => call.Return(NextItem, call.GetTable(0), 0)),
-                ("pairs", static call => call.Return(Next, call.GetTable(0), LuaValue.Nil)),
-                ("rawget", RawGet),
-                ("rawset", RawSet),
-                ("select", Select),
-                ("setmetatable", SetMetatable),
-                ("tonumber", ToNumber),
-                ("tostring", static call => call.ReturnText(Describe(call, call.WithAtLeast(1)[0]))),
-                ("unpack", Unpack),
-                ("xpcall", static call => Try(call.WithAtLeast(2), call[1], []))),
+            .. reusedFunctions,
+            .. functions,
             ("_VERSION", "Lua 5.1"),
-            ("string", LuaCall.CreateLibrary(StringLibrary.Members)),
-            ("table", LuaCall.CreateLibrary(TableLibrary.Members)),
-            ("math", LuaCall.CreateLibrary(MathLibrary.Members)), ("bit", LuaCall.CreateLibrary(BitLibrary.Members)),
-            ("cjson", LuaCall.CreateLibrary(JsonLibrary.Members)),
-            ("cmsgpack", LuaCall.CreateLibrary(MessagePackLibrary.Members)),
-            // As Valkey calls it.
-            ("struct", LuaCall.CreateLibrary(StructLibrary.Members)), ("redis", Redis), ("server", Redis),
+            ("string", LuaFactory.CreateLibrary(StringLibrary.Members)),
+            ("table", LuaFactory.CreateLibrary(TableLibrary.Members)),
+            ("math", LuaFactory.CreateLibrary(MathLibrary.Members)),
+            ("bit", LuaFactory.CreateLibrary(BitLibrary.Members)),
+            ("cjson", LuaFactory.CreateLibrary(CjsonLibrary.Members)),
+            ("cmsgpack", LuaFactory.CreateLibrary(MessagePackLibrary.Members)),
+            ("struct", LuaFactory.CreateLibrary(StructLibrary.Members)),
+            ("redis", redis),
+            ("server", redis), // Valkey's name for it.
         ]);
-        globals.Metatable = ReadOnlyTable.MetatableFor(LuaCall.CreateFunction("index", static call =>
-            throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'")));
+        globals.Metatable = ReadOnlyTable.CreateMetatable(LuaFactory.CreateFunction("index", RejectUndefinedGlobal));
         return globals;
     }
 
-    // What a value is called in text.
-    private static string Describe(LuaCall call, LuaValue value)
+    private static int RejectUndefinedGlobal(LuaCall call) =>
+        throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'");
+
+    private static int NextArrayItem(LuaCall call)
+    {
+        var table = call.GetTable(0);
+        var index = call.GetNumber(1) + 1;
+        return table.TryGetValue(index, out var item) ? call.Return(index, item) : call.Return(LuaValue.Nil);
+    }
+
+    private static string ToDisplayString(LuaCall call, LuaValue value)
     {
         if (value.TryRead<LuaTable>(out var table)
-            && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } describe)
+            && table.Metatable?["__tostring"] is { Type: not LuaValueType.Nil } metamethod)
         {
-            return call.Invoke(describe, value) is [{ Type: LuaValueType.String } text, ..] ? text.Read<string>()
+            return call.Invoke(metamethod, value) is [{ Type: LuaValueType.String } text, ..]
+                ? text.Read<string>()
                 : throw call.Error("'tostring' must return a string to 'print'");
         }
 
-        return value == JsonLibrary.Null ? "userdata: (nil)" : LuaCall.TextOf(value) ?? value.ToString();
+        return value == CjsonLibrary.Null ? "userdata: (nil)" : LuaConvert.AsString(value) ?? value.ToString();
     }
 
-    private static int Assert(LuaCall call) =>
-        call.WithAtLeast(1)[0].ToBoolean()
-            ? call.Return(call.Arguments)
-            : throw call.Error(call.GetString(1, "assertion failed!"));
+    private static int Assert(LuaCall call) => call.GetAny(0).ToBoolean()
+        ? call.Return(call.Arguments)
+        : throw call.Error(call.GetString(1, "assertion failed!"));
 
     private static int RaiseError(LuaCall call) =>
-        throw new LuaRuntimeException(call.State, call[0], call.GetInt32(1, 1));
+        throw new LuaRuntimeException(call.State, call[0], level: call.GetInt32(1, 1));
 
-    private static int GetMetatable(LuaCall call) => call.Return(
-        !call.WithAtLeast(1)[0].TryRead<LuaTable>(out var table) || table.Metatable is not { } metatable ? LuaValue.Nil
-        : metatable.TryGetValue("__metatable", out var shown) ? shown
-        : metatable);
+    private static int GetMetatable(LuaCall call)
+    {
+        if (!call.GetAny(0).TryRead<LuaTable>(out var table) || table.Metatable is not { } metatable)
+        {
+            return call.Return(LuaValue.Nil);
+        }
+
+        return call.Return(metatable.TryGetValue("__metatable", out var substitute) ? substitute : metatable);
+    }
 
     private static int SetMetatable(LuaCall call)
     {
-        var table = call.OwnTable(0);
-        var metatable = call.WithAtLeast(2)[1].Type == LuaValueType.Nil ? null : call.GetTable(1);
-        var isProtected = table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil };
-        table.Metatable = isProtected ? throw call.Error("cannot change a protected metatable") : metatable;
+        var table = call.GetWritableTable(0);
+        var metatable = call.GetAny(1).Type == LuaValueType.Nil ? null : call.GetTable(1);
+        if (table.Metatable?["__metatable"] is { Type: not LuaValueType.Nil })
+        {
+            throw call.Error("cannot change a protected metatable");
+        }
+
+        table.Metatable = metatable;
         return call.Return(call[0]);
     }
 
     private static int RawGet(LuaCall call) =>
-        call.Return(call.GetTable(0).TryGetValue(call.WithAtLeast(2)[1], out var value) ? value : LuaValue.Nil);
+        call.Return(call.GetTable(0).TryGetValue(call.GetAny(1), out var value) ? value : LuaValue.Nil);
 
     private static int RawSet(LuaCall call)
     {
-        call.OwnTable(0)[call[1]] = call.WithAtLeast(3)[2];
+        var table = call.GetWritableTable(0);
+        table[call[1]] = call.GetAny(2);
         return call.Return(call[0]);
     }
 
     private static int Select(LuaCall call)
     {
-        if (LuaCall.TextOf(call[0]) == "#")
+        if (LuaConvert.AsString(call[0]) == "#")
         {
             return call.Return(call.Count - 1);
         }
 
-        var first = call.GetInt32(0) is < 0 and var fromEnd ? call.Count + fromEnd : call.GetInt32(0);
-        return first < 1 ? throw call.Error("bad argument #1 to 'select' (index out of range)")
-            : call.Return(call.Arguments[Math.Min(first, call.Count)..]);
+        var index = call.GetInt32(0);
+        var first = index < 0 ? call.Count + index : index;
+        if (first < 1)
+        {
+            throw call.Error("bad argument #1 to 'select' (index out of range)");
+        }
+
+        return call.Return(call.Arguments[Math.Min(first, call.Count)..]);
     }
 
     private static int Load(LuaCall call)
     {
         var source = call.GetString(0);
-        call.ScriptRun.Charge(source.Length / Script.SourceBytesPerStep);
+        call.Context.Charge(source.Length / Script.SourceBytesPerStep);
         try
         {
-            return call.Return(new LuaClosure(call.State, Script.Compile(source), call.ScriptRun.Globals));
+            return call.Return(new LuaClosure(call.State, Script.Compile(source), call.Context.Globals));
         }
         catch (LuaCompileException e)
         {
-            return call.Return(LuaValue.Nil, Script.Describe(e));
+            return call.Return(LuaValue.Nil, Script.FormatCompileError(e));
         }
     }
 
-    private static int Try(LuaCall call, LuaValue handler, ReadOnlySpan<LuaValue> arguments)
+    /// <summary>Implements <c>pcall</c>, for which the handler is nil, and <c>xpcall</c>.</summary>
+    private static int ProtectedCall(LuaCall call, LuaValue errorHandler, ReadOnlySpan<LuaValue> arguments)
     {
         try
         {
@@ -152,55 +185,94 @@ internal static class BaseLibrary
         }
         catch (LuaRuntimeException e)
         {
-            var error = ErrorOf(e);
-            return call.Return(
-                handler.Type != LuaValueType.Nil ? [false, .. call.Invoke(handler, error)]
-                : [
-                    false,
-                    error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var text) ? text : error
-                ]);
+            var error = GetErrorValue(e);
+            if (errorHandler.Type != LuaValueType.Nil)
+            {
+                return call.Return([false, .. call.Invoke(errorHandler, error)]);
+            }
+
+            // As in Redis, pcall reduces the error table of a failed redis.call to its message.
+            if (error.TryRead<LuaTable>(out var table) && table["err"].TryRead<string>(out var message))
+            {
+                return call.Return(false, message);
+            }
+
+            return call.Return(false, error);
         }
     }
 
     private static int ToNumber(LuaCall call)
     {
-        if (call.WithAtLeast(1).GetInt32(1, 10) is var radix && radix == 10)
-        {
-            return call.Return(LuaCall.NumberOf(call[0]) is { } number ? number : LuaValue.Nil);
-        }
-
+        var value = call.GetAny(0);
+        var radix = call.GetInt32(1, 10);
         if (radix is < 2 or > 36)
         {
             throw call.Error("bad argument #2 to 'tonumber' (base out of range)");
         }
 
-        // As C's strtoul: the number is one of 64 bits without a sign.
-        var text = call.GetString(0).Trim().ToLowerInvariant();
-        var sum = 0.0;
-        var isNegative = text.StartsWith('-');
-        text = text is ['-' or '+', .. var unsigned] ? unsigned : text;
-        text = radix == 16 && text is ['0', 'x', .. var digits] ? digits : text;
-        foreach (var sign in text)
-        {
-            var digit = char.IsAsciiDigit(sign) ? sign - '0' : char.IsAsciiLetter(sign) ? sign - 'a' + 10 : radix;
-            if (digit >= radix)
-            {
-                return call.Return(LuaValue.Nil);
-            }
+        var number = radix == 10 ? LuaConvert.AsNumber(value) : ParseUnsigned(call.GetString(0), radix);
+        return call.Return(number.HasValue ? number.Value : LuaValue.Nil);
+    }
 
-            sum = (sum * radix) + digit;
+    /// <summary>
+    /// Parses as C's <c>strtoul</c> does: overflow saturates, and a negative number wraps around at 64 bits. Returns
+    /// null for invalid text.
+    /// </summary>
+    private static double? ParseUnsigned(string input, int radix)
+    {
+        var text = input.Trim().ToLowerInvariant();
+        var isNegative = text.StartsWith('-');
+        if (text is ['-' or '+', ..])
+        {
+            text = text[1..];
         }
 
-        sum = sum >= ulong.MaxValue ? ulong.MaxValue : isNegative ? 0UL - (ulong)sum : sum;
-        return call.Return(text.Length > 0 ? sum : LuaValue.Nil);
+        if (radix == 16 && text is ['0', 'x', ..])
+        {
+            text = text[2..];
+        }
+
+        if (text.Length == 0)
+        {
+            return null;
+        }
+
+        var magnitude = 0.0;
+        foreach (var c in text)
+        {
+            var digit = c switch
+            {
+                >= '0' and <= '9' => c - '0',
+                >= 'a' and <= 'z' => c - 'a' + 10,
+                _ => int.MaxValue,
+            };
+            if (digit >= radix)
+            {
+                return null;
+            }
+
+            magnitude = (magnitude * radix) + digit;
+        }
+
+        if (magnitude >= ulong.MaxValue)
+        {
+            return ulong.MaxValue;
+        }
+
+        return isNegative ? 0UL - (ulong)magnitude : magnitude;
     }
 
     private static int Unpack(LuaCall call)
     {
         var table = call.GetTable(0);
-        var first = call.Place(1, 1);
-        var count = (long)call.Place(2, TableLibrary.LengthOf(table)) - first + 1;
-        return count > ResultsMax ? throw call.Error("too many results to unpack")
-            : call.Return([.. Enumerable.Range(0, (int)Math.Max(count, 0)).Select(i => table[(long)first + i])]);
+        long first = call.GetTableIndex(1, 1);
+        long last = call.GetTableIndex(2, TableLibrary.GetLength(table));
+        var count = Math.Max(last - first + 1, 0);
+        if (count > MaxResults)
+        {
+            throw call.Error("too many results to unpack");
+        }
+
+        return call.Return([.. Enumerable.Range(0, (int)count).Select(i => table[first + i])]);
     }
 }

@@ -2,66 +2,51 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>A function that scripts call.</summary>
-/// <returns>How many values it returns, which <see cref="LuaCall.Return"/> says.</returns>
-internal delegate int HostFunction(LuaCall call);
-
-/// <summary>
-/// What a script gives to a function. A Lua string is bytes, and is kept as text with one character for each of them.
-/// </summary>
-internal readonly struct LuaCall(LuaFunctionExecutionContext context)
+/// <summary>One call from Lua to a <see cref="HostFunction"/>: its arguments, results and errors.</summary>
+/// <remarks>
+/// Argument indexes start at 0. The <c>Get*</c> methods coerce as Lua does, and throw Lua's "bad argument" error if
+/// they cannot. A Lua string is a sequence of bytes, and is held as a .NET string with one Latin-1 character per byte.
+/// </remarks>
+internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
 {
-    private const int MaxCallDepth = 200; // These calls nest on the thread's stack, whose end is the process's.
+    /// <summary>Copying or scanning this many bytes of a string takes about a microsecond.</summary>
+    public const int StringBytesPerStep = 1_000;
 
-    public LuaState State => context.State;
+    // Calls back into Lua nest on the thread's stack, and a stack overflow would kill the process.
+    private const int MaxCallDepth = 200;
 
-    /// <summary>The run of the script that calls.</summary>
-    public ScriptContext ScriptRun => ScriptContext.Of(context.State);
+    public LuaState State => frame.State;
 
-    public int Count => context.ArgumentCount;
+    /// <summary>The context of the calling script.</summary>
+    public ScriptContext Context => ScriptContext.From(frame.State);
 
-    /// <summary>An argument; nil when there is none.</summary>
-    public LuaValue this[int index] => index < Count ? context.Arguments[index] : LuaValue.Nil;
+    /// <summary>The number of arguments.</summary>
+    public int Count => frame.ArgumentCount;
 
-    public ReadOnlySpan<LuaValue> Arguments => context.Arguments;
+    public ReadOnlySpan<LuaValue> Arguments => frame.Arguments;
 
-    /// <summary>Makes a function that scripts can call.</summary>
-    public static LuaFunction CreateFunction(string name, HostFunction body) =>
-        new(name, (context, _) => new(body(new LuaCall(context))));
+    /// <summary>The name of the called function, for error messages.</summary>
+    public string FunctionName => State.GetCurrentFrame().Function.Name;
 
-    /// <summary>Makes several of them.</summary>
-    public static (LuaValue Name, LuaValue Value)[] CreateFunctions(
-        params (string Name, HostFunction Body)[] functions) =>
-        Array.ConvertAll(
-            functions, function => ((LuaValue)function.Name, (LuaValue)CreateFunction(function.Name, function.Body)));
+    /// <summary>Returns an argument, or nil if it is absent.</summary>
+    public LuaValue this[int index] => index < Count ? frame.Arguments[index] : LuaValue.Nil;
 
-    /// <summary>Makes a library out of functions and values, which no script can change.</summary>
-    public static LuaTable CreateLibrary((LuaValue Name, LuaValue Value)[] members) =>
-        new() { Metatable = ReadOnlyTable.MetatableFor(CreateTable(members)) };
+    /// <summary>Unwraps a task from Lua-CSharp. No host function awaits, so it has always completed.</summary>
+    public static T GetResult<T>(ValueTask<T> task) =>
+        task.IsCompleted ? task.Result : throw new UnreachableException();
 
-    /// <summary>Makes a table out of its keys and values.</summary>
-    public static LuaTable CreateTable(IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
+    /// <summary>Sets the call's results, and returns their number.</summary>
+    public int Return(params ReadOnlySpan<LuaValue> values) => frame.Return(values);
+
+    /// <summary>Returns a newly built string after <see cref="ChargeString"/> has accounted for it.</summary>
+    public int ReturnString(string value)
     {
-        var table = new LuaTable(0, 0);
-        foreach (var (key, value) in pairs)
-        {
-            table[key] = value;
-        }
-
-        return table;
+        ChargeString(value.Length);
+        return frame.Return(value);
     }
 
-    public int Return(params ReadOnlySpan<LuaValue> values) => context.Return(values);
-
-    /// <summary>Returns text that it has made.</summary>
-    public int ReturnText(string text)
-    {
-        CheckLength(text.Length);
-        return context.Return(text);
-    }
-
-    /// <summary>Asked while text grows, part by part.</summary>
-    public void CheckGrowing(long length)
+    /// <summary>Enforces the string length limit. Cheap enough to call after every append.</summary>
+    public void CheckStringLength(long length)
     {
         if (length > ScriptEngine.MaxStringBytes)
         {
@@ -69,111 +54,77 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext context)
         }
     }
 
-    /// <summary>Asked once before long text is made, or after: it counts as time.</summary>
-    public void CheckLength(long length)
+    /// <summary>Enforces the string length limit, and charges the time to build the string. Call it once.</summary>
+    public void ChargeString(long length)
     {
-        CheckGrowing(length);
-        if (length > 1_000)
+        CheckStringLength(length);
+        if (length > StringBytesPerStep)
         {
-            ScriptRun.Charge(length / 1_000);
+            Context.Charge(length / StringBytesPerStep);
         }
     }
 
-    /// <summary>Calls a function of the script.</summary>
+    /// <summary>Calls a Lua function, such as a comparator, and returns its results.</summary>
     public LuaValue[] Invoke(LuaValue function, params ReadOnlySpan<LuaValue> arguments)
     {
-        var run = ScriptRun;
-        if (++run.CallDepth > MaxCallDepth)
+        var context = Context;
+        context.CallDepth++;
+        if (context.CallDepth > MaxCallDepth)
         {
             throw Error("stack overflow");
         }
 
         try
         {
-            return Now(State.CallAsync(function, arguments));
+            return GetResult(State.CallAsync(function, arguments));
         }
         finally
         {
-            run.CallDepth--;
+            context.CallDepth--;
         }
     }
 
-    /// <summary>The result of what Lua can wait for: nothing that scripts have does.</summary>
-    public static T Now<T>(ValueTask<T> done) => done.IsCompleted ? done.Result : throw new UnreachableException();
+    /// <summary>Whether an argument is nil or absent.</summary>
+    public bool IsNil(int index) => this[index].Type == LuaValueType.Nil;
 
-    /// <summary>An argument that is text, or a number.</summary>
-    public string GetString(int index) => TextOf(this[index]) ?? throw BadArgument(index, "string");
+    public string GetString(int index) => LuaConvert.AsString(this[index]) ?? throw BadArgument(index, "string");
 
-    public string GetString(int index, string fallback) =>
-        this[index].Type == LuaValueType.Nil ? fallback : GetString(index);
+    public string GetString(int index, string defaultValue) => IsNil(index) ? defaultValue : GetString(index);
 
-    public double GetNumber(int index) => NumberOf(this[index]) ?? throw BadArgument(index, "number");
+    public double GetNumber(int index) => LuaConvert.AsNumber(this[index]) ?? throw BadArgument(index, "number");
 
-    /// <summary>A number without its fraction, or the nearest that there is.</summary>
-    public int GetInt32(int index) => (int)Math.Clamp(NumberFormat.Whole(GetNumber(index)), int.MinValue, int.MaxValue);
+    /// <summary>Returns a number, converted as by <see cref="LuaConvert.ToInt64"/>.</summary>
+    public long GetInt64(int index) => LuaConvert.ToInt64(GetNumber(index));
 
-    public int GetInt32(int index, int fallback) => this[index].Type == LuaValueType.Nil ? fallback : GetInt32(index);
+    /// <summary>Returns <see cref="GetInt64"/> clamped to 32 bits.</summary>
+    public int GetInt32(int index) => (int)Math.Clamp(GetInt64(index), int.MinValue, int.MaxValue);
 
-    /// <summary>A place in a table: the lower half of a whole number, as in Lua.</summary>
-    public int Place(int index, int fallback) =>
-        this[index].Type == LuaValueType.Nil ? fallback : unchecked((int)NumberFormat.Whole(GetNumber(index)));
+    public int GetInt32(int index, int defaultValue) => IsNil(index) ? defaultValue : GetInt32(index);
+
+    /// <summary>Returns an index into a table. As in Lua, a large number wraps around to its low 32 bits.</summary>
+    public int GetTableIndex(int index, int defaultValue) =>
+        IsNil(index) ? defaultValue : unchecked((int)GetInt64(index));
 
     public LuaTable GetTable(int index) =>
         this[index].TryRead<LuaTable>(out var table) ? table : throw BadArgument(index, "table");
 
-    /// <summary>A table that is about to be changed.</summary>
-    public LuaTable OwnTable(int index) =>
-        GetTable(index) is var table && !ReadOnlyTable.IsOne(table) ? table : throw Error(ReadOnlyTable.Refusal);
-
-    /// <summary>The same call, if it has so many arguments: some functions take nil for one, but not none.</summary>
-    public LuaCall WithAtLeast(int count) => Count >= count ? this
-        : throw Error($"bad argument #{count} to '{State.GetCurrentFrame().Function.Name}' (value expected)");
-
-    public LuaRuntimeException BadArgument(int index, string expected)
+    /// <summary>Returns a table that the function is about to modify. Rejects a <see cref="ReadOnlyTable"/>.</summary>
+    public LuaTable GetWritableTable(int index)
     {
-        var found = index < Count ? this[index].TypeToString() : "no value";
-        return Error(
-            $"bad argument #{index + 1} to '{State.GetCurrentFrame().Function.Name}' ({expected} expected, got {found})");
+        var table = GetTable(index);
+        return ReadOnlyTable.IsReadOnly(table) ? throw Error(ReadOnlyTable.ErrorMessage) : table;
     }
 
-    public LuaRuntimeException Error(string text) => new(State, text);
+    /// <summary>Returns an argument that may be nil but must be present.</summary>
+    public LuaValue GetAny(int index) =>
+        index < Count ? this[index] : throw Error($"bad argument #{index + 1} to '{FunctionName}' (value expected)");
 
-    /// <summary>Reads a number, and no text that looks like one.</summary>
-    public static bool IsNumber(LuaValue value, out double number) =>
-        value.TryRead(out number) && value.Type == LuaValueType.Number;
-
-    /// <summary>Text, or a number as text; null for anything else.</summary>
-    public static string? TextOf(LuaValue value) => value.Type switch
+    public LuaRuntimeException BadArgument(int index, string expectedType)
     {
-        LuaValueType.String => value.Read<string>(),
-        LuaValueType.Number => NumberFormat.General(value.Read<double>(), 14),
-        _ => null,
-    };
-
-    /// <summary>A number, or text that is one; null for anything else.</summary>
-    public static double? NumberOf(LuaValue value) => value.Type switch
-    {
-        LuaValueType.Number => value.Read<double>(),
-        LuaValueType.String => Parse(value.Read<string>().Trim(' ', '\t', '\n', '\r', '\f', '\v')),
-        _ => null,
-    };
-
-    private static double? Parse(string text)
-    {
-        var isHex = text.StartsWith("0x", StringComparison.OrdinalIgnoreCase);
-        if (isHex)
-        {
-            return ulong.TryParse(
-                text.AsSpan(2), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var hex) ? hex : null;
-        }
-
-        return text.TrimStart('+', '-').ToLowerInvariant() switch
-        {
-            "inf" or "infinity" => text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity,
-            "nan" => Math.CopySign(double.NaN, text[0] == '-' ? -1 : 1), // Its text shows the sign.
-            [(>= '0' and <= '9') or '.', ..] =>
-                double.TryParse(text, NumberStyles.Float, CultureInfo.InvariantCulture, out var number) ? number : null,
-            _ => null,
-        };
+        var actualType = index < Count ? this[index].TypeToString() : "no value";
+        return Error($"bad argument #{index + 1} to '{FunctionName}' ({expectedType} expected, got {actualType})");
     }
+
+    /// <summary>Creates a Lua error, which the script can catch with <c>pcall</c>.</summary>
+    public LuaRuntimeException Error(string message) => new(State, message);
 }

@@ -3,157 +3,253 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>The library <c>cmsgpack</c>.</summary>
+/// <summary>The <c>cmsgpack</c> library. The constants are the format codes of the MessagePack specification.</summary>
+/// <remarks>The codes of one family are consecutive, and each doubles the width of the field that follows it.</remarks>
 internal static class MessagePackLibrary
 {
-    private const int DepthMax = 16; // What is deeper is packed as nil.
+    private const int MaxDepth = 16; // Tables that are nested deeper are packed as nil.
 
-    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
-        ("pack", Pack), ("unpack", static call => Unpack(call, 0, int.MaxValue, tellsEnd: false)),
-        ("unpack_one", static call => Unpack(call, call.GetInt32(1, 0), 1, tellsEnd: true)),
-        ("unpack_limit",
-            static call => (call.GetInt32(2, 0), call.GetInt32(1)) is var (offset, limit) && (offset, limit) != (0, 0)
-                ? Unpack(call, offset, limit, tellsEnd: true) : Unpack(call, 0, int.MaxValue, tellsEnd: false)));
+    private const int FixMap = 0x80;
+    private const int FixArray = 0x90;
+    private const int FixStr = 0xA0;
+    private const int Nil = 0xC0;
+    private const int False = 0xC2;
+    private const int True = 0xC3;
+    private const int Bin8 = 0xC4;
+    private const int Bin32 = 0xC6;
+    private const int Float32 = 0xCA;
+    private const int Float64 = 0xCB;
+    private const int UInt8 = 0xCC;
+    private const int UInt64 = 0xCF;
+    private const int Int8 = 0xD0;
+    private const int Int64 = 0xD3;
+    private const int Str8 = 0xD9;
+    private const int Str16 = 0xDA;
+    private const int Str32 = 0xDB;
+    private const int Array16 = 0xDC;
+    private const int Array32 = 0xDD;
+    private const int Map16 = 0xDE;
+    private const int Map32 = 0xDF;
+    private const int NegativeFixInt = 0xE0;
+
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
+        ("pack", Pack),
+        ("unpack", UnpackAll),
+        ("unpack_one", static call => Unpack(call, offset: call.GetInt32(1, 0), limit: 1, returnsOffset: true)),
+        ("unpack_limit", UnpackLimit));
 
     private static int Pack(LuaCall call)
     {
-        var result = new StringBuilder();
+        if (call.Count == 0)
+        {
+            throw call.Error("bad argument #0 to 'pack' (MessagePack pack needs input.)");
+        }
+
+        var output = new StringBuilder();
         for (var i = 0; i < call.Count; i++)
         {
-            Pack(call, result, call[i], depth: 0);
+            PackValue(call, output, call[i], depth: 0);
         }
 
-        return call.ReturnText(call.Count > 0 ? result.ToString()
-            : throw call.Error("bad argument #0 to 'pack' (MessagePack pack needs input.)"));
+        return call.ReturnString(output.ToString());
     }
 
-    private static StringBuilder Pack(LuaCall call, StringBuilder to, LuaValue value, int depth)
+    private static void PackValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
     {
-        call.CheckGrowing(to.Length);
-        return value.Type switch
+        call.CheckStringLength(output.Length);
+        switch (value.Type)
         {
-            LuaValueType.String =>
-                PackHead(to, value.Read<string>().Length, 0xA0, 32, [0xD9, 0xDA, 0xDB]).Append(value.Read<string>()),
-            LuaValueType.Number => PackNumber(to, value.Read<double>()),
-            LuaValueType.Boolean => to.AppendBytes(value.Read<bool>() ? 0xC3UL : 0xC2, 1),
-            LuaValueType.Table when depth < DepthMax => PackTable(call, to, value.Read<LuaTable>(), depth + 1),
-            _ => to.AppendBytes(0xC0, 1),
+            case LuaValueType.String:
+                PackString(output, value.Read<string>());
+                break;
+            case LuaValueType.Number:
+                PackNumber(output, value.Read<double>());
+                break;
+            case LuaValueType.Boolean:
+                output.AppendByte(value.Read<bool>() ? True : False);
+                break;
+            case LuaValueType.Table when depth < MaxDepth:
+                PackTable(call, output, value.Read<LuaTable>(), depth + 1);
+                break;
+            default:
+                output.AppendByte(Nil);
+                break;
+        }
+    }
+
+    private static void PackString(StringBuilder output, string text)
+    {
+        var length = (ulong)text.Length;
+        _ = length switch
+        {
+            < 32 => output.AppendByte(FixStr | text.Length),
+            <= byte.MaxValue => output.AppendByte(Str8).AppendInteger(length, 1),
+            <= ushort.MaxValue => output.AppendByte(Str16).AppendInteger(length, 2),
+            _ => output.AppendByte(Str32).AppendInteger(length, 4),
         };
+        output.Append(text);
     }
 
-    private static StringBuilder PackTable(LuaCall call, StringBuilder to, LuaTable table, int depth)
+    private static void PackTable(LuaCall call, StringBuilder output, LuaTable table, int depth)
     {
-        call.ScriptRun.Charge(0);
+        call.Context.Charge(0);
         var count = table.Count();
-        var isArray = count == TableLibrary.LengthOf(table);
-        PackHead(to, count, isArray ? 0x90 : 0x80, 16, isArray ? [0, 0xDC, 0xDD] : [0, 0xDE, 0xDF]);
-        foreach (var item in isArray ? Enumerable.Range(1, count).Select(i => table[i])
-            : table.SelectMany(static pair => new[] { pair.Key, pair.Value }))
+        var isArray = count == TableLibrary.GetLength(table);
+        _ = count switch
         {
-            Pack(call, to, item, depth);
+            < 16 => output.AppendByte((isArray ? FixArray : FixMap) | count),
+            <= ushort.MaxValue => output.AppendByte(isArray ? Array16 : Map16).AppendInteger((ulong)count, 2),
+            _ => output.AppendByte(isArray ? Array32 : Map32).AppendInteger((ulong)count, 4),
+        };
+
+        if (isArray)
+        {
+            for (var i = 1; i <= count; i++)
+            {
+                PackValue(call, output, table[i], depth);
+            }
+
+            return;
         }
 
-        return to;
+        foreach (var (key, value) in table)
+        {
+            PackValue(call, output, key, depth);
+            PackValue(call, output, value, depth);
+        }
     }
 
-    // The length stands in the first byte if it is short, else in one, two or four behind it.
-    private static StringBuilder PackHead(
-        StringBuilder to, int length, int shortSign, int shortEnd, ReadOnlySpan<byte> signs)
+    private static void PackNumber(StringBuilder output, double number)
     {
-        var size = length <= byte.MaxValue && signs[0] != 0 ? 0 : length <= ushort.MaxValue ? 1 : 2;
-        return length < shortEnd ? to.AppendBytes((ulong)(shortSign | length), 1)
-            : to.AppendBytes(signs[size], 1).AppendBytes((ulong)length, 1 << size);
+        if (number is >= long.MinValue and < long.MaxValue && (long)number == number)
+        {
+            PackInteger(output, (long)number);
+        }
+        else if ((float)number == number)
+        {
+            output.AppendByte(Float32).AppendInteger(BitConverter.SingleToUInt32Bits((float)number), 4);
+        }
+        else
+        {
+            output.AppendByte(Float64).AppendInteger(BitConverter.DoubleToUInt64Bits(number), 8);
+        }
     }
 
-    private static StringBuilder PackNumber(StringBuilder to, double number)
+    private static void PackInteger(StringBuilder output, long number)
     {
-        var isWhole = number is >= -9.2233720368547758e18 and < 9.2233720368547758e18 && (long)number == number;
-        var size = number switch
+        // A fixint is its own format code.
+        if (number is >= -32 and <= 127)
+        {
+            output.AppendByte((int)number);
+            return;
+        }
+
+        var log2Bytes = number switch
         {
             >= sbyte.MinValue and <= byte.MaxValue => 0,
             >= short.MinValue and <= ushort.MaxValue => 1,
             >= int.MinValue and <= uint.MaxValue => 2,
             _ => 3,
         };
-        return isWhole && number is >= -32 and <= 127 ? to.AppendBytes((ulong)(long)number, 1)
-            : isWhole
-                ? to.AppendBytes((ulong)((number < 0 ? 0xD0 : 0xCC) + size), 1)
-                    .AppendBytes((ulong)(long)number, 1 << size)
-            : (float)number == number
-                ? to.AppendBytes(0xCA, 1).AppendBytes(BitConverter.SingleToUInt32Bits((float)number), 4)
-            : to.AppendBytes(0xCB, 1).AppendBytes(BitConverter.DoubleToUInt64Bits(number), 8);
+        var family = number < 0 ? Int8 : UInt8;
+        output.AppendByte(family + log2Bytes).AppendInteger((ulong)number, 1 << log2Bytes);
     }
 
-    private static int Unpack(LuaCall call, int offset, int limit, bool tellsEnd)
+    private static int UnpackAll(LuaCall call) => Unpack(call, offset: 0, limit: int.MaxValue, returnsOffset: false);
+
+    private static int UnpackLimit(LuaCall call)
     {
-        var text = call.GetString(0);
+        var offset = call.GetInt32(2, 0);
+        var limit = call.GetInt32(1);
+        return offset == 0 && limit == 0 ? UnpackAll(call) : Unpack(call, offset, limit, returnsOffset: true);
+    }
+
+    /// <param name="returnsOffset">Whether the first result is the next offset, or -1 at the end of the input.</param>
+    private static int Unpack(LuaCall call, int offset, int limit, bool returnsOffset)
+    {
+        var input = call.GetString(0);
+        if (limit < 0)
+        {
+            throw call.Error($"Invalid request to unpack with offset of {offset} and limit of {limit}.");
+        }
+
+        if (offset < 0 || offset > input.Length)
+        {
+            throw call.Error($"Start offset {offset} greater than input length {input.Length}.");
+        }
+
         var values = new List<LuaValue>();
-        if (offset < 0 || limit < 0 || offset > text.Length)
+        var reader = new Reader(call, input) { Position = offset };
+        while (reader.Position < input.Length && values.Count < limit)
         {
-            throw call.Error(limit < 0 ? $"Invalid request to unpack with offset of {offset} and limit of {limit}."
-                : $"Start offset {offset} greater than input length {text.Length}.");
+            if (values.Count == BaseLibrary.MaxResults)
+            {
+                throw call.Error("too many results to unpack");
+            }
+
+            values.Add(reader.ReadValue());
         }
 
-        var reader = new Reader(call, text) { At = offset };
-        while (reader.At < text.Length && values.Count < limit)
+        if (returnsOffset)
         {
-            values.Add(
-                values.Count < BaseLibrary.ResultsMax ? reader.Read() : throw call.Error("too many results to unpack"));
+            values.Insert(0, reader.Position == input.Length ? -1 : reader.Position);
         }
 
-        return call.Return(
-            [.. tellsEnd ? [reader.At == text.Length ? -1 : reader.At] : Array.Empty<LuaValue>(), .. values]);
+        return call.Return([.. values]);
     }
 
-    private sealed class Reader(LuaCall call, string text)
+    private sealed class Reader(LuaCall call, string input)
     {
-        public int At { get; set; }
+        public int Position { get; set; }
 
-        public LuaValue Read()
+        public LuaValue ReadValue()
         {
-            var sign = (int)Number(1);
-            return sign switch
+            var code = (int)ReadUnsigned(1);
+            return code switch
             {
-                <= 0x7F => sign,
-                <= 0x8F => Table((ulong)sign & 15, isMap: true),
-                <= 0x9F => Table((ulong)sign & 15, isMap: false),
-                <= 0xBF => Text((ulong)sign & 31),
-                0xC0 => LuaValue.Nil,
-                0xC2 or 0xC3 => sign == 0xC3,
-                0xC4 or 0xC5 or 0xC6 => Text(Number(1 << (sign - 0xC4))),
-                0xCA => BitConverter.UInt32BitsToSingle((uint)Number(4)),
-                0xCB => BitConverter.UInt64BitsToDouble(Number(8)),
-                >= 0xCC and <= 0xCF => Number(1 << (sign - 0xCC)),
-                >= 0xD0 and <= 0xD3 => NumberFormat.Signed(Number(1 << (sign - 0xD0)), 1 << (sign - 0xD0)),
-                >= 0xD9 and <= 0xDB => Text(Number(1 << (sign - 0xD9))),
-                0xDC or 0xDD => Table(Number(2 << (sign - 0xDC)), isMap: false),
-                0xDE or 0xDF => Table(Number(2 << (sign - 0xDE)), isMap: true),
-                >= 0xE0 => sign - 256,
+                < FixMap => code,
+                < FixArray => ReadTable((ulong)(code - FixMap), isMap: true),
+                < FixStr => ReadTable((ulong)(code - FixArray), isMap: false),
+                < Nil => ReadString((ulong)(code - FixStr)),
+                Nil => LuaValue.Nil,
+                False or True => code == True,
+                >= Bin8 and <= Bin32 => ReadString(ReadUnsigned(1 << (code - Bin8))),
+                Float32 => BitConverter.UInt32BitsToSingle((uint)ReadUnsigned(4)),
+                Float64 => BitConverter.UInt64BitsToDouble(ReadUnsigned(8)),
+                >= UInt8 and <= UInt64 => ReadUnsigned(1 << (code - UInt8)),
+                >= Int8 and <= Int64 => ReadSigned(1 << (code - Int8)),
+                >= Str8 and <= Str32 => ReadString(ReadUnsigned(1 << (code - Str8))),
+                Array16 or Array32 => ReadTable(ReadUnsigned(2 << (code - Array16)), isMap: false),
+                Map16 or Map32 => ReadTable(ReadUnsigned(2 << (code - Map16)), isMap: true),
+                >= NegativeFixInt => code - 256,
                 _ => throw call.Error("Bad data format in input."),
             };
         }
 
-        private string Text(ulong length)
+        private string ReadString(ulong length)
         {
-            if (length > (ulong)(text.Length - At))
+            if (length > (ulong)(input.Length - Position))
             {
                 throw call.Error("Missing bytes in input.");
             }
 
-            At += (int)length;
-            return text.Substring(At - (int)length, (int)length);
+            var text = input.Substring(Position, (int)length);
+            Position += text.Length;
+            return text;
         }
 
-        private ulong Number(int bytes) => NumberFormat.ReadBytes(Text((ulong)bytes));
+        private ulong ReadUnsigned(int byteCount) => BinaryString.ReadInteger(ReadString((ulong)byteCount));
 
-        private LuaTable Table(ulong count, bool isMap)
+        private long ReadSigned(int byteCount) => BinaryString.SignExtend(ReadUnsigned(byteCount), byteCount);
+
+        private LuaTable ReadTable(ulong count, bool isMap)
         {
             RuntimeHelpers.EnsureSufficientExecutionStack();
             var table = new LuaTable(0, 0);
             for (var i = 1UL; i <= count; i++)
             {
-                var key = isMap ? Read() : i;
-                table[key] = Read();
+                var key = isMap ? ReadValue() : i;
+                table[key] = ReadValue();
             }
 
             return table;

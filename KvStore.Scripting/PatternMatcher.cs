@@ -2,31 +2,38 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>
-/// Finds a pattern of Lua in text. The library's own has no bound: a short pattern can take hours, and nothing could
-/// end it.
-/// </summary>
+/// <summary>A backtracking matcher for Lua patterns that charges the script for its work.</summary>
+/// <remarks>
+/// Lua-CSharp's matcher cannot be interrupted, and a short pattern can backtrack for hours. In this class,
+/// <c>textPos</c> and <c>patternPos</c> are zero-based offsets, and an <em>item</em> is the part of a pattern that
+/// matches one character: a literal, <c>.</c>, a class such as <c>%d</c>, or a set in brackets. Each <c>Match*</c>
+/// method returns the offset in the text at which its match ends, or <see cref="NoMatch"/>.
+/// </remarks>
 internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
 {
-    private const int CapturesMax = 32;
-    private const int DepthMax = 200;
-    private const int MovesInStep = 200;
-    private const int Open = -1; // The length of a capture that has no end yet.
-    private const int Position = -2; // Of one that is a place.
+    private const int MaxCaptures = 32;
+    private const int MaxDepth = 200;
+    private const int OperationsPerStep = 200;
+    private const int NoMatch = -1;
+
+    // Special capture lengths.
+    private const int UnfinishedCapture = -1;
+    private const int PositionCapture = -2;
 
     private readonly List<(int Start, int Length)> _captures = [];
     private int _depth;
-    private int _moves;
+    private int _operationCount;
 
-    /// <summary>Looks for the first match at a place or behind it.</summary>
-    /// <returns>Null when there is none.</returns>
-    public (int Start, int End)? Find(int start)
+    /// <summary>Returns the first match at or after an offset, or null. <c>End</c> is exclusive.</summary>
+    public (int Start, int End)? Find(int offset)
     {
         var isAnchored = pattern.StartsWith('^');
-        for (var last = isAnchored ? start : text.Length; start <= last; start++)
+        var lastStart = isAnchored ? offset : text.Length;
+        for (var start = offset; start <= lastStart; start++)
         {
             _captures.Clear();
-            if (Match(start, isAnchored ? 1 : 0) is >= 0 and var end)
+            var end = MatchRest(start, isAnchored ? 1 : 0);
+            if (end != NoMatch)
             {
                 return (start, end);
             }
@@ -35,261 +42,339 @@ internal sealed class PatternMatcher(LuaCall call, string text, string pattern)
         return null;
     }
 
-    /// <summary>The values of the match that was found: its captures, or else itself.</summary>
-    public LuaValue[] Values((int Start, int End) match, bool withWhole = true) =>
-        [
-            .. Enumerable.Range(0, withWhole ? Math.Max(_captures.Count, 1) : _captures.Count)
-                .Select(i => Value(i, match))
-        ];
+    /// <summary>Returns the captures of the most recent match.</summary>
+    /// <param name="defaultToMatch">Whether a pattern without captures yields the matched text.</param>
+    public LuaValue[] GetCaptures((int Start, int End) match, bool defaultToMatch = true)
+    {
+        var captures = new LuaValue[defaultToMatch ? Math.Max(_captures.Count, 1) : _captures.Count];
+        for (var i = 0; i < captures.Length; i++)
+        {
+            captures[i] = GetCapture(i, match);
+        }
 
-    public string Whole((int Start, int End) match) => Part(match.Start, match.End - match.Start);
+        return captures;
+    }
 
-    public LuaValue Value(int index, (int Start, int End) match)
+    /// <summary>Returns one capture. In a pattern without captures, capture 0 is the matched text.</summary>
+    public LuaValue GetCapture(int index, (int Start, int End) match)
     {
         if (index >= _captures.Count)
         {
-            return index == 0 ? Whole(match) : throw call.Error("invalid capture index");
+            return index == 0 ? GetMatchedText(match) : throw call.Error("invalid capture index");
         }
 
         var (start, length) = _captures[index];
-        return length == Position ? start + 1
-            : length >= 0 ? Part(start, length)
-            : throw call.Error("unfinished capture");
+        return length switch
+        {
+            PositionCapture => start + 1,
+            UnfinishedCapture => throw call.Error("unfinished capture"),
+            _ => Substring(start, length),
+        };
     }
 
-    /// <returns>Where the match ends; -1 for none.</returns>
-    private int Match(int at, int from)
+    public string GetMatchedText((int Start, int End) match) => Substring(match.Start, match.End - match.Start);
+
+    /// <summary>Whether a character is in a class such as <c>%d</c>. An uppercase name means the complement.</summary>
+    private static bool IsInClass(char c, char className)
     {
-        if (++_depth > DepthMax)
+        bool? isMember = char.ToLowerInvariant(className) switch
+        {
+            'a' => char.IsAsciiLetter(c),
+            'c' => c is < ' ' or '\x7F',
+            'd' => char.IsAsciiDigit(c),
+            'l' => char.IsAsciiLetterLower(c),
+            'p' => c is > ' ' and < '\x7F' && !char.IsAsciiLetterOrDigit(c),
+            's' => c is ' ' or (>= '\t' and <= '\r'),
+            'u' => char.IsAsciiLetterUpper(c),
+            'w' => char.IsAsciiLetterOrDigit(c),
+            'x' => char.IsAsciiHexDigit(c),
+            'z' => c == '\0',
+            _ => null,
+        };
+
+        // Any other character after % is an escaped literal.
+        return isMember.HasValue ? isMember.Value != char.IsAsciiLetterUpper(className) : c == className;
+    }
+
+    /// <summary>Matches the remainder of the pattern. All recursion passes through here, which bounds it.</summary>
+    private int MatchRest(int textPos, int patternPos)
+    {
+        _depth++;
+        if (_depth > MaxDepth)
         {
             throw call.Error("pattern too complex");
         }
 
-        var end = MatchItems(at, from);
+        var end = MatchSequence(textPos, patternPos);
         _depth--;
         return end;
     }
 
-    private int MatchItems(int at, int from)
+    private int MatchSequence(int textPos, int patternPos)
     {
-        while (from < pattern.Length)
+        while (patternPos < pattern.Length && textPos != NoMatch)
         {
-            CountMove();
-            switch (pattern[from])
+            CountOperation();
+            var next = PeekPattern(patternPos + 1);
+            switch (pattern[patternPos])
             {
+                case '(' when next == ')':
+                    return MatchCaptureStart(textPos, patternPos + 2, PositionCapture);
                 case '(':
-                    return pattern.AsSpan(from + 1).StartsWith(")")
-                        ? Begin(at, from + 2, Position)
-                        : Begin(at, from + 1, Open);
+                    return MatchCaptureStart(textPos, patternPos + 1, UnfinishedCapture);
                 case ')':
-                    return End(at, from + 1);
-                case '$' when from + 1 == pattern.Length:
-                    return at == text.Length ? at : -1;
-                case '%' when from + 1 < pattern.Length && pattern[from + 1] is 'b' or 'f' or (>= '0' and <= '9'):
-                    (at, from) = MatchSpecial(at, from);
+                    return MatchCaptureEnd(textPos, patternPos + 1);
+                case '$' when patternPos + 1 == pattern.Length:
+                    return textPos == text.Length ? textPos : NoMatch;
+                case '%' when next == 'b':
+                    textPos = MatchBalanced(textPos, patternPos + 2);
+                    patternPos += 4;
+                    break;
+                case '%' when next == 'f':
+                    textPos = MatchFrontier(textPos, patternPos + 2, out patternPos);
+                    break;
+                case '%' when char.IsAsciiDigit(next):
+                    textPos = MatchBackReference(textPos, captureIndex: next - '1');
+                    patternPos += 2;
                     break;
                 default:
-                    var next = EndOfItem(from);
-                    if (next < pattern.Length && pattern[next] is '*' or '+' or '-' or '?')
+                    var itemEnd = FindItemEnd(patternPos);
+                    if (PeekPattern(itemEnd) is '*' or '+' or '-' or '?')
                     {
-                        return Repeat(at, from, next);
+                        return MatchRepetition(textPos, patternPos, itemEnd);
                     }
 
-                    at = IsMatch(at, from, next) ? at + 1 : -1;
-                    from = next;
+                    textPos = IsItemMatch(textPos, patternPos, itemEnd) ? textPos + 1 : NoMatch;
+                    patternPos = itemEnd;
                     break;
-            }
-
-            if (at < 0)
-            {
-                return -1;
             }
         }
 
-        return at;
+        return textPos;
     }
 
-    private int Repeat(int at, int from, int next)
+    /// <summary>Matches an item with the quantifier at <paramref name="itemEnd"/>, and then the remainder.</summary>
+    private int MatchRepetition(int textPos, int itemStart, int itemEnd) => pattern[itemEnd] switch
     {
-        var least = pattern[next] == '+' ? 1 : 0;
-        var most = pattern[next] == '?' ? 1 : int.MaxValue;
-        var isShortest = pattern[next] == '-';
+        '*' => MatchGreedy(textPos, itemStart, itemEnd, minCount: 0, maxCount: int.MaxValue),
+        '+' => MatchGreedy(textPos, itemStart, itemEnd, minCount: 1, maxCount: int.MaxValue),
+        '?' => MatchGreedy(textPos, itemStart, itemEnd, minCount: 0, maxCount: 1),
+        _ => MatchLazy(textPos, itemStart, itemEnd),
+    };
+
+    private int MatchGreedy(int textPos, int itemStart, int itemEnd, int minCount, int maxCount)
+    {
         var count = 0;
-        while (!isShortest && count < most && IsMatch(at + count, from, next))
+        while (count < maxCount && IsItemMatch(textPos + count, itemStart, itemEnd))
         {
             count++;
         }
 
-        for (; count >= least; count += isShortest ? 1 : -1)
+        for (; count >= minCount; count--)
         {
-            if (Match(at + count, next + 1) is >= 0 and var end)
+            var end = MatchRest(textPos + count, itemEnd + 1);
+            if (end != NoMatch)
+            {
+                return end;
+            }
+        }
+
+        return NoMatch;
+    }
+
+    private int MatchLazy(int textPos, int itemStart, int itemEnd)
+    {
+        while (true)
+        {
+            var end = MatchRest(textPos, itemEnd + 1);
+            if (end != NoMatch || !IsItemMatch(textPos, itemStart, itemEnd))
             {
                 return end;
             }
 
-            if (isShortest && !IsMatch(at + count, from, next))
-            {
-                break;
-            }
+            textPos++;
+        }
+    }
+
+    private int MatchCaptureStart(int textPos, int patternPos, int captureKind)
+    {
+        if (_captures.Count == MaxCaptures)
+        {
+            throw call.Error("too many captures");
         }
 
-        return -1;
-    }
+        _captures.Add((textPos, captureKind));
+        var end = MatchRest(textPos, patternPos);
+        if (end == NoMatch)
+        {
+            _captures.RemoveAt(_captures.Count - 1);
+        }
 
-    private int Begin(int at, int from, int length)
-    {
-        _captures.Add(_captures.Count < CapturesMax ? (at, length) : throw call.Error("too many captures"));
-        var end = Match(at, from);
-        _captures.RemoveRange(_captures.Count - 1, end < 0 ? 1 : 0);
         return end;
     }
 
-    private int End(int at, int from)
+    private int MatchCaptureEnd(int textPos, int patternPos)
     {
-        var last = _captures.FindLastIndex(static capture => capture.Length == Open);
-        var start = last >= 0 ? _captures[last].Start : throw call.Error("invalid pattern capture");
-        _captures[last] = (start, at - start);
-        var end = Match(at, from);
-        _captures[last] = (start, end < 0 ? Open : at - start);
+        var index = _captures.FindLastIndex(static capture => capture.Length == UnfinishedCapture);
+        if (index < 0)
+        {
+            throw call.Error("invalid pattern capture");
+        }
+
+        var start = _captures[index].Start;
+        _captures[index] = (start, textPos - start);
+        var end = MatchRest(textPos, patternPos);
+        if (end == NoMatch)
+        {
+            _captures[index] = (start, UnfinishedCapture);
+        }
+
         return end;
     }
 
-    private (int At, int From) MatchSpecial(int at, int from) => pattern[from + 1] switch
+    /// <summary>Matches <c>%bxy</c>: text from an x to the y that balances it.</summary>
+    private int MatchBalanced(int textPos, int patternPos)
     {
-        'b' => (MatchBalance(at, from + 2), from + 4),
-        'f' => MatchFrontier(at, from + 2),
-        _ => (MatchCapture(at, pattern[from + 1] - '1'), from + 2),
-    };
-
-    // Text between two signs, with as many of the one as of the other.
-    private int MatchBalance(int at, int from)
-    {
-        if (from + 1 >= pattern.Length)
+        if (patternPos + 1 >= pattern.Length)
         {
             throw call.Error("unbalanced pattern");
         }
 
-        var depth = 0;
-        for (var i = at; i < text.Length; i++)
+        var open = pattern[patternPos];
+        var close = pattern[patternPos + 1];
+        var nesting = 0;
+        for (var i = textPos; i < text.Length; i++)
         {
-            CountMove();
-            depth += text[i] == pattern[from + 1] && i > at ? -1 : text[i] == pattern[from] ? 1 : 0;
-            if (depth == 0)
+            CountOperation();
+            if (i > textPos && text[i] == close)
             {
-                return i > at ? i + 1 : -1;
+                nesting--;
+            }
+            else if (text[i] == open)
+            {
+                nesting++;
+            }
+
+            if (nesting == 0)
+            {
+                return i > textPos ? i + 1 : NoMatch;
             }
         }
 
-        return -1;
+        return NoMatch;
     }
 
-    // A place where a set begins to match.
-    private (int At, int From) MatchFrontier(int at, int from)
+    /// <summary>Matches <c>%f[set]</c>: the boundary between a character outside the set and one inside it.</summary>
+    private int MatchFrontier(int textPos, int setStart, out int setEnd)
     {
-        if (from >= pattern.Length || pattern[from] != '[')
+        if (PeekPattern(setStart) != '[')
         {
             throw call.Error("missing '[' after '%f' in pattern");
         }
 
-        var next = EndOfItem(from);
-        var isOne = !IsInSet(at == 0 ? '\0' : text[at - 1], from, next)
-            && IsInSet(at < text.Length ? text[at] : '\0', from, next);
-        return (isOne ? at : -1, next);
+        setEnd = FindItemEnd(setStart);
+        var previous = textPos > 0 ? text[textPos - 1] : '\0';
+        var current = textPos < text.Length ? text[textPos] : '\0';
+        return !IsInSet(previous, setStart, setEnd) && IsInSet(current, setStart, setEnd) ? textPos : NoMatch;
     }
 
-    private int MatchCapture(int at, int index)
+    private int MatchBackReference(int textPos, int captureIndex)
     {
-        if (index < 0 || index >= _captures.Count || _captures[index].Length < 0)
+        if (captureIndex < 0 || captureIndex >= _captures.Count || _captures[captureIndex].Length < 0)
         {
             throw call.Error("invalid capture index");
         }
 
-        var (start, length) = _captures[index];
-        return text.AsSpan(at).StartsWith(text.AsSpan(start, length), StringComparison.Ordinal) ? at + length : -1;
+        var (start, length) = _captures[captureIndex];
+        var isRepeated = text.AsSpan(textPos).StartsWith(text.AsSpan(start, length), StringComparison.Ordinal);
+        return isRepeated ? textPos + length : NoMatch;
     }
 
-    private int EndOfItem(int from)
+    /// <summary>Returns the offset in the pattern just past the item.</summary>
+    private int FindItemEnd(int itemStart)
     {
-        if (pattern[from] == '%')
+        if (pattern[itemStart] == '%')
         {
-            return from + 1 < pattern.Length ? from + 2 : throw call.Error("malformed pattern (ends with '%')");
+            return itemStart + 1 < pattern.Length
+                ? itemStart + 2
+                : throw call.Error("malformed pattern (ends with '%')");
         }
 
-        if (pattern[from] != '[')
+        if (pattern[itemStart] != '[')
         {
-            return from + 1;
+            return itemStart + 1;
         }
 
-        var at = from + 1 < pattern.Length && pattern[from + 1] == '^' ? from + 2 : from + 1;
+        // The first member of a set is skipped without a check, because it may be a literal ].
+        var position = PeekPattern(itemStart + 1) == '^' ? itemStart + 2 : itemStart + 1;
         do
         {
-            at += at < pattern.Length && pattern[at] == '%' ? 2 : 1; // A ] that comes first is one of the set.
-            if (at >= pattern.Length)
+            position += PeekPattern(position) == '%' ? 2 : 1;
+            if (position >= pattern.Length)
             {
                 throw call.Error("malformed pattern (missing ']')");
             }
         }
-        while (pattern[at] != ']');
-        return at + 1;
+        while (pattern[position] != ']');
+
+        return position + 1;
     }
 
-    private bool IsMatch(int at, int from, int next)
+    private bool IsItemMatch(int textPos, int itemStart, int itemEnd)
     {
-        CountMove();
-        return at < text.Length && pattern[from] switch
+        CountOperation();
+        return textPos < text.Length && pattern[itemStart] switch
         {
             '.' => true,
-            '%' => IsInClass(text[at], pattern[from + 1]),
-            '[' => IsInSet(text[at], from, next),
-            var sign => sign == text[at],
+            '%' => IsInClass(text[textPos], pattern[itemStart + 1]),
+            '[' => IsInSet(text[textPos], itemStart, itemEnd),
+            var literal => literal == text[textPos],
         };
     }
 
-    private bool IsInSet(char sign, int from, int next)
+    private bool IsInSet(char c, int setStart, int setEnd)
     {
-        var isOther = pattern[from + 1] == '^';
+        var isNegated = pattern[setStart + 1] == '^';
+        var closingBracket = setEnd - 1;
+        var i = setStart + (isNegated ? 2 : 1);
         var isFound = false;
-        for (var i = from + (isOther ? 2 : 1); i < next - 1 && !isFound; i++)
+        while (i < closingBracket && !isFound)
         {
-            var isRange = pattern[i] != '%' && pattern[i + 1] == '-' && i + 2 < next - 1;
-            isFound = pattern[i] == '%' ? IsInClass(sign, pattern[++i])
-                : sign >= pattern[i] && sign <= pattern[isRange ? i + 2 : i];
-            i += isRange ? 2 : 0;
+            if (pattern[i] == '%')
+            {
+                isFound = IsInClass(c, pattern[i + 1]);
+                i += 2;
+            }
+            else if (pattern[i + 1] == '-' && i + 2 < closingBracket)
+            {
+                isFound = c >= pattern[i] && c <= pattern[i + 2];
+                i += 3;
+            }
+            else
+            {
+                isFound = c == pattern[i];
+                i++;
+            }
         }
 
-        return isFound != isOther;
+        return isFound != isNegated;
     }
 
-    private static bool IsInClass(char sign, char name)
-    {
-        bool? isIn = char.ToLowerInvariant(name) switch
-        {
-            'a' => char.IsAsciiLetter(sign),
-            'c' => sign is < ' ' or '\x7F',
-            'd' => char.IsAsciiDigit(sign),
-            'l' => char.IsAsciiLetterLower(sign),
-            'p' => sign is > ' ' and < '\x7F' && !char.IsAsciiLetterOrDigit(sign),
-            's' => sign is ' ' or (>= '\t' and <= '\r'),
-            'u' => char.IsAsciiLetterUpper(sign),
-            'w' => char.IsAsciiLetterOrDigit(sign),
-            'x' => char.IsAsciiHexDigit(sign),
-            'z' => sign == '\0',
-            _ => null,
-        };
-        return isIn is { } found ? found != char.IsAsciiLetterUpper(name) : sign == name;
-    }
+    /// <summary>Returns a character of the pattern, or NUL past its end.</summary>
+    private char PeekPattern(int patternPos) => patternPos < pattern.Length ? pattern[patternPos] : '\0';
 
-    private string Part(int start, int length)
+    private string Substring(int start, int length)
     {
-        call.CheckLength(length);
+        call.ChargeString(length);
         return text.Substring(start, length);
     }
 
-    private void CountMove()
+    private void CountOperation()
     {
-        if (++_moves % MovesInStep == 0)
+        _operationCount++;
+        if (_operationCount % OperationsPerStep == 0)
         {
-            call.ScriptRun.Charge(1);
+            call.Context.Charge(1);
         }
     }
 }

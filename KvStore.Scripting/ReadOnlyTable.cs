@@ -3,22 +3,27 @@ using Lua;
 namespace KvStore.Scripting;
 
 /// <summary>
-/// Tables that all scripts share, and none can change: they are empty, and show what another table holds.
+/// Protects the tables that all scripts share. A script sees only a proxy table, whose metatable forwards reads to the
+/// real content and rejects new keys.
 /// </summary>
 internal static class ReadOnlyTable
 {
-    public const string Refusal = "Attempt to modify a readonly table";
+    public const string ErrorMessage = "Attempt to modify a readonly table";
 
-    private static readonly LuaFunction Refuse =
-        LuaCall.CreateFunction("newindex", static call => throw call.Error(Refusal));
+    private static readonly LuaFunction RejectWrite =
+        LuaFactory.CreateFunction("newindex", static call => throw call.Error(ErrorMessage));
 
-    // What scripts take for the metatable: no more theirs to change.
-    private static readonly LuaTable Shown =
-        new(0, 0) { Metatable = new(0, 2) { ["__newindex"] = Refuse, ["__metatable"] = false } };
+    // getmetatable returns this empty, read-only table, so that a script cannot reach the real metatable.
+    private static readonly LuaTable DecoyMetatable = new(0, 0)
+    {
+        Metatable = new(0, 2) { ["__newindex"] = RejectWrite, ["__metatable"] = false },
+    };
 
-    /// <summary>Has a table show what another one holds, and refuse new members.</summary>
-    public static LuaTable MetatableFor(LuaValue content) =>
-        new(0, 3) { ["__index"] = content, ["__newindex"] = Refuse, ["__metatable"] = Shown };
+    /// <summary>Creates the metatable for a proxy.</summary>
+    /// <param name="index">The table with the real content, or a function that handles reads.</param>
+    public static LuaTable CreateMetatable(LuaValue index) =>
+        new(0, 3) { ["__index"] = index, ["__newindex"] = RejectWrite, ["__metatable"] = DecoyMetatable };
 
-    public static bool IsOne(LuaTable table) => table.Metatable is { } metatable && metatable["__newindex"] == Refuse;
+    public static bool IsReadOnly(LuaTable table) =>
+        table.Metatable is { } metatable && metatable["__newindex"] == RejectWrite;
 }

@@ -1,14 +1,15 @@
 using KvStore.Resp;
-using KvStore.Storage.Types;
 using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>The library <c>redis</c>, by which scripts reach keys.</summary>
+/// <summary>The <c>redis</c> library, through which scripts run commands and libraries register functions.</summary>
 internal static class RedisLibrary
 {
-    private const int DepthMax = 100;
-    private const int FunctionsMax = 1_000;
+    private const int MaxFunctionsPerLibrary = 1_000;
+
+    // As in Redis, a number that is passed to a command is formatted with "%.17g", which loses no precision.
+    private const int ArgumentPrecision = 17;
 
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
     [
@@ -19,192 +20,203 @@ internal static class RedisLibrary
         ("REPL_NONE", 0),
         ("REPL_AOF", 1),
         ("REPL_SLAVE", 2),
-        ("REPL_REPLICA", 2), ("REPL_ALL", 3), ("REDIS_VERSION", Reply.RedisVersion), ("REDIS_VERSION_NUM", 0x080800),
-        .. LuaCall.CreateFunctions(
-            ("call", static call => Execute(call, raises: true)),
-            ("pcall", static call => Execute(call, raises: false)),
-            ("error_reply", static call => call.Return(ErrorOf(call.GetString(0)))),
-            ("status_reply", static call => call.Return(Field("ok", call.GetString(0)))),
-            ("register_function", Register),
-            ("sha1hex", Hash),
+        ("REPL_REPLICA", 2),
+        ("REPL_ALL", 3),
+        ("REDIS_VERSION", Reply.RedisVersion),
+        ("REDIS_VERSION_NUM", 0x080800),
+        .. LuaFactory.CreateFunctions(
+            ("call", static call => ExecuteCommand(call, raisesErrors: true)),
+            ("pcall", static call => ExecuteCommand(call, raisesErrors: false)),
+            ("error_reply", ErrorReply),
+            ("status_reply", static call => call.Return(ReplyConverter.CreateTaggedTable("ok", call.GetString(0)))),
+            ("register_function", RegisterFunction),
+            ("sha1hex", Sha1Hex),
             ("log", Log),
-            ("setresp", SetProtocol),
+            ("setresp", SetResp),
+
+            // The Raft log always holds a script's effects rather than its source, so these two do nothing.
             ("replicate_commands", static call => call.Return(true)),
-            ("set_repl", static call => call.Return())), // What a script changes is in the log, and never the script.
+            ("set_repl", static call => call.Return())),
     ];
 
-    /// <summary>What a client is told of what a script returns.</summary>
-    public static Reply ToReply(ScriptContext run, LuaValue value, int depth = 0)
+    private static int ExecuteCommand(LuaCall call, bool raisesErrors)
     {
-        run.Charge(0);
-        return value.Type switch
+        var context = call.Context;
+        if (context.RegisteredFunctions is not null)
         {
-            LuaValueType.String => Encoding.Latin1.GetBytes(value.Read<string>()),
-            LuaValueType.Number => NumberFormat.Whole(value.Read<double>()),
-            LuaValueType.Boolean => value.Read<bool>() ? 1 : Reply.Null,
-            LuaValueType.Table when depth == DepthMax => Reply.Error("ERR reached lua stack limit"),
-            LuaValueType.Table => ToReply(run, value.Read<LuaTable>(), depth + 1),
-            _ => Reply.Null,
-        };
-    }
-
-    /// <summary>An error or a status in the bytes of a Lua string. It has one line.</summary>
-    public static Reply Line(ReplyKind kind, string text) =>
-        new(kind, Text: Encoding.Latin1.GetBytes(text.Replace('\r', ' ').Replace('\n', ' ')));
-
-    private static Reply ToReply(ScriptContext run, LuaTable table, int depth)
-    {
-        return table["err"].TryRead<string>(out var error) ? Line(ReplyKind.Error, error)
-            : table["ok"].TryRead<string>(out var status) ? Line(ReplyKind.Status, status)
-            : LuaCall.IsNumber(table["double"], out var number) ? Reply.Double(Score.Format(number))
-            : table["map"].TryRead<LuaTable>(out var map)
-                ? Reply.Map([.. map.SelectMany(pair => new[] { Of(pair.Key), Of(pair.Value) })])
-            : table["set"].TryRead<LuaTable>(out var set) ? Reply.Set([.. set.Select(pair => Of(pair.Key))])
-            : Enumerable.Range(1, int.MaxValue)
-                .Select(i => table[i])
-                .TakeWhile(static item => item.Type != LuaValueType.Nil)
-                .Select(Of).ToArray();
-
-        Reply Of(LuaValue value) => ToReply(run, value, depth);
-    }
-
-    private static LuaValue ToLua(Reply reply, bool isResp3)
-    {
-        var text = Encoding.Latin1.GetString(reply.Text.Span);
-        return reply.Kind switch
-        {
-            ReplyKind.Status => Field("ok", text),
-            ReplyKind.Error => Field("err", text),
-            ReplyKind.Integer => reply.Number,
-            ReplyKind.Null or ReplyKind.NullArray => isResp3 ? LuaValue.Nil : false,
-            ReplyKind.Double when isResp3 => Field("double", LuaCall.NumberOf(text) ?? 0),
-            ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double => text,
-            ReplyKind.Map or ReplyKind.MapOrPairs when isResp3 =>
-                Field("map", LuaCall.CreateTable(Items().Chunk(2).Select(pair => (pair[0], pair[1])))),
-            ReplyKind.Set when isResp3 =>
-                Field("set", LuaCall.CreateTable(Items().Select(item => (item, (LuaValue)true)))),
-            ReplyKind.Pairs when isResp3 => Pairs(),
-            ReplyKind.MapOrPairs => Pairs(),
-            _ => ArrayOf(Items()),
-        };
-
-        IEnumerable<LuaValue> Items() => reply.Items!.Select(item => ToLua(item, isResp3));
-
-        LuaTable Pairs() => ArrayOf(Items().Chunk(2).Select(pair => (LuaValue)ArrayOf(pair)));
-    }
-
-    /// <summary>Some of a request's arguments.</summary>
-    public static LuaTable ArrayOf(Arguments request, int first, int count) =>
-        ArrayOf(Enumerable.Range(first, count).Select(i => (LuaValue)Encoding.Latin1.GetString(request[i].Span)));
-
-    private static LuaTable ArrayOf(IEnumerable<LuaValue> items) =>
-        LuaCall.CreateTable(items.Select((item, i) => ((LuaValue)(i + 1), item)));
-
-    private static LuaTable Field(string name, LuaValue value) => new(0, 1) { [name] = value };
-
-    // One word alone is no code that clients know errors by.
-    private static LuaTable ErrorOf(string text) =>
-        Field(
-            "err",
-            text.StartsWith('-') ? text[1..] : text.Contains(' ', StringComparison.Ordinal) ? text : $"ERR {text}");
-
-    // Either a name and a function, or a table that has these and more.
-    private static int Register(LuaCall call)
-    {
-        var functions = call.ScriptRun.RegisteredFunctions
-            ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
-        if (call.Count == 2)
-        {
-            return Register(
-                call,
-                functions,
-                new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], null, []));
+            throw call.Error("commands can only be called inside a function, not while the library is loading");
         }
 
-        if (call.Count != 1 || !call[0].TryRead<LuaTable>(out var table))
+        Reply reply;
+        if (call.Count == 0)
         {
-            throw call.Error(call.Count != 1 ? "wrong number of arguments to redis.register_function"
-                : "calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).");
+            reply = Reply.Error("ERR Please specify at least one argument for this redis lib call");
+        }
+        else if (CreateRequest(call) is { } request)
+        {
+            reply = context.Execute(request);
+        }
+        else
+        {
+            reply = Reply.Error("ERR Lua redis lib command arguments must be strings or integers");
         }
 
-        var unknown = table.Any(static pair =>
-            LuaCall.TextOf(pair.Key) is not ("function_name" or "callback" or "description" or "flags"));
-        return unknown ? throw call.Error("unknown argument given to redis.register_function")
-            : Register(call, functions, new LibraryFunction(
-                LuaCall.TextOf(table["function_name"])
-                    ?? throw call.Error("redis.register_function must get a function name argument"),
-                table["callback"], LuaCall.TextOf(table["description"]),
-                table["flags"].TryRead<LuaTable>(out var flags)
-                    ? [.. flags.Select(static pair => LuaCall.TextOf(pair.Value) ?? "")]
-                    : []));
-    }
-
-    private static int Register(LuaCall call, List<LibraryFunction> functions, LibraryFunction function)
-    {
-        var fault = !Script.IsValidName(function.Name) ? Script.InvalidNameError
-            : function.Callback.Type != LuaValueType.Function ? "redis.register_function must get a callback argument"
-            : function.Flags.Except(Script.KnownFlags).Any() ? "unknown flag given"
-            : functions.Exists(other => other.Name.Equals(function.Name, StringComparison.OrdinalIgnoreCase))
-                ? "Function already exists in the library"
-            : functions.Count == FunctionsMax ? $"a library has at most {FunctionsMax} functions"
-            : null;
-        functions.Add(fault is null ? function : throw call.Error(fault));
-        return call.Return();
-    }
-
-    private static int Execute(LuaCall call, bool raises)
-    {
-        if (call.ScriptRun.RegisteredFunctions is not null)
+        var result = ReplyConverter.ToLua(reply, context.IsResp3);
+        if (reply.Kind == ReplyKind.Error && raisesErrors)
         {
-            throw call.Error("a library reaches keys in its functions alone");
+            throw new LuaRuntimeException(call.State, result);
         }
 
-        var reply = call.Count == 0 ? Reply.Error("ERR Please specify at least one argument for this redis lib call")
-            : ReadArguments(call) is { } request ? call.ScriptRun.Execute(request)
-            : Reply.Error("ERR Lua redis lib command arguments must be strings or integers");
-        var result = ToLua(reply, call.ScriptRun.IsResp3);
-        return reply.Kind == ReplyKind.Error && raises
-            ? throw new LuaRuntimeException(call.State, result)
-            : call.Return(result);
+        return call.Return(result);
     }
 
-    private static Arguments? ReadArguments(LuaCall call)
+    /// <summary>Converts the call's arguments to a request. Returns null if one is not a string or a number.</summary>
+    private static Arguments? CreateRequest(LuaCall call)
     {
-        var bytes = new ArrayBufferWriter<byte>(64);
-        var places = new (int, int)[call.Count];
-        for (var i = 0; i < places.Length; i++)
+        var buffer = new ArrayBufferWriter<byte>(64);
+        var ranges = new (int Start, int Length)[call.Count];
+        for (var i = 0; i < ranges.Length; i++)
         {
-            if ((LuaCall.IsNumber(call[i], out var number)
-                ? NumberFormat.General(number, 17)
-                : LuaCall.TextOf(call[i])) is not { } text)
+            var text = LuaConvert.IsNumber(call[i], out var number)
+                ? NumberFormat.General(number, ArgumentPrecision)
+                : LuaConvert.AsString(call[i]);
+            if (text is null)
             {
                 return null;
             }
 
-            places[i] = (bytes.WrittenCount, text.Length);
-            Encoding.Latin1.GetBytes(text, bytes);
-            call.CheckGrowing(bytes.WrittenCount);
+            ranges[i] = (buffer.WrittenCount, text.Length);
+            Encoding.Latin1.GetBytes(text, buffer);
+            call.CheckStringLength(buffer.WrittenCount);
         }
 
-        call.CheckLength(bytes.WrittenCount);
-        return new Arguments(bytes.WrittenMemory, places, places.Length);
+        call.ChargeString(buffer.WrittenCount);
+        return new Arguments(buffer.WrittenMemory, ranges, ranges.Length);
     }
 
-    private static int Hash(LuaCall call) =>
-        call.Count != 1 ? throw call.Error("wrong number of arguments")
-        : call.Return(Script.ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
-
-    // A script may run several times, so it leaves nothing in the node's log.
-    private static int Log(LuaCall call) =>
-        call.Count < 2 ? throw call.Error("redis.log() requires two arguments or more.")
-        : call.GetNumber(0) is < 0 or > 3 ? throw call.Error("Invalid debug level.")
-        : call.Return();
-
-    private static int SetProtocol(LuaCall call)
+    private static int ErrorReply(LuaCall call)
     {
-        call.ScriptRun.IsResp3 = call.GetNumber(0) is 2 or 3
-            ? call.GetNumber(0) == 3
-            : throw call.Error("RESP version must be 2 or 3.");
+        var message = call.GetString(0);
+        if (message.StartsWith('-'))
+        {
+            message = message[1..];
+        }
+        else if (!message.Contains(' ', StringComparison.Ordinal))
+        {
+            // The first word of an error is its code, so a one-word message gets the generic code.
+            message = $"ERR {message}";
+        }
+
+        return call.Return(ReplyConverter.CreateTaggedTable("err", message));
+    }
+
+    private static int RegisterFunction(LuaCall call)
+    {
+        var functions = call.Context.RegisteredFunctions
+            ?? throw call.Error("redis.register_function can only be called on FUNCTION LOAD command");
+        var function = call.Count switch
+        {
+            1 => ParseNamedArguments(call),
+            2 => new LibraryFunction(call[0].TryRead<string>(out var name) ? name : "", call[1], Description: null, []),
+            _ => throw call.Error("wrong number of arguments to redis.register_function"),
+        };
+        if (GetRegistrationError(function, functions) is { } error)
+        {
+            throw call.Error(error);
+        }
+
+        functions.Add(function);
+        return call.Return();
+    }
+
+    private static LibraryFunction ParseNamedArguments(LuaCall call)
+    {
+        if (!call[0].TryRead<LuaTable>(out var table))
+        {
+            throw call.Error(
+                "calling redis.register_function with a single argument is only applicable to Lua table "
+                + "(representing named arguments).");
+        }
+
+        foreach (var (key, _) in table)
+        {
+            if (LuaConvert.AsString(key) is not ("function_name" or "callback" or "description" or "flags"))
+            {
+                throw call.Error("unknown argument given to redis.register_function");
+            }
+        }
+
+        var name = LuaConvert.AsString(table["function_name"])
+            ?? throw call.Error("redis.register_function must get a function name argument");
+        string[] flags = table["flags"].TryRead<LuaTable>(out var flagTable)
+            ? [.. flagTable.Select(static pair => LuaConvert.AsString(pair.Value) ?? "")]
+            : [];
+        return new LibraryFunction(name, table["callback"], LuaConvert.AsString(table["description"]), flags);
+    }
+
+    /// <summary>Returns the reason that a function cannot be added to a library, or null if it can.</summary>
+    private static string? GetRegistrationError(LibraryFunction function, List<LibraryFunction> registered)
+    {
+        if (!ScriptHeader.IsValidName(function.Name))
+        {
+            return ScriptHeader.InvalidNameError;
+        }
+
+        if (function.Callback.Type != LuaValueType.Function)
+        {
+            return "redis.register_function must get a callback argument";
+        }
+
+        if (function.Flags.Except(ScriptHeader.KnownFlags).Any())
+        {
+            return "unknown flag given";
+        }
+
+        if (registered.Exists(other => other.Name.Equals(function.Name, StringComparison.OrdinalIgnoreCase)))
+        {
+            return "Function already exists in the library";
+        }
+
+        return registered.Count == MaxFunctionsPerLibrary
+            ? $"a library can register at most {MaxFunctionsPerLibrary} functions"
+            : null;
+    }
+
+    private static int Sha1Hex(LuaCall call)
+    {
+        if (call.Count != 1)
+        {
+            throw call.Error("wrong number of arguments");
+        }
+
+        return call.Return(Script.ComputeSha1(Encoding.Latin1.GetBytes(call.GetString(0))));
+    }
+
+    // The message is dropped, because a script may be re-executed and would then log more than once.
+    private static int Log(LuaCall call)
+    {
+        if (call.Count < 2)
+        {
+            throw call.Error("redis.log() requires two arguments or more.");
+        }
+
+        if (call.GetNumber(0) is < 0 or > 3)
+        {
+            throw call.Error("Invalid debug level.");
+        }
+
+        return call.Return();
+    }
+
+    private static int SetResp(LuaCall call)
+    {
+        var version = call.GetNumber(0);
+        if (version is not (2 or 3))
+        {
+            throw call.Error("RESP version must be 2 or 3.");
+        }
+
+        call.Context.IsResp3 = version == 3;
         return call.Return();
     }
 }

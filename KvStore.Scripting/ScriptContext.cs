@@ -5,90 +5,101 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>Carries out a command for a script.</summary>
-internal delegate Reply ScriptCommandExecutor(Transaction keys, Arguments request, bool isReadOnly);
-
-/// <summary>
-/// One run of a script: what it reads and changes, what it has set for itself, and what it has taken so far.
-/// </summary>
-/// <param name="execute">Carries out a command for the script.</param>
-internal sealed class ScriptContext(Transaction keys, ScriptCommandExecutor execute)
+/// <summary>The state of one execution of a script: its transaction, its settings and its resource usage.</summary>
+/// <remarks>
+/// Time is measured in the steps of <see cref="Transaction.Steps"/>, each roughly a microsecond of work. CPU time and
+/// allocations are read per thread, so a context must be created and used on a single thread.
+/// </remarks>
+internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor)
 {
-    private const int StepsMax = 1_000_000;
-    private const int BytesMax = 128 << 20; // Of all that it allocates, also of what it forgets.
-    private const int ChangesMax = 50_000;
+    private const int MaxSteps = 1_000_000;
+    private const int MaxAllocatedBytes = 128 << 20; // Includes garbage.
+    private const int MaxWrites = 50_000; // Written rows plus published messages.
 
-    private const string InRegistry = "run"; // Where Lua keeps what belongs to the host, and no script sees it.
+    // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
+    private const int CpuMicrosecondsPerStep = 4;
 
-    private readonly long _allocatedBefore = GC.GetAllocatedBytesForCurrentThread();
-    private TimeSpan _lookedAt = ThreadCpuTime.Now;
+    // The Lua registry holds host data and is invisible to scripts.
+    private const string RegistryKey = "context";
 
-    /// <summary>What others are to be told once the script is done.</summary>
+    private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
+    private TimeSpan _cpuTimeAtLastCharge = ThreadCpuTime.Now;
+
+    /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished.</summary>
     public List<Publication> Publications { get; } = [];
 
-    /// <summary>What the script sees without naming a library: its own, and behind that what all see.</summary>
+    /// <summary>The script's own globals, which fall back to <see cref="BaseLibrary.Globals"/>.</summary>
     public required LuaTable Globals { get; init; }
 
-    /// <summary>Whether the script may change nothing.</summary>
+    /// <summary>Whether write commands are rejected.</summary>
     public bool IsReadOnly { get; set; }
 
-    /// <summary>Whether the script wants replies as RESP3 has them.</summary>
+    /// <summary>Whether the script has selected RESP3 replies with <c>redis.setresp</c>.</summary>
     public bool IsResp3 { get; set; }
 
-    /// <summary>The functions of a library, while it names them; null else.</summary>
+    /// <summary>The functions registered so far while a library is loading. Null at any other time.</summary>
     public List<LibraryFunction>? RegisteredFunctions { get; set; }
 
-    /// <summary>How many functions that call the script's are waiting for them.</summary>
+    /// <summary>The current nesting of <see cref="LuaCall.Invoke"/>.</summary>
     public int CallDepth { get; set; }
 
+    /// <summary>The generator seeded by <c>math.randomseed</c>, or null if the script has not called it.</summary>
     public Random? Random { get; set; }
 
-    public CjsonOptions Json { get; } = new();
+    public CjsonOptions CjsonOptions { get; } = new();
 
-    /// <summary>The run that calls a function.</summary>
-    public static ScriptContext Of(LuaState state) => state.Registry[InRegistry].Read<ScriptContext>();
+    /// <summary>Returns the context of the script that is running in a Lua state.</summary>
+    public static ScriptContext From(LuaState state) => state.Registry[RegistryKey].Read<ScriptContext>();
 
-    /// <summary>Says which run the functions find that a script calls; null for none.</summary>
-    public static void Put(LuaState state, ScriptContext? run) =>
-        state.Registry[InRegistry] = run is null ? LuaValue.Nil : LuaValue.FromObject(run);
+    public static void Detach(LuaState state) => state.Registry[RegistryKey] = LuaValue.Nil;
 
-    /// <summary>Notes that the script has taken some time, so that it ends if that is too much.</summary>
-    /// <param name="steps">What it should have taken. If it took far longer, that counts.</param>
-    /// <exception cref="ScriptLimitException">It takes too much.</exception>
-    /// <exception cref="OffloadRequiredException">It takes too long for this thread.</exception>
+    /// <summary>Makes this context available to host functions through <see cref="From"/>.</summary>
+    public void Attach(LuaState state) => state.Registry[RegistryKey] = LuaValue.FromObject(this);
+
+    /// <summary>Accounts for work, and enforces the time and memory limits.</summary>
+    /// <param name="steps">The estimated cost. Pass 0 to charge only the CPU time used since the last call.</param>
+    /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
+    /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
     public void Charge(long steps)
     {
-        var now = ThreadCpuTime.Now;
-        keys.Steps += Math.Max(steps, (long)(now - _lookedAt).TotalMicroseconds / 4);
-        _lookedAt = now;
-        if (keys.Steps > StepsMax)
-        {
-            throw new ScriptLimitException("ERR the script takes longer than about a second. Nothing was changed.");
-        }
-
-        if (GC.GetAllocatedBytesForCurrentThread() - _allocatedBefore > BytesMax)
+        var cpuTime = ThreadCpuTime.Now;
+        var measuredSteps = (long)(cpuTime - _cpuTimeAtLastCharge).TotalMicroseconds / CpuMicrosecondsPerStep;
+        txn.Steps += Math.Max(steps, measuredSteps);
+        _cpuTimeAtLastCharge = cpuTime;
+        if (txn.Steps > MaxSteps)
         {
             throw new ScriptLimitException(
-                $"ERR the script takes more than {BytesMax} bytes of memory. Nothing was changed.");
+                "ERR script exceeded the time limit of about a second. Nothing was changed.");
+        }
+
+        if (GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart > MaxAllocatedBytes)
+        {
+            throw new ScriptLimitException(
+                $"ERR script exceeded the memory limit of {MaxAllocatedBytes} bytes. Nothing was changed.");
         }
     }
 
-    /// <summary>Carries out a command for the script.</summary>
+    /// <summary>Executes a Redis command for the script. A command's failure is returned as an error reply.</summary>
+    /// <exception cref="ScriptLimitException">The script has exceeded the write limit.</exception>
     public Reply Execute(Arguments request)
     {
         try
         {
-            var reply = execute(keys, request, IsReadOnly);
-            if (reply.Publications is { } told)
+            var reply = executor(txn, request, IsReadOnly);
+            if (reply.Publications is { } publications)
             {
-                Publications.AddRange(told);
-                reply = 0; // Nobody has heard it yet.
+                Publications.AddRange(publications);
+                reply = 0; // PUBLISH returns the number of receivers, and delivery has not happened yet.
             }
 
-            return keys.WrittenBytes <= Transaction.MaxWrittenBytes
-                && keys.Writes.Count + Publications.Count <= ChangesMax ? reply
-                : throw new ScriptLimitException(
-                    $"ERR a script writes at most {ChangesMax} rows and {Transaction.MaxWrittenBytes} bytes. Nothing was changed.");
+            if (txn.WrittenBytes > Transaction.MaxWrittenBytes || txn.Writes.Count + Publications.Count > MaxWrites)
+            {
+                throw new ScriptLimitException(
+                    $"ERR script exceeded the write limit of {MaxWrites} rows or {Transaction.MaxWrittenBytes} bytes. "
+                    + "Nothing was changed.");
+            }
+
+            return reply;
         }
         catch (CommandException e)
         {
@@ -96,15 +107,8 @@ internal sealed class ScriptContext(Transaction keys, ScriptCommandExecutor exec
         }
         catch (StorageException e)
         {
-            throw new OperationCanceledException(e.Message, e); // No script catches that.
+            // The wrapper keeps pcall from catching a disk failure. ScriptEngine unwraps it.
+            throw new OperationCanceledException(e.Message, e);
         }
     }
 }
-
-/// <summary>A function that a library has named.</summary>
-/// <param name="Callback">What clients call.</param>
-/// <param name="Flags">As those of a script.</param>
-internal sealed record LibraryFunction(string Name, LuaValue Callback, string? Description, string[] Flags);
-
-/// <summary>A script takes more than any may. All that it has decided is void.</summary>
-internal sealed class ScriptLimitException(string text) : OperationCanceledException(text);

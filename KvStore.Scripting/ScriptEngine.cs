@@ -8,181 +8,210 @@ using Lua.Standard;
 
 namespace KvStore.Scripting;
 
-/// <summary>
-/// Runs scripts, one after another, each as if it were the first. It is Lua-CSharp, since that is fast, keeps any
-/// bytes, and ends an endless script whatever that catches; what it does not bound is replaced by the libraries beside
-/// this.
-/// </summary>
+/// <summary>Runs scripts and functions on pooled Lua states. No state survives from one run to the next.</summary>
+/// <remarks>
+/// The interpreter is Lua-CSharp, because it is fast, preserves arbitrary bytes in strings, and can abort a script in a
+/// way that <c>pcall</c> cannot catch. Its standard library does not bound time or memory, so the <c>*Library</c>
+/// classes in this project replace it.
+/// </remarks>
 internal sealed class ScriptEngine
 {
-    /// <summary>How long a string may be.</summary>
+    /// <summary>The length of the longest string that a script can create.</summary>
     public const int MaxStringBytes = 4 << 20;
 
-    private const int LookInstructions = 500;
-    private const int LookSteps = 5; // What so many instructions take, in microseconds.
-    private const int KeptStackMax = 10_000;
+    private const int InstructionsPerHook = 500;
+    private const int StepsPerHook = 5; // The time that those instructions take, in microseconds.
+    private const int MaxPooledStackSlots = 10_000;
 
-    private static readonly LuaTable Protection = ReadOnlyTable.MetatableFor(BaseLibrary.Globals);
+    // EVAL and FCALL requests have the form: command, script, key count, keys..., arguments...
+    private const int FirstKeyIndex = 3;
 
-    // One whose script has failed does not come back: it may have left things behind.
-    private static readonly ConcurrentBag<ScriptEngine> Idle = [];
+    private static readonly LuaTable GlobalsMetatable = ReadOnlyTable.CreateMetatable(BaseLibrary.Globals);
+    private static readonly ConcurrentBag<ScriptEngine> Pool = [];
 
     private readonly LuaState _state = LuaState.Create();
 
     private ScriptEngine()
     {
+        // Method calls such as ("text"):upper() use the table that OpenStringLibrary creates, so its contents are
+        // replaced in place.
         _state.OpenStringLibrary();
-        var strings = _state.Environment["string"].Read<LuaTable>(); // Where "text":upper() finds it.
-        strings.Clear();
+        var stringMethods = _state.Environment["string"].Read<LuaTable>();
+        stringMethods.Clear();
         foreach (var (name, value) in StringLibrary.Members)
         {
-            strings[name] = value;
+            stringMethods[name] = value;
         }
 
-        var look = Scripting.LuaCall.CreateFunction("look", static call =>
-        {
-            call.ScriptRun.Charge(LookSteps);
-            return call.Return();
-        });
-        _state.SetHook(look, "", LookInstructions);
+        _state.SetHook(LuaFactory.CreateFunction("hook", ChargeInstructions), "", InstructionsPerHook);
     }
 
-    /// <summary>Runs a script, or a function of a library. An error ends it, and what it wrote before stays.</summary>
-    /// <param name="execute">Carries out a command for the script.</param>
-    /// <param name="request">Its keys and arguments, behind their number.</param>
-    /// <param name="function">
-    /// Its name, in capitals or not; null for a script. Its library begins anew each time.
+    /// <summary>
+    /// Runs a script, or one function of a library. A Lua error becomes an error reply, and as in Redis the writes made
+    /// before the error are kept.
+    /// </summary>
+    /// <param name="request">The whole <c>EVAL</c> or <c>FCALL</c> request.</param>
+    /// <param name="functionName">
+    /// The function to call, compared without case, or null to run a script. The library is reloaded for every call.
     /// </param>
-    /// <exception cref="ScriptLimitException">It takes too much.</exception>
-    /// <exception cref="OffloadRequiredException">It takes too long for this thread.</exception>
+    /// <exception cref="CommandException">The function does not exist, or may write in a read-only call.</exception>
+    /// <exception cref="ScriptLimitException">The script has exceeded a limit.</exception>
+    /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
     public static Reply Run(
         Script script,
-        ScriptCommandExecutor execute,
-        Transaction keys,
+        ScriptCommandExecutor executor,
+        Transaction txn,
         Arguments request,
         int keyCount,
         bool isReadOnly,
-        string? function = null)
+        string? functionName = null)
     {
-        var names = RedisLibrary.ArrayOf(request, 3, keyCount);
-        var values = RedisLibrary.ArrayOf(request, 3 + keyCount, request.Count - 3 - keyCount);
-        var run = new ScriptContext(keys, execute)
+        var firstArgumentIndex = FirstKeyIndex + keyCount;
+        var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
+        var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
+        var context = new ScriptContext(txn, executor)
         {
-            Globals = function is null ? GlobalsOf(("KEYS", names), ("ARGV", values)) : GlobalsOf(),
+            Globals = functionName is null ? CreateGlobals(("KEYS", keys), ("ARGV", arguments)) : CreateGlobals(),
             IsReadOnly = isReadOnly || script.IsReadOnly,
         };
+
+        Reply reply;
         try
         {
-            return Use(run, engine => RedisLibrary.ToReply(
-                run,
-                function is null
-                    ? engine.Run(script.Code, run)
-                    : engine.Call(script, run, function, names, values))) with
+            reply = WithEngine(context, engine =>
             {
-                Publications = run.Publications,
-            };
+                var result = functionName is null
+                    ? engine.RunChunk(script.Code, context)
+                    : engine.CallFunction(script, context, functionName, keys, arguments);
+                return ReplyConverter.ToReply(context, result);
+            });
         }
         catch (LuaRuntimeException e)
         {
-            return Describe(e, script, function) with { Publications = run.Publications };
+            reply = CreateErrorReply(e, script, functionName);
         }
+
+        return reply with { Publications = context.Publications };
     }
 
-    /// <summary>Finds out which functions a library has.</summary>
-    /// <exception cref="CommandException">It does not say so.</exception>
-    /// <inheritdoc cref="Run"/>
-    public static List<LibraryFunction> LoadLibrary(Script library, Transaction keys)
+    /// <summary>Runs a library's top-level code and returns the functions that it registers.</summary>
+    /// <exception cref="CommandException">The code raised an error.</exception>
+    /// <exception cref="ScriptLimitException">The code has exceeded a limit.</exception>
+    /// <exception cref="OffloadRequiredException">The code has exceeded this thread's step budget.</exception>
+    public static List<LibraryFunction> LoadLibrary(Script library, Transaction txn)
     {
-        var run = new ScriptContext(keys, static (_, _, _) => throw new UnreachableException())
+        // RedisLibrary rejects redis.call while a library is loading, so the executor is never called.
+        var context = new ScriptContext(txn, static (_, _, _) => throw new UnreachableException())
         {
-            Globals = GlobalsOf()
+            Globals = CreateGlobals(),
         };
         try
         {
-            return Use(run, engine => engine.Load(library, run));
+            return WithEngine(context, engine => engine.RegisterFunctions(library, context));
         }
         catch (LuaRuntimeException e)
         {
-            throw new CommandException($"ERR Error registering functions: {BaseLibrary.ErrorOf(e)}");
+            throw new CommandException($"ERR Error registering functions: {BaseLibrary.GetErrorValue(e)}");
         }
     }
 
-    private static LuaTable GlobalsOf(params ReadOnlySpan<(string Name, LuaTable Value)> own)
+    private static int ChargeInstructions(LuaCall call)
+    {
+        call.Context.Charge(StepsPerHook);
+        return call.Return();
+    }
+
+    private static LuaTable ToLuaArray(Arguments request, int start, int count) => LuaFactory.CreateArray(
+        Enumerable.Range(start, count).Select(i => (LuaValue)Encoding.Latin1.GetString(request[i].Span)));
+
+    private static LuaTable CreateGlobals(params ReadOnlySpan<(string Name, LuaTable Value)> variables)
     {
         var globals = new LuaTable(0, 4);
-        foreach (var (name, value) in own)
+        foreach (var (name, value) in variables)
         {
             globals[name] = value;
         }
 
         globals["_G"] = globals;
-        globals.Metatable = Protection;
+        globals.Metatable = GlobalsMetatable;
         return globals;
     }
 
-    private static T Use<T>(ScriptContext run, Func<ScriptEngine, T> use)
+    /// <summary>
+    /// Runs an action on a pooled engine. If the action throws, the engine is dropped, because its Lua state may be
+    /// inconsistent.
+    /// </summary>
+    private static T WithEngine<T>(ScriptContext context, Func<ScriptEngine, T> action)
     {
-        var engine = Idle.TryTake(out var idle) ? idle : new ScriptEngine();
-        ScriptContext.Put(engine._state, run);
+        var engine = Pool.TryTake(out var pooled) ? pooled : new ScriptEngine();
+        context.Attach(engine._state);
         try
         {
-            var result = use(engine);
-            ScriptContext.Put(engine._state, null);
-            if (engine._state.Stack.GetBuffer().Length <= KeptStackMax && !engine._state.IsRunning)
+            var result = action(engine);
+            ScriptContext.Detach(engine._state);
+            if (engine._state.Stack.GetBuffer().Length <= MaxPooledStackSlots && !engine._state.IsRunning)
             {
-                Idle.Add(engine);
+                Pool.Add(engine);
             }
 
             return result;
         }
         catch (OperationCanceledException e)
         {
-            ExceptionDispatchInfo.Throw(CauseOf(e));
+            ExceptionDispatchInfo.Throw(Unwrap(e));
             throw;
         }
     }
 
-    private LuaValue Run(Prototype code, ScriptContext run)
+    // Lua-CSharp wraps the exception that aborts a script, and ScriptContext wraps a StorageException.
+    private static Exception Unwrap(Exception e) =>
+        e is LuaCanceledException or { InnerException: StorageException } ? Unwrap(e.InnerException!) : e;
+
+    /// <summary>Formats an uncaught Lua error as Redis does, with the script's name and the line number.</summary>
+    private static Reply CreateErrorReply(LuaRuntimeException e, Script script, string? functionName)
     {
-        var count = Scripting.LuaCall.Now(_state.RunAsync(new LuaClosure(_state, code, run.Globals)));
-        var result = count == 0 ? LuaValue.Nil : _state.Stack[0];
+        var error = BaseLibrary.GetErrorValue(e);
+        var message = error.TryRead<LuaTable>(out var table)
+            ? LuaConvert.AsString(table["err"]) ?? "ERR unknown error"
+            : $"ERR {error}";
+
+        // The exception's message has the form "Lua-CSharp: user_script:12: ...".
+        var chunkName = script.IsLibrary ? "user_function" : "user_script";
+        var location = e.Message.Split(':') is [_, var chunk, var line, ..] && chunk == $" {chunkName}"
+            ? $"{chunkName}:{line}"
+            : chunkName;
+        return ReplyConverter.CreateSingleLineReply(
+            ReplyKind.Error, $"{message} script: {functionName ?? script.Name}, on @{location}.");
+    }
+
+    /// <summary>Runs compiled code and returns its first result, or nil if it has none.</summary>
+    private LuaValue RunChunk(Prototype code, ScriptContext context)
+    {
+        var resultCount = LuaCall.GetResult(_state.RunAsync(new LuaClosure(_state, code, context.Globals)));
+        var result = resultCount == 0 ? LuaValue.Nil : _state.Stack[0];
         _state.Stack.PopUntil(0);
         return result;
     }
 
-    private List<LibraryFunction> Load(Script library, ScriptContext run)
+    private List<LibraryFunction> RegisterFunctions(Script library, ScriptContext context)
     {
-        run.RegisteredFunctions = [];
-        Run(library.Code, run);
-        var functions = run.RegisteredFunctions;
-        run.RegisteredFunctions = null;
+        List<LibraryFunction> functions = [];
+        context.RegisteredFunctions = functions;
+        RunChunk(library.Code, context);
+        context.RegisteredFunctions = null;
         return functions;
     }
 
-    private LuaValue Call(Script library, ScriptContext run, string name, LuaTable keys, LuaTable values)
+    private LuaValue CallFunction(Script library, ScriptContext context, string name, LuaTable keys, LuaTable arguments)
     {
-        var function = Load(library, run)
-                .Find(function => function.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
+        var functions = RegisterFunctions(library, context);
+        var function = functions.Find(candidate => candidate.Name.Equals(name, StringComparison.OrdinalIgnoreCase))
             ?? throw new CommandException("ERR Function not found");
-        var isReader = function.Flags.Contains(Script.ReadOnlyFlag);
+
+        var isReadOnly = function.Flags.Contains(ScriptHeader.ReadOnlyFlag);
         CommandException.ThrowIf(
-            run.IsReadOnly && !isReader, "ERR Can not execute a script with write flag using *_ro command.");
-        run.IsReadOnly = isReader;
-        return Scripting.LuaCall.Now(_state.CallAsync(function.Callback, [keys, values])).FirstOrDefault();
+            context.IsReadOnly && !isReadOnly, "ERR Can not execute a script with write flag using *_ro command.");
+        context.IsReadOnly = isReadOnly;
+        return LuaCall.GetResult(_state.CallAsync(function.Callback, [keys, arguments])).FirstOrDefault();
     }
-
-    private static Reply Describe(LuaRuntimeException e, Script script, string? function)
-    {
-        var error = BaseLibrary.ErrorOf(e);
-        var place = script.IsLibrary ? "user_function" : "user_script";
-        var text = error.TryRead<LuaTable>(out var table)
-            ? Scripting.LuaCall.TextOf(table["err"]) ?? "ERR unknown error"
-            : $"ERR {error}";
-        var line = e.Message.Split(':') is [_, var where, var number, ..] && where == $" {place}" ? $":{number}" : "";
-        return RedisLibrary.Line(ReplyKind.Error, $"{text} script: {function ?? script.Name}, on @{place}{line}.");
-    }
-
-    // The library wraps what ends a script.
-    private static Exception CauseOf(Exception e) =>
-        e is LuaCanceledException or { InnerException: StorageException } ? CauseOf(e.InnerException!) : e;
 }

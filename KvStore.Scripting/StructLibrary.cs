@@ -2,131 +2,189 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>The library <c>struct</c>: values as the fields of a C structure.</summary>
+/// <summary>The <c>struct</c> library, which packs values into the binary layout of a C structure.</summary>
+/// <remarks>
+/// The format codes are <c>b h i l</c> (signed integers), <c>B H I L T</c> (unsigned integers), <c>f d</c> (floats),
+/// <c>s</c> (a NUL-terminated string), <c>c</c> (a fixed-length string) and <c>x</c> (a padding byte).
+/// </remarks>
 internal static class StructLibrary
 {
+    private const int MaxIntegerBytes = 32;
+    private const int DefaultAlignment = 8; // For "!" without a number.
+
     public static readonly (LuaValue Name, LuaValue Value)[] Members =
-        LuaCall.CreateFunctions(("pack", Pack), ("unpack", Unpack), ("size", SizeOf));
+        LuaFactory.CreateFunctions(("pack", Pack), ("unpack", Unpack), ("size", Size));
 
     private static int Pack(LuaCall call)
     {
-        var result = new StringBuilder();
-        var next = 1;
-        foreach (var field in FieldsOf(call, call.GetString(0)))
+        var output = new StringBuilder();
+        var argumentIndex = 1;
+        foreach (var field in ParseFormat(call, call.GetString(0)))
         {
-            result.Append('\0', field.PaddingAt(result.Length));
-            if (field.Kind is 's' or 'c')
+            output.Append('\0', field.GetPadding(output.Length));
+            switch (field.Code)
             {
-                var text = call.GetString(next++);
-                var size = field.Kind == 's' || field.Size == 0 ? text.Length : field.Size;
-                result.Append(text, 0, size <= text.Length ? size : throw call.Error("string too short"));
-                result.Append(field.Kind == 's' ? "\0" : "");
-            }
-            else
-            {
-                var number = field.Kind == 'x' ? 0 : call.GetNumber(next++);
-                var bits = field.Kind switch
-                {
-                    'f' => BitConverter.SingleToUInt32Bits((float)number),
-                    'd' => BitConverter.DoubleToUInt64Bits(number),
-                    _ => number < 0 ? (ulong)(long)number : (ulong)number,
-                };
-                result.AppendBytes(bits, field.Size, field.IsLittleEndian);
+                case 'x':
+                    output.Append('\0');
+                    break;
+                case 's':
+                    output.Append(call.GetString(argumentIndex++)).Append('\0');
+                    break;
+                case 'c':
+                    // "c0" packs the whole string.
+                    var text = call.GetString(argumentIndex++);
+                    var size = field.Size == 0 ? text.Length : field.Size;
+                    output.Append(text, 0, size <= text.Length ? size : throw call.Error("string too short"));
+                    break;
+                default:
+                    var bits = EncodeNumber(field, call.GetNumber(argumentIndex++));
+                    output.AppendInteger(bits, field.Size, field.IsLittleEndian);
+                    break;
             }
 
-            call.CheckGrowing(result.Length);
+            call.CheckStringLength(output.Length);
         }
 
-        return call.ReturnText(result.ToString());
+        return call.ReturnString(output.ToString());
     }
 
+    private static ulong EncodeNumber(Field field, double number) => field.Code switch
+    {
+        'f' => BitConverter.SingleToUInt32Bits((float)number),
+        'd' => BitConverter.DoubleToUInt64Bits(number),
+        _ => number < 0 ? (ulong)(long)number : (ulong)number,
+    };
+
+    /// <summary>Returns the unpacked values, followed by the position of the first unread byte.</summary>
     private static int Unpack(LuaCall call)
     {
-        var text = call.GetString(1);
-        var at = call.GetInt32(2, 1) - 1;
+        var data = call.GetString(1);
+        var offset = call.GetInt32(2, 1) - 1;
         var values = new List<LuaValue>();
-        foreach (var field in FieldsOf(call, call.GetString(0)))
+        foreach (var field in ParseFormat(call, call.GetString(0)))
         {
-            at += field.PaddingAt(at);
-            var size = field.Size;
-            if (field is { Kind: 'c', Size: 0 })
+            offset += field.GetPadding(offset);
+            var size = field switch
             {
-                size = values.Count > 0 && values[^1].TryRead<int>(out var length) ? length
-                    : throw call.Error("format 'c0' needs a previous size");
-                values.RemoveAt(values.Count - 1);
-            }
-            else if (field.Kind == 's')
-            {
-                size = at >= 0 && at <= text.Length && text.IndexOf('\0', at) is >= 0 and var end ? end - at + 1
-                    : throw call.Error("unfinished string in data");
-            }
-
-            if (at < 0 || size < 0 || size > text.Length - at || values.Count == BaseLibrary.ResultsMax)
+                { Code: 'c', Size: 0 } => PopLength(call, values),
+                { Code: 's' } => MeasureTerminatedString(call, data, offset),
+                _ => field.Size,
+            };
+            if (offset < 0 || size < 0 || size > data.Length - offset || values.Count == BaseLibrary.MaxResults)
             {
                 throw call.Error("data string too short");
             }
 
-            if (field.Kind != 'x')
+            if (field.Code != 'x')
             {
-                values.Add(ValueOf(field, text.Substring(at, size)));
+                values.Add(Decode(field, data.Substring(offset, size)));
             }
 
-            at += size;
+            offset += size;
         }
 
-        return call.Return([.. values, at + 1]);
+        return call.Return([.. values, offset + 1]);
     }
 
-    private static LuaValue ValueOf(Field field, string bytes) => field.Kind switch
+    // When unpacking, "c0" consumes the previous value as its length.
+    private static int PopLength(LuaCall call, List<LuaValue> values)
     {
-        'c' => bytes,
-        's' => bytes[..^1],
-        'f' => BitConverter.UInt32BitsToSingle((uint)NumberFormat.ReadBytes(bytes, field.IsLittleEndian)),
-        'd' => BitConverter.UInt64BitsToDouble(NumberFormat.ReadBytes(bytes, field.IsLittleEndian)),
-        _ when char.IsAsciiLetterUpper(field.Kind) => NumberFormat.ReadBytes(bytes, field.IsLittleEndian),
-        _ => NumberFormat.Signed(NumberFormat.ReadBytes(bytes, field.IsLittleEndian), Math.Min(field.Size, 8)),
-    };
-
-    private static int SizeOf(LuaCall call) =>
-        call.Return(FieldsOf(call, call.GetString(0)).Aggregate(0, (size, field) =>
-            field.Size > 0
-                ? size + field.PaddingAt(size) + field.Size
-                : throw call.Error("variable-size format in 'size'")));
-
-    private static IEnumerable<Field> FieldsOf(LuaCall call, string format)
-    {
-        var isLittleEndian = true;
-        var alignment = 1;
-        for (var i = 0; i < format.Length;)
+        if (values.Count == 0 || !values[^1].TryRead<int>(out var length))
         {
-            var kind = format[i++];
-            var digits = i;
-            while (i < format.Length && char.IsAsciiDigit(format[i]) && kind is 'i' or 'I' or 'c' or '!')
+            throw call.Error("format 'c0' needs a previous size");
+        }
+
+        values.RemoveAt(values.Count - 1);
+        return length;
+    }
+
+    /// <summary>Returns the length of the string at an offset, including its NUL.</summary>
+    private static int MeasureTerminatedString(LuaCall call, string data, int offset)
+    {
+        var terminator = offset >= 0 && offset <= data.Length ? data.IndexOf('\0', offset) : -1;
+        return terminator >= 0 ? terminator - offset + 1 : throw call.Error("unfinished string in data");
+    }
+
+    private static LuaValue Decode(Field field, string bytes)
+    {
+        if (field.Code is 'c' or 's')
+        {
+            return field.Code == 's' ? bytes[..^1] : bytes;
+        }
+
+        var bits = BinaryString.ReadInteger(bytes, field.IsLittleEndian);
+        return field.Code switch
+        {
+            'f' => (double)BitConverter.UInt32BitsToSingle((uint)bits),
+            'd' => BitConverter.UInt64BitsToDouble(bits),
+            'B' or 'H' or 'I' or 'L' or 'T' => bits,
+            _ => BinaryString.SignExtend(bits, Math.Min(field.Size, sizeof(long))),
+        };
+    }
+
+    private static int Size(LuaCall call)
+    {
+        var size = 0;
+        foreach (var field in ParseFormat(call, call.GetString(0)))
+        {
+            if (field.Size == 0)
             {
-                i++;
+                throw call.Error("variable-size format in 'size'");
             }
 
-            int? number = i == digits ? null
-                : int.TryParse(format.AsSpan(digits, i - digits), out var size) ? size
-                : throw call.Error("integral size overflow");
-            switch (kind)
+            size += field.GetPadding(size) + field.Size;
+        }
+
+        return call.Return(size);
+    }
+
+    private static IEnumerable<Field> ParseFormat(LuaCall call, string format)
+    {
+        var isLittleEndian = true;
+        var maxAlignment = 1;
+        var position = 0;
+        while (position < format.Length)
+        {
+            var code = format[position];
+            position++;
+            var number = code is 'i' or 'I' or 'c' or '!' ? ReadNumber(call, format, ref position) : null;
+            switch (code)
             {
                 case ' ':
                     break;
                 case '<' or '>' or '=':
-                    isLittleEndian = kind != '>';
+                    isLittleEndian = code != '>';
                     break;
                 case '!':
-                    alignment = number ?? 8;
+                    maxAlignment = number ?? DefaultAlignment;
                     break;
                 default:
-                    yield return new Field(kind, SizeOf(call, kind, number), isLittleEndian, alignment);
+                    yield return new Field(code, GetFieldSize(call, code, number), isLittleEndian, maxAlignment);
                     break;
             }
         }
     }
 
-    private static int SizeOf(LuaCall call, char kind, int? number) => kind switch
+    /// <summary>Reads the digits that follow a format code. Returns null if there are none.</summary>
+    private static int? ReadNumber(LuaCall call, string format, ref int position)
+    {
+        var start = position;
+        while (position < format.Length && char.IsAsciiDigit(format[position]))
+        {
+            position++;
+        }
+
+        if (position == start)
+        {
+            return null;
+        }
+
+        return int.TryParse(format.AsSpan(start..position), out var number)
+            ? number
+            : throw call.Error("integral size overflow");
+    }
+
+    private static int GetFieldSize(LuaCall call, char code, int? number) => code switch
     {
         'x' or 'b' or 'B' => 1,
         'h' or 'H' => 2,
@@ -134,14 +192,20 @@ internal static class StructLibrary
         'l' or 'L' or 'T' or 'd' => 8,
         's' => 0,
         'c' => number ?? 1,
-        'i' or 'I' => (number ?? 4) is >= 1 and <= 32 and var size ? size
-            : throw call.Error($"integral size {number} is larger than limit of 32"),
-        _ => throw call.Error($"invalid format option '{kind}'"),
+        'i' or 'I' when number is < 1 or > MaxIntegerBytes =>
+            throw call.Error($"integral size {number} is larger than limit of {MaxIntegerBytes}"),
+        'i' or 'I' => number ?? 4,
+        _ => throw call.Error($"invalid format option '{code}'"),
     };
 
-    private readonly record struct Field(char Kind, int Size, bool IsLittleEndian, int Alignment)
+    /// <param name="Size">The size in bytes, or 0 if it depends on the data.</param>
+    private readonly record struct Field(char Code, int Size, bool IsLittleEndian, int MaxAlignment)
     {
-        public int PaddingAt(int at) =>
-            Kind is 'c' or 's' || Math.Min(Size, Alignment) <= 1 ? 0 : -at & (Math.Min(Size, Alignment) - 1);
+        /// <summary>Returns the number of bytes needed to align this field at an offset.</summary>
+        public int GetPadding(int offset)
+        {
+            var alignment = Math.Min(Size, MaxAlignment);
+            return Code is 'c' or 's' || alignment <= 1 ? 0 : -offset & (alignment - 1);
+        }
     }
 }

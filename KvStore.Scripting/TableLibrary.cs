@@ -3,159 +3,208 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>Lua's <c>table</c>.</summary>
+/// <summary>Lua's <c>table</c> library.</summary>
 internal static class TableLibrary
 {
-    /// <summary>How long a text is, or a table: <c>#a</c>.</summary>
-    public static readonly LuaFunction Length = LuaCall.CreateFunction("length", static call => call.Return(
-        call[0].TryRead<LuaTable>(out var table) ? LengthOf(table)
-        : call[0].Type == LuaValueType.String ? call[0].Read<string>().Length
-        : throw call.Error($"attempt to get length of a {call[0].TypeToString()} value")));
+    // How many items can be traversed or sorted in about a microsecond.
+    private const int TraversedItemsPerStep = 1_000;
+    private const int SortedItemsPerStep = 50;
 
-    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaCall.CreateFunctions(
+    /// <summary>Implements <c>#a</c>; see <see cref="BytecodeRewriter"/>.</summary>
+    public static readonly LuaFunction LengthOperator = LuaFactory.CreateFunction("length", Length);
+
+    public static readonly (LuaValue Name, LuaValue Value)[] Members = LuaFactory.CreateFunctions(
         ("concat", Concat),
         ("foreach", static call => ForEach(call, call.GetTable(0).Select(static pair => (pair.Key, pair.Value)))),
-        ("foreachi", static call => ForEach(
-            call,
-            Enumerable.Range(1, LengthOf(call, call.GetTable(0))).Select(i => ((LuaValue)i, call.GetTable(0)[i])))),
-        ("getn", static call => call.Return(LengthOf(call.GetTable(0)))),
+        ("foreachi", ForEachIndex),
+        ("getn", static call => call.Return(GetLength(call.GetTable(0)))),
         ("insert", Insert),
         ("maxn", MaxN),
         ("remove", Remove),
         ("sort", Sort));
 
     /// <summary>
-    /// The last place of a table that holds something; where some are empty, perhaps the last one before these.
+    /// Returns a table's length in O(log n). As in Lua, that is an index whose item is followed by nil; a table with
+    /// holes has several, and any of them may be returned.
     /// </summary>
-    public static int LengthOf(LuaTable table)
+    public static int GetLength(LuaTable table)
     {
+        // Invariant of the search: the item at low is not nil (or low is 0), and the item at high is nil.
         var array = table.GetArraySpan();
-        var full = 0;
-        var empty = array.Length;
-        if (empty == 0 || array[^1].Type != LuaValueType.Nil)
+        var low = 0;
+        var high = array.Length;
+        if (array.Length == 0 || array[^1].Type != LuaValueType.Nil)
         {
-            full = empty;
-            empty = empty + 1;
-            while (table.HashMapCount > 0 && table[empty].Type != LuaValueType.Nil)
+            // The array part is full, so the sequence may continue in the hash part.
+            low = array.Length;
+            high = low + 1;
+            while (table.HashMapCount > 0 && table[high].Type != LuaValueType.Nil)
             {
-                full = empty;
-                empty = 2 * empty;
+                low = high;
+                high *= 2;
             }
         }
 
-        while (empty - full > 1)
+        while (high - low > 1)
         {
-            var middle = (full + empty) / 2;
-            (full, empty) = table[middle].Type == LuaValueType.Nil ? (full, middle) : (middle, empty);
+            var middle = (low + high) / 2;
+            if (table[middle].Type == LuaValueType.Nil)
+            {
+                high = middle;
+            }
+            else
+            {
+                low = middle;
+            }
         }
 
-        return full;
+        return low;
     }
 
-    // Whatever goes through a table takes as long as it is.
-    private static int LengthOf(LuaCall call, LuaTable table)
+    private static void ChargeTraversal(LuaCall call, int length) =>
+        call.Context.Charge(length / TraversedItemsPerStep);
+
+    private static int Length(LuaCall call)
     {
-        var length = LengthOf(table);
-        call.ScriptRun.Charge(length / 1_000);
-        return length;
+        var value = call[0];
+        if (value.TryRead<LuaTable>(out var table))
+        {
+            return call.Return(GetLength(table));
+        }
+
+        return value.Type == LuaValueType.String
+            ? call.Return(value.Read<string>().Length)
+            : throw call.Error($"attempt to get length of a {value.TypeToString()} value");
     }
 
     private static int Concat(LuaCall call)
     {
         var table = call.GetTable(0);
-        var between = call.GetString(1, "");
+        var separator = call.GetString(1, "");
+        var first = call.GetTableIndex(2, 1);
+        var length = GetLength(table);
+        ChargeTraversal(call, length);
+        var last = call.GetTableIndex(3, length);
+
         var result = new StringBuilder();
-        var first = call.Place(2, 1);
-        var last = call.Place(3, LengthOf(call, table));
         for (long i = first; i <= last; i++)
         {
-            result.Append(LuaCall.TextOf(table[i])
-                ?? throw call.Error($"invalid value ({table[i].TypeToString()}) at index {i} in table for 'concat'"));
-            result.Append(i < last ? between : "");
-            call.CheckGrowing(result.Length);
+            var item = LuaConvert.AsString(table[i])
+                ?? throw call.Error($"invalid value ({table[i].TypeToString()}) at index {i} in table for 'concat'");
+            result.Append(item).Append(i < last ? separator : "");
+            call.CheckStringLength(result.Length);
         }
 
-        return call.ReturnText(result.ToString());
+        return call.ReturnString(result.ToString());
     }
 
     private static int Insert(LuaCall call)
     {
-        var table = call.OwnTable(0);
+        var table = call.GetWritableTable(0);
+        var length = GetLength(table);
         if (call.Count == 2)
         {
-            table[LengthOf(table) + 1] = call[1];
+            table[length + 1] = call[1];
             return call.Return();
         }
 
-        var length = LengthOf(call, table);
-        var at = call.GetInt32(1);
-        table.Insert(
-            at >= 1 && at <= length + 1 ? at : throw call.Error("bad argument #2 to 'insert' (position out of bounds)"),
-            call[2]);
+        ChargeTraversal(call, length);
+        var index = call.GetInt32(1);
+        if (index < 1 || index > length + 1)
+        {
+            throw call.Error("bad argument #2 to 'insert' (position out of bounds)");
+        }
+
+        table.Insert(index, call[2]);
         return call.Return();
     }
 
     private static int Remove(LuaCall call)
     {
-        var table = call.OwnTable(0);
-        var length = LengthOf(table);
-        var at = call.Place(1, length);
-        if (at < 1 || at > length)
+        var table = call.GetWritableTable(0);
+        var length = GetLength(table);
+        var index = call.GetTableIndex(1, length);
+        if (index < 1 || index > length)
         {
             return call.Return();
         }
 
-        var removed = table[at];
-        if (at == length)
+        var removed = table[index];
+        if (index == length)
         {
-            table[at] = LuaValue.Nil;
+            table[index] = LuaValue.Nil;
         }
         else
         {
-            LengthOf(call, table);
-            table.RemoveAt(at);
+            ChargeTraversal(call, length);
+            table.RemoveAt(index);
         }
 
         return call.Return(removed);
     }
 
-    private static void CheckFunction(LuaCall call, bool isOptional = false)
+    private static int ForEachIndex(LuaCall call)
     {
-        if (call[1].Type != LuaValueType.Function && !(isOptional && call[1].Type == LuaValueType.Nil))
+        var table = call.GetTable(0);
+        var length = GetLength(table);
+        ChargeTraversal(call, length);
+        return ForEach(call, Enumerable.Range(1, length).Select(i => ((LuaValue)i, table[i])));
+    }
+
+    /// <summary>Calls the function for each pair, and stops at the first result that is not nil.</summary>
+    private static int ForEach(LuaCall call, IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
+    {
+        if (call[1].Type != LuaValueType.Function)
         {
             throw call.BadArgument(1, "function");
         }
+
+        foreach (var (key, value) in pairs)
+        {
+            var result = call.Invoke(call[1], key, value).FirstOrDefault();
+            if (result.Type != LuaValueType.Nil)
+            {
+                return call.Return(result);
+            }
+        }
+
+        return call.Return(LuaValue.Nil);
     }
 
-    // Ends with the first thing that the function returns.
-    private static int ForEach(LuaCall call, IEnumerable<(LuaValue Key, LuaValue Value)> pairs)
+    private static int MaxN(LuaCall call)
     {
-        CheckFunction(call);
-        var result = pairs.Select(pair => call.Invoke(call[1], pair.Key, pair.Value).FirstOrDefault())
-            .FirstOrDefault(static result => result.Type != LuaValueType.Nil);
-        return call.Return(result);
-    }
+        var max = 0.0;
+        foreach (var (key, _) in call.GetTable(0))
+        {
+            if (LuaConvert.IsNumber(key, out var index) && index > max)
+            {
+                max = index;
+            }
+        }
 
-    private static int MaxN(LuaCall call) =>
-        call.Return(call
-            .GetTable(0)
-            .Select(static pair => LuaCall.IsNumber(pair.Key, out var index) ? index : 0)
-            .Append(0)
-            .Max());
+        return call.Return(max);
+    }
 
     private static int Sort(LuaCall call)
     {
-        var table = call.OwnTable(0);
-        var isLess = call[1];
-        CheckFunction(call, isOptional: true);
-        var items = Enumerable.Range(1, LengthOf(call, table)).Select(i => table[i]).ToArray();
-        call.ScriptRun.Charge(items.Length / 50);
+        var table = call.GetWritableTable(0);
+        var comparator = call[1];
+        if (comparator.Type is not (LuaValueType.Function or LuaValueType.Nil))
+        {
+            throw call.BadArgument(1, "function");
+        }
+
+        var length = GetLength(table);
+        ChargeTraversal(call, length);
+        var items = Enumerable.Range(1, length).Select(i => table[i]).ToArray();
+        call.Context.Charge(length / SortedItemsPerStep);
         try
         {
-            Array.Sort(items, (a, b) => IsLess(a, b) ? -1 : IsLess(b, a) ? 1 : 0);
+            Array.Sort(items, (a, b) => Compare(call, comparator, a, b));
         }
         catch (InvalidOperationException e)
         {
+            // Array.Sort wraps whatever the comparison throws.
             ExceptionDispatchInfo.Throw(e.InnerException ?? call.Error("invalid order function for sorting"));
         }
 
@@ -165,12 +214,35 @@ internal static class TableLibrary
         }
 
         return call.Return();
+    }
 
-        bool IsLess(LuaValue a, LuaValue b) =>
-            isLess.Type != LuaValueType.Nil ? call.Invoke(isLess, a, b) is [var is1, ..] && is1.ToBoolean()
-                : LuaCall.IsNumber(a, out var number) && LuaCall.IsNumber(b, out var other) ? number < other
-                : a.TryRead<string>(out var text) && b.TryRead<string>(out var second)
-                    ? string.CompareOrdinal(text, second) < 0
-                : throw call.Error($"attempt to compare {a.TypeToString()} with {b.TypeToString()}");
+    private static int Compare(LuaCall call, LuaValue comparator, LuaValue a, LuaValue b)
+    {
+        if (IsLess(call, comparator, a, b))
+        {
+            return -1;
+        }
+
+        return IsLess(call, comparator, b, a) ? 1 : 0;
+    }
+
+    private static bool IsLess(LuaCall call, LuaValue comparator, LuaValue left, LuaValue right)
+    {
+        if (comparator.Type != LuaValueType.Nil)
+        {
+            return call.Invoke(comparator, left, right) is [var result, ..] && result.ToBoolean();
+        }
+
+        if (LuaConvert.IsNumber(left, out var leftNumber) && LuaConvert.IsNumber(right, out var rightNumber))
+        {
+            return leftNumber < rightNumber;
+        }
+
+        if (left.TryRead<string>(out var leftText) && right.TryRead<string>(out var rightText))
+        {
+            return string.CompareOrdinal(leftText, rightText) < 0;
+        }
+
+        throw call.Error($"attempt to compare {left.TypeToString()} with {right.TypeToString()}");
     }
 }

@@ -3,24 +3,29 @@ using System.Runtime.InteropServices;
 namespace KvStore.Scripting;
 
 /// <summary>
-/// For how long this thread has computed. What others take of a busy machine does not count, where that can be known.
+/// Measures the CPU time of the current thread, so that a script is not charged while a busy machine runs other
+/// threads. Outside Linux, it falls back to elapsed time.
 /// </summary>
 internal static unsafe partial class ThreadCpuTime
 {
-    private const int OfThisThread = 3; // CLOCK_THREAD_CPUTIME_ID, as <time.h> of Linux has it.
+    private const int ClockThreadCpuTimeId = 3; // CLOCK_THREAD_CPUTIME_ID in Linux's <time.h>.
 
-    /// <summary>From any fixed instant; only the same thread may compare.</summary>
+    /// <summary>The time since an arbitrary origin. Only values read on the same thread are comparable.</summary>
     public static TimeSpan Now
     {
         get
         {
-            var time = stackalloc nint[2]; // Seconds, and nanoseconds.
-            return OperatingSystem.IsLinux() && clock_gettime(OfThisThread, time) == 0
-                ? TimeSpan.FromTicks((time[0] * TimeSpan.TicksPerSecond) + (time[1] / TimeSpan.NanosecondsPerTick))
-                : Stopwatch.GetElapsedTime(0);
+            var timespec = stackalloc nint[2]; // Seconds and nanoseconds.
+            if (!OperatingSystem.IsLinux() || clock_gettime(ClockThreadCpuTimeId, timespec) != 0)
+            {
+                return Stopwatch.GetElapsedTime(0);
+            }
+
+            var ticks = (timespec[0] * TimeSpan.TicksPerSecond) + (timespec[1] / TimeSpan.NanosecondsPerTick);
+            return TimeSpan.FromTicks(ticks);
         }
     }
 
     [LibraryImport("libc")]
-    private static partial int clock_gettime(int clock, nint* time);
+    private static partial int clock_gettime(int clockId, nint* timespec);
 }

@@ -17,20 +17,23 @@ using OpenTelemetry.Trace;
 namespace Microsoft.Extensions.Hosting;
 
 /// <summary>
-/// What every service of KvStore has in common: its log, its telemetry, its health and how it calls others.
+/// The Aspire service defaults that every KvStore service uses: logging, telemetry, health checks and HTTP clients.
 /// </summary>
 public static class ServiceExtensions
 {
-    private const string LiveTag = "live";
+    private const string LivenessTag = "live";
 
-    private const string OwnPrefix = "KvStore.*"; // Of a service's sources and meters.
+    // Matches the names of KvStore's activity sources and meters.
+    private const string InstrumentationPattern = "KvStore.*";
 
-    // Far more than routes, followers and outcomes make. The SDK sets aside 2,000 for each instrument, which costs 10
-    // MB.
-    private const int SeriesMax = 200;
+    // Far more series than the combinations of routes, followers and outcomes produce. By default the SDK preallocates
+    // 2,000 per instrument, which costs 10 MB.
+    private const int MaxSeriesPerInstrument = 200;
 
-    // One line a message, and nothing that users of the service need not know.
-    private static readonly KeyValuePair<string, string?>[] LogDefaults =
+    private static readonly string[] OtlpClientNames = ["OtlpTraceExporter", "OtlpMetricExporter", "OtlpLogExporter"];
+
+    // One line per message, without the frameworks' informational messages.
+    private static readonly KeyValuePair<string, string?>[] LoggingDefaults =
     [
         new("Logging:Console:FormatterName", "simple"),
         new("Logging:Console:FormatterOptions:SingleLine", "true"),
@@ -38,7 +41,8 @@ public static class ServiceExtensions
         new("Logging:Console:FormatterOptions:TimestampFormat", "yyyy-MM-dd'T'HH:mm:ss.fff'Z' "),
         new("Logging:LogLevel:Default", "Information"),
         new("Logging:LogLevel:Microsoft", "Warning"),
-        // The program itself tells of a failed start.
+
+        // Each service reports a startup failure itself, without the host's stack trace.
         new("Logging:LogLevel:Microsoft.Extensions.Hosting.Internal.Host", "Critical"),
         new("Logging:LogLevel:System.Net.Http", "Warning"),
         new("Logging:LogLevel:Polly", "Warning"),
@@ -46,105 +50,117 @@ public static class ServiceExtensions
 
     /// <summary>Adds console logging, OpenTelemetry, health checks, service discovery and HTTP resilience.</summary>
     /// <exception cref="OptionsValidationException">
-    /// Variables have values that are not allowed; the message names them all.
+    /// One or more telemetry settings are invalid. The message lists all of them.
     /// </exception>
     public static void AddServiceDefaults(this IHostApplicationBuilder builder)
     {
-        // Below every other source, so that a file or a variable can change each of them.
-        builder.Configuration.Sources.Insert(0, new MemoryConfigurationSource { InitialData = LogDefaults });
+        // The first source has the lowest precedence, so a file or an environment variable can override each default.
+        builder.Configuration.Sources.Insert(0, new MemoryConfigurationSource { InitialData = LoggingDefaults });
         builder.ConfigureOpenTelemetry();
-        builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [LiveTag]);
+        builder.Services.AddHealthChecks().AddCheck("self", () => HealthCheckResult.Healthy(), [LivenessTag]);
         builder.Services.AddServiceDiscovery();
         builder.Services.ConfigureHttpClientDefaults(http =>
         {
-            // HONEST: a POST that failed may have been carried out, so only its sender may decide to send it again.
-            // A circuit for each peer: one that is down must not cut off the others.
+            // Accurate Outcomes: a failed POST may have taken effect, so only the caller can decide to retry it.
+            // Each host has its own circuit breaker, so that one dead peer does not block requests to the others.
             http.AddStandardResilienceHandler(options => options.Retry.DisableForUnsafeHttpMethods())
                 .SelectPipelineByAuthority();
             http.AddServiceDiscovery();
         });
     }
 
-    // Metrics, which Prometheus may ask for, and traces and logs when somebody receives them.
+    /// <summary>
+    /// Maps <c>/alive</c> (liveness), <c>/health</c> (readiness) and <c>/metrics</c> (Prometheus) in every environment.
+    /// </summary>
+    /// <param name="app">An application whose builder was configured with <see cref="AddServiceDefaults"/>.</param>
+    /// <param name="mapHealth">False if the service maps its own <c>/health</c> endpoint.</param>
+    public static void MapDefaultEndpoints(this WebApplication app, bool mapHealth = true)
+    {
+        var liveness = new HealthCheckOptions { Predicate = check => check.Tags.Contains(LivenessTag) };
+        app.MapHealthChecks("/alive", liveness).AsProbeEndpoint();
+        app.MapPrometheusScrapingEndpoint().AsProbeEndpoint();
+        if (mapHealth)
+        {
+            app.MapHealthChecks("/health").AsProbeEndpoint();
+        }
+    }
+
+    /// <summary>
+    /// Removes the default resilience handlers from a named client whose caller manages its own retries and timeouts.
+    /// </summary>
+    public static IHttpClientBuilder WithoutResilience(this IHttpClientBuilder client)
+    {
+        // This experimental API is the only way to opt out of a handler added by ConfigureHttpClientDefaults.
+#pragma warning disable EXTEXP0001
+        return client.RemoveAllResilienceHandlers();
+#pragma warning restore EXTEXP0001
+    }
+
+    // Metrics are always collected, because Prometheus can scrape them. Traces and logs need an OTLP endpoint.
     private static void ConfigureOpenTelemetry(this IHostApplicationBuilder builder)
     {
-        var variables = new SettingsReader(builder.Configuration);
-        var isReceived = variables.GetHttpUrl("OTEL_EXPORTER_OTLP_ENDPOINT") is not null;
-        var sampler = TraceSampler.FromEnvironment(variables);
-        var name = variables.GetString("NODE_ID") ?? builder.Environment.ApplicationName;
-        variables.ThrowIfInvalid();
+        var settings = new SettingsReader(builder.Configuration);
+        var hasOtlpEndpoint = settings.GetHttpUrl("OTEL_EXPORTER_OTLP_ENDPOINT") is not null;
+        var sampler = TraceSampler.FromEnvironment(settings);
+        var serviceName = settings.GetString("NODE_ID") ?? builder.Environment.ApplicationName;
+        settings.ThrowIfInvalid();
 
+        // Later detectors take precedence, so OTEL_SERVICE_NAME overrides serviceName.
         var telemetry = builder.Services.AddOpenTelemetry()
-            // What comes later wins, so OTEL_SERVICE_NAME overrides the name given here.
-            .ConfigureResource(resource =>
-                resource.Clear().AddService(name).AddTelemetrySdk().AddEnvironmentVariableDetector())
+            .ConfigureResource(resource => resource
+                .Clear()
+                .AddService(serviceName)
+                .AddTelemetrySdk()
+                .AddEnvironmentVariableDetector())
             .WithMetrics(metrics => metrics
                 .AddAspNetCoreInstrumentation()
                 .AddHttpClientInstrumentation()
                 .AddRuntimeInstrumentation()
-                .AddMeter(OwnPrefix)
-                .AddView(_ => new MetricStreamConfiguration { CardinalityLimit = SeriesMax })
+                .AddMeter(InstrumentationPattern)
+                .AddView(_ => new MetricStreamConfiguration { CardinalityLimit = MaxSeriesPerInstrument })
                 .AddPrometheusExporter());
-        if (!isReceived)
+        if (!hasOtlpEndpoint)
         {
             return;
         }
 
         telemetry
-            .WithTracing(tracing => (sampler is null ? tracing : tracing.SetSampler(new ParentBasedSampler(sampler)))
-                .AddAspNetCoreInstrumentation(http =>
-                    http.Filter = context =>
-                        TraceSampler.IsTraceablePath(context.Request.Path)
-                        && sampler?.ShouldSampleCurrentRequest() != false)
-                .AddHttpClientInstrumentation(http =>
-                    http.FilterHttpRequestMessage =
-                        request => TraceSampler.IsTraceablePath(request.RequestUri?.AbsolutePath))
-                .AddSource(OwnPrefix))
+            .WithTracing(tracing => ConfigureTracing(tracing, sampler))
             .WithLogging(configureBuilder: null, logging => logging.IncludeFormattedMessage = true)
             .UseOtlpExporter();
         builder.Services.AddHostedService<FinalTelemetryFlush>();
 
-        // The exporters retry by themselves, and what their clients log would be exported, which is logged again.
-        foreach (var client in (string[])["OtlpTraceExporter", "OtlpMetricExporter", "OtlpLogExporter"])
+        // The exporters have their own retries. Logging their requests would export those logs, in an endless loop.
+        foreach (var clientName in OtlpClientNames)
         {
-            builder.Services.AddHttpClient(client).WithoutResilience().RemoveAllLoggers();
+            builder.Services.AddHttpClient(clientName).WithoutResilience().RemoveAllLoggers();
         }
     }
 
-    /// <summary>
-    /// Maps <c>/alive</c> (liveness), <c>/metrics</c> (Prometheus) and <c>/health</c> (readiness), in every
-    /// environment.
-    /// </summary>
-    /// <param name="app">
-    /// The application, built by a builder that <see cref="AddServiceDefaults"/> was called on.
-    /// </param>
-    /// <param name="mapHealth">False when the service maps a <c>/health</c> of its own.</param>
-    public static void MapDefaultEndpoints(this WebApplication app, bool mapHealth = true)
+    private static void ConfigureTracing(TracerProviderBuilder tracing, TraceSampler? sampler)
     {
-        app.MapHealthChecks("/alive", new HealthCheckOptions { Predicate = check => check.Tags.Contains(LiveTag) })
-            .ForProbes();
-        app.MapPrometheusScrapingEndpoint().ForProbes();
-        if (mapHealth)
+        if (sampler is not null)
         {
-            app.MapHealthChecks("/health").ForProbes();
+            tracing.SetSampler(new ParentBasedSampler(sampler));
         }
+
+        tracing
+            .AddAspNetCoreInstrumentation(options => options.Filter = ShouldTraceIncoming)
+            .AddHttpClientInstrumentation(options => options.FilterHttpRequestMessage = ShouldTraceOutgoing)
+            .AddSource(InstrumentationPattern);
+
+        bool ShouldTraceIncoming(HttpContext context) =>
+            TraceSampler.IsTraceablePath(context.Request.Path)
+            && (sampler is null || sampler.ShouldSampleCurrentRequest());
+
+        static bool ShouldTraceOutgoing(HttpRequestMessage request) =>
+            TraceSampler.IsTraceablePath(request.RequestUri?.AbsolutePath);
     }
 
-    /// <summary>
-    /// Takes the resilience handlers off a named client, whose caller owns retries and time limits itself.
-    /// </summary>
-    public static IHttpClientBuilder WithoutResilience(this IHttpClientBuilder client)
-    {
-#pragma warning disable EXTEXP0001 // The only way to opt out of a handler that ConfigureHttpClientDefaults adds; kept to this one place.
-        return client.RemoveAllResilienceHandlers();
-#pragma warning restore EXTEXP0001
-    }
-
-    // GET and HEAD only, since the middleware behind these endpoints would answer any method, and not in the request
-    // metrics: a probe a second would hide what the service's users see. Probes do not log in.
-    private static void ForProbes(this IEndpointConventionBuilder endpoint) =>
-        endpoint
-            .WithMetadata(new HttpMethodMetadata([HttpMethods.Get, HttpMethods.Head]))
-            .AllowAnonymous()
-            .DisableHttpMetrics();
+    // Restricts the endpoint to GET and HEAD, because the middleware behind it would accept any method. Probes are
+    // unauthenticated, and are left out of the request metrics, where they would drown out the clients' requests.
+    private static void AsProbeEndpoint(this IEndpointConventionBuilder endpoint) => endpoint
+        .WithMetadata(new HttpMethodMetadata([HttpMethods.Get, HttpMethods.Head]))
+        .AllowAnonymous()
+        .DisableHttpMetrics();
 }

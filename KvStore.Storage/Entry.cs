@@ -1,28 +1,48 @@
 namespace KvStore.Storage;
 
-/// <content>What stands beside an entry in memory.</content>
+/// <content>The members of a log entry that are not serialized. The serialized fields are in log.proto.</content>
 internal sealed partial class Entry
 {
     private RowBlock? _block;
 
     /// <summary>
-    /// On the node where it was written, the client that did so, if it wants to be told of others' changes alone.
+    /// The client that wrote the entry, if that client must not receive invalidations for its own writes
+    /// (<c>CLIENT TRACKING NOLOOP</c>). Set only on the node that proposed the entry.
     /// </summary>
     public object? Writer { get; set; }
 
-    /// <summary>The rows that it writes, if they are many; else null, and they are its parts.</summary>
+    /// <summary>A reader over <see cref="PackedRows"/>, or null if the entry's writes are not packed.</summary>
     public RowBlock? Block => _block ??= PackedRows.IsEmpty ? null : new RowBlock(PackedRows.Memory, Index);
 
     /// <summary>
-    /// What it writes, each another row: itself, its parts, or nothing when it is a CONFIG. Of many rows it makes
-    /// objects.
+    /// The entry's writes, one per row, however they are encoded. A configuration entry has none. Enumerating packed
+    /// writes allocates an object per row, so hot paths use <see cref="Block"/> instead.
     /// </summary>
-    public IEnumerable<Entry> Writes =>
-        IsConfig ? [] : Block is { } block ? block.Rows.Select(ToWrite) : Mutations.Count > 0 ? Mutations : [this];
+    public IEnumerable<Entry> Writes
+    {
+        get
+        {
+            if (IsConfig)
+            {
+                return [];
+            }
 
-    /// <summary>What it writes into a row, in one of many; null when it does not.</summary>
-    public Entry? FindWrite(ReadOnlySpan<byte> key) =>
-        Block!.LowerBound(key, out var isThere) is var at && isThere ? ToWrite(Block[at]) : null;
+            if (Block is { } block)
+            {
+                return block.Rows.Select(ToWrite);
+            }
+
+            return Mutations.Count > 0 ? Mutations : [this];
+        }
+    }
+
+    /// <summary>Returns the write to a key, or null if there is none. The entry must have packed rows.</summary>
+    public Entry? FindWrite(ReadOnlySpan<byte> key)
+    {
+        var block = Block!;
+        var position = block.LowerBound(key, out var isMatch);
+        return isMatch ? ToWrite(block[position]) : null;
+    }
 
     private Entry ToWrite(StateRow row) => new()
     {

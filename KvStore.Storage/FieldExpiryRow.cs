@@ -1,8 +1,9 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// A field of a hash that ends has a second row, under the hash's <see cref="CollectionMetadata.ExpiryIndexId"/>. It is
-/// named by the time and the field, so those that end first stand first.
+/// The key layout of a hash's field expiry index. Every field with a TTL has a second, empty row under the hash's
+/// <see cref="CollectionMetadata.ExpiryIndexId"/>. Its element name is the big-endian expiry time followed by the
+/// field, so a scan returns the fields in the order in which they expire.
 /// </summary>
 internal static class FieldExpiryRow
 {
@@ -14,14 +15,16 @@ internal static class FieldExpiryRow
         return ElementRow.CreateKey(expiryIndexId, [.. time, .. field]);
     }
 
+    /// <summary>Extracts the expiry time, in Unix milliseconds, from an index row's key.</summary>
     public static long GetExpiry(ReadOnlyMemory<byte> key) =>
         BinaryPrimitives.ReadInt64BigEndian(ElementRow.GetElement(key).Span);
 
+    /// <summary>Extracts the field name from an index row's key.</summary>
     public static ReadOnlyMemory<byte> GetField(ReadOnlyMemory<byte> key) => ElementRow.GetElement(key)[sizeof(long)..];
 
-    /// <summary>Those that have ended at a time.</summary>
+    /// <summary>Returns the range of index rows whose fields have expired at <paramref name="nowMs"/>.</summary>
     /// <param name="earliestMs">
-    /// None ends before: there many may have stood that are deleted, which would take their time.
+    /// A lower bound on all expiry times in the index. Starting there skips the tombstones of earlier rows.
     /// </param>
     public static RowRange GetExpiredRange(ReadOnlySpan<byte> expiryIndexId, long earliestMs, long nowMs) =>
         new(CreateKey(expiryIndexId, earliestMs), CreateKey(expiryIndexId, nowMs + 1));

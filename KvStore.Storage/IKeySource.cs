@@ -1,35 +1,36 @@
 namespace KvStore.Storage;
 
-/// <summary>Where commands read: what a node shows, or the end of its log; any thread.</summary>
+/// <summary>
+/// A live, thread-safe view of the keyspace that transactions read from: either <see cref="NodeStore.Visible"/> or
+/// <see cref="NodeStore.LogTail"/>.
+/// </summary>
 internal interface IKeySource
 {
-    /// <summary>Tells whether what was read has changed since.</summary>
+    /// <summary>Detects whether a key has changed since it was read.</summary>
     KeyChangeTracker Changes { get; }
 
-    /// <inheritdoc cref="HardState" path="/param[@name='Format']"/>
+    /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
     int Format { get; }
 
-    /// <summary>What a key holds, ended or not.</summary>
-    /// <param name="cacheOnly">Whether not to read the disk, since others wait for this thread, but to say so.</param>
+    /// <summary>Reads one row, even if it has expired.</summary>
+    /// <param name="cacheOnly">
+    /// True to return <see cref="ReadResult.NotCached"/> instead of blocking on a disk read.
+    /// </param>
     ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly = false);
 
-    /// <summary>The elements of a collection in a range.</summary>
-    /// <exception cref="OffloadRequiredException">They are not all in memory, and had to be.</exception>
+    /// <summary>Reads a range of one collection's element rows, including expired ones.</summary>
+    /// <param name="cacheOnly">True to throw instead of blocking on a disk read.</param>
+    /// <exception cref="OffloadRequiredException">A cache-only scan needs the disk.</exception>
     List<StateRow> Scan(in RowRange range, bool cacheOnly = false);
 
     /// <summary>
-    /// The keys from one on, in the order of their bytes, ended ones too, and what stands with them, but not their
-    /// whole values. Others may come and go while they are read.
+    /// Enumerates the top-level keys at or after <paramref name="from"/> in byte order, including expired ones. The
+    /// rows carry index, expiry and type, but may omit the value. The enumeration is not a point-in-time snapshot.
     /// </summary>
-    /// <inheritdoc cref="Scan"/>
+    /// <param name="cacheOnly">True to throw instead of blocking on a disk read.</param>
+    /// <exception cref="OffloadRequiredException">A cache-only scan needs the disk.</exception>
     IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool cacheOnly = false);
 
-    /// <summary>Makes a number for a new collection that no other has ever had.</summary>
+    /// <summary>Fills a buffer with the random bytes that make a new collection's ID unique.</summary>
     void GenerateId(Span<byte> id);
 }
-
-/// <summary>
-/// What is asked for takes longer than others can wait for this thread: many steps, or a look at the disk. It can begin
-/// anew on another.
-/// </summary>
-internal sealed class OffloadRequiredException() : OperationCanceledException("The command takes too long here.");

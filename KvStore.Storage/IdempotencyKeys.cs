@@ -1,19 +1,27 @@
 namespace KvStore.Storage;
 
-/// <summary>Which entry each of the newest idempotency keys stands for.</summary>
+/// <summary>
+/// Maps idempotency keys to the log entries that used them, so that a retried request is not written twice. The table
+/// covers all unapplied entries and the most recent applied ones. Only the replication loop uses it.
+/// </summary>
 internal sealed class IdempotencyKeys
 {
-    private const int MaxCount = 100_000;
+    private const int MaxAppliedCount = 100_000;
 
     private readonly Dictionary<string, IdempotencyRow> _byKey = new(StringComparer.Ordinal);
-    private readonly Queue<IdempotencyRow> _applied = new(); // Ascending by index.
+    private readonly Queue<IdempotencyRow> _applied = new();
 
-    /// <summary>Those up to *applied*, ascending by index.</summary>
+    /// <summary>The retained rows of applied entries, in ascending index order.</summary>
     public IReadOnlyCollection<IdempotencyRow> Applied => _applied;
 
-    /// <summary>The entry that a key stands for; null for none.</summary>
+    /// <summary>Creates the row that outlives an entry once the log is compacted.</summary>
+    public static IdempotencyRow CreateRow(Entry entry) =>
+        new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
+
+    /// <summary>Returns the row for an idempotency key, or null if the key is unknown.</summary>
     public IdempotencyRow? Find(string key) => _byKey.GetValueOrDefault(key);
 
+    /// <summary>Records the idempotency key of a newly appended entry, if it has one.</summary>
     public void Add(Entry entry)
     {
         if (entry.IdempotencyKey.Length > 0)
@@ -22,7 +30,7 @@ internal sealed class IdempotencyKeys
         }
     }
 
-    /// <summary>Forgets a key, unless another entry has it now.</summary>
+    /// <summary>Removes a key if it still refers to the entry at <paramref name="index"/>.</summary>
     public void Remove(string key, long index)
     {
         if (Find(key)?.Index == index)
@@ -31,13 +39,13 @@ internal sealed class IdempotencyKeys
         }
     }
 
-    /// <summary>A row stands with the state now.</summary>
-    /// <returns>The row that is too old to be kept; null for none.</returns>
+    /// <summary>Records that a row's entry has been applied to the state machine.</summary>
+    /// <returns>The oldest row if it was evicted to make room; otherwise null.</returns>
     public IdempotencyRow? Apply(IdempotencyRow row)
     {
         _byKey[row.Key] = row;
         _applied.Enqueue(row);
-        if (_applied.Count <= MaxCount)
+        if (_applied.Count <= MaxAppliedCount)
         {
             return null;
         }
@@ -46,10 +54,6 @@ internal sealed class IdempotencyKeys
         Remove(oldest.Key, oldest.Index);
         return oldest;
     }
-
-    /// <summary>What is kept of an entry.</summary>
-    public static IdempotencyRow CreateRow(Entry entry) =>
-        new() { Key = entry.IdempotencyKey, Index = entry.Index, Fingerprint = entry.Fingerprint };
 
     public void Clear()
     {

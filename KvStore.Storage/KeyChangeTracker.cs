@@ -1,24 +1,30 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Tells any thread whether a key may have changed since a moment: so many keys can be read as of one moment without
-/// holding up the loop, which changes them. It is a sequence lock for each of many groups of keys; whoever shares a
-/// group with a key that changes reads once more than needed. What many keys have changed at once is kept apart, or it
-/// would spoil the groups for everybody.
+/// Lets any thread check whether a key may have changed since it was read, without blocking the replication loop,
+/// which is the only writer. Transactions use it for validation, and <see cref="RowCache"/> for invalidation.
 /// </summary>
+/// <remarks>
+/// The tracker is a striped sequence lock. A reader notes <see cref="Sequence"/>, reads, and then calls
+/// <see cref="IsUnchanged(int, long)"/>. Keys that share a stripe cause false conflicts, which only cost a retry.
+/// Entries with packed rows are tracked by their key hashes instead, because they would dirty too many stripes.
+/// </remarks>
 internal sealed class KeyChangeTracker
 {
-    private const int StripeCount = 1 << 18; // 2 MiB.
+    private const int StripeCount = 1 << 18; // 2 MiB of sequence numbers.
     private const int MaxBlocks = 32;
 
-    private readonly long[] _changedAt = new long[StripeCount];
+    private readonly long[] _stripeSequences = new long[StripeCount];
     private long _sequence;
-    private long _allChangedAt;
-    private volatile (long At, int[] Hashes)[] _blocks = []; // The newest entries with many keys.
+    private long _changeAllSequence;
     private bool _hasCollections;
 
+    // The sorted key hashes of the most recent entries with packed rows, oldest first. Copied on write.
+    private volatile (long Sequence, int[] Hashes)[] _blocks = [];
+
     /// <summary>
-    /// Whether any key may hold a collection. While none does, a write need not look what it replaces.
+    /// Whether any key may hold a collection. While this is false, a write can replace a key without reading it first,
+    /// because there are no element rows to delete.
     /// </summary>
     public bool HasCollections
     {
@@ -26,68 +32,76 @@ internal sealed class KeyChangeTracker
         private set => Volatile.Write(ref _hasCollections, value);
     }
 
-    /// <summary>The moment after the last change that is complete.</summary>
+    /// <summary>The sequence number of the last completed change. It is unrelated to log indexes.</summary>
     public long Sequence => Volatile.Read(ref _sequence);
 
-    /// <summary>By this number a key is known here; few have the same.</summary>
+    /// <summary>Computes the non-negative hash by which the tracker identifies a key.</summary>
     public static int HashKey(ReadOnlySpan<byte> key) => KeyComparer.Instance.GetHashCode(key) & int.MaxValue;
 
-    /// <summary>Whether no key with a hash has begun to change since a moment. Asked after the key was read.</summary>
+    /// <summary>
+    /// Returns true if no change to a key with this hash has started after sequence number <paramref name="since"/>.
+    /// Call it after reading the key.
+    /// </summary>
     public bool IsUnchanged(int hash, long since)
     {
-        Volatile.ReadBarrier(); // What was read was read before.
+        Volatile.ReadBarrier(); // The caller's read of the key must not be reordered after the checks below.
         var blocks = _blocks;
-        for (var i = blocks.Length - 1; i >= 0 && blocks[i].At > since; i--)
+        for (var i = blocks.Length - 1; i >= 0 && blocks[i].Sequence > since; i--)
         {
-            if ((i == 0 && blocks.Length == MaxBlocks) || Array.BinarySearch(blocks[i].Hashes, hash) >= 0)
+            var mayHaveEvictedBlocks = i == 0 && blocks.Length == MaxBlocks;
+            if (mayHaveEvictedBlocks || Array.BinarySearch(blocks[i].Hashes, hash) >= 0)
             {
                 return false;
             }
         }
 
-        return Volatile.Read(ref _changedAt[hash % StripeCount]) <= since && Volatile.Read(ref _allChangedAt) <= since;
+        return Volatile.Read(ref _stripeSequences[hash % StripeCount]) <= since
+            && Volatile.Read(ref _changeAllSequence) <= since;
     }
 
     /// <summary>
-    /// The same for who asks again and again: what is unchanged by now was read now, so a later look is short.
+    /// Checks a key like <see cref="IsUnchanged(int, long)"/> and, if it is unchanged, advances
+    /// <paramref name="since"/> so that repeated checks do not search the same blocks again.
     /// </summary>
     public bool IsUnchanged(int hash, ref long since)
     {
-        var now = Sequence;
-        var before = Volatile.Read(ref since);
-        var isUnchanged = IsUnchanged(hash, before);
-        if (isUnchanged && _blocks is [.., var newest] && newest.At > before)
+        var current = Sequence;
+        var previous = Volatile.Read(ref since);
+        var isUnchanged = IsUnchanged(hash, previous);
+        if (isUnchanged && _blocks is [.., var latest] && latest.Sequence > previous)
         {
-            Volatile.Write(ref since, now);
+            Volatile.Write(ref since, current);
         }
 
         return isUnchanged;
     }
 
-    /// <summary>An entry is about to change its keys; the loop's alone.</summary>
+    /// <summary>Marks an entry's keys as changing. The replication loop then calls <see cref="EndChange"/>.</summary>
     public void BeginChange(Entry entry)
     {
         if (entry.Block is { } block)
         {
             HasCollections = HasCollections || block.Rows.Any(row => row.Type != DataType.String);
-            _blocks = [.. _blocks.AsSpan(_blocks.Length == MaxBlocks ? 1 : 0), (_sequence + 1, block.Hashes)];
+            var evictedCount = _blocks.Length == MaxBlocks ? 1 : 0;
+            _blocks = [.. _blocks.AsSpan(evictedCount), (_sequence + 1, block.Hashes)];
             return;
         }
 
-        for (var i = 0; i < Math.Max(1, entry.Mutations.Count); i++) // An enumerator costs memory, also for none.
+        // An indexed loop avoids the enumerator that Entry.Writes would allocate for every entry.
+        for (var i = 0; i < Math.Max(1, entry.Mutations.Count); i++)
         {
             var write = entry.Mutations.Count == 0 ? entry : entry.Mutations[i];
             ObserveType(write.Type);
-            Volatile.Write(ref _changedAt[HashKey(write.Key.Span) % StripeCount], _sequence + 1);
+            Volatile.Write(ref _stripeSequences[HashKey(write.Key.Span) % StripeCount], _sequence + 1);
         }
     }
 
-    /// <summary>A row has been found, or is about to come.</summary>
-    public void ObserveType(DataType kind) => HasCollections |= kind != DataType.String;
+    /// <summary>Marks every key as changing, for a log truncation or a snapshot installation.</summary>
+    public void BeginChangeAll() => Volatile.Write(ref _changeAllSequence, _sequence + 1);
 
-    /// <summary>All keys are about to change.</summary>
-    public void BeginChangeAll() => Volatile.Write(ref _allChangedAt, _sequence + 1);
-
-    /// <summary>The change is complete.</summary>
+    /// <summary>Completes the change in progress and advances <see cref="Sequence"/>.</summary>
     public void EndChange() => Volatile.Write(ref _sequence, _sequence + 1);
+
+    /// <summary>Updates <see cref="HasCollections"/> for a row that exists or is about to be written.</summary>
+    public void ObserveType(DataType type) => HasCollections |= type != DataType.String;
 }

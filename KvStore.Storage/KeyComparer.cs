@@ -2,7 +2,7 @@ using System.IO.Hashing;
 
 namespace KvStore.Storage;
 
-/// <summary>Compares keys, which may be looked for by their bytes.</summary>
+/// <summary>Compares keys bytewise, and supports dictionary lookups by span without allocating a key.</summary>
 internal sealed class KeyComparer
     : IEqualityComparer<ByteString>, IAlternateEqualityComparer<ReadOnlySpan<byte>, ByteString>, IComparer<ByteString>
 {

@@ -1,14 +1,15 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Consecutive entries as they stand in the log: an encoded <see cref="Store.Batch"/>. That is its entries one after
-/// the other, so a slice at their borders is a batch, and so are two in a row: nobody decodes them for that.
+/// Consecutive log entries in their encoded form. An encoded <see cref="EntryBatch"/> is just the concatenation of its
+/// entries, so batches can be split at entry boundaries or joined without decoding them.
 /// </summary>
+/// <param name="Batch">The encoded <see cref="EntryBatch"/>.</param>
 internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString Batch)
 {
     public long LastIndex => FirstIndex + Count - 1;
 
-    /// <summary>Those of its entries that are between two indexes.</summary>
+    /// <summary>Returns the entries within an inclusive index range, without copying them.</summary>
     public LogSlice Slice(long first, long last)
     {
         first = Math.Max(first, FirstIndex);
@@ -20,19 +21,20 @@ internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString 
         }
 
         var input = Batch.CreateCodedInput();
-        var zero = input.Position;
-        var start = Skip(first - FirstIndex);
-        return new LogSlice(first, count, UnsafeByteOperations.UnsafeWrap(Batch.Memory[start..Skip(count)]));
+        var origin = input.Position;
+        SkipEntries(input, first - FirstIndex);
+        var start = (int)(input.Position - origin);
+        SkipEntries(input, count);
+        var end = (int)(input.Position - origin);
+        return new LogSlice(first, count, UnsafeByteOperations.UnsafeWrap(Batch.Memory[start..end]));
+    }
 
-        int Skip(long entries)
+    private static void SkipEntries(CodedInputStream input, long count)
+    {
+        for (var i = 0L; i < count; i++)
         {
-            for (; entries > 0; entries--)
-            {
-                input.ReadTag();
-                input.SkipLastField();
-            }
-
-            return (int)(input.Position - zero);
+            input.ReadTag();
+            input.SkipLastField();
         }
     }
 }

@@ -1,106 +1,120 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// How the log moves into the state: the newest versions up to an index, in bulk, and durable with the next
-/// <see cref="Commit"/>. Many rows become files of the engine, which takes a part of the time, and any thread may write
-/// them.
+/// Applying log entries to the state machine. Entries are applied in batches, in which only the last write to each row
+/// reaches the engine, and become durable with the next <see cref="Commit"/>. Large batches are written as SST files
+/// and ingested, which is several times faster and can be prepared off the replication loop.
 /// </content>
 internal sealed partial class NodeStore
 {
-    private const int MaxBatchBytes = 4 << 20; // Written while others wait.
+    private const int MaxBatchBytes = 4 << 20; // A regular batch blocks the replication loop while it is written.
     private const int MaxIngestBytes = 32 << 20;
 
-    private Application? _application;
+    private ApplyOperation? _applyInProgress;
 
     /// <summary>
-    /// From how many rows on they become files; with fewer, those cost more than they save. Tests make it small.
+    /// The number of packed rows from which a batch is ingested as SST files. Below it, creating the files costs more
+    /// than it saves. Tests lower the value.
     /// </summary>
     public int MinIngestRows { get; set; } = 10_000;
 
-    /// <summary>The bytes of entries with many rows that are not in the state yet.</summary>
+    /// <summary>The total size of the packed rows that have not been applied yet.</summary>
     public long BlockBytes => Unapplied.BlockBytes;
 
-    /// <summary>Begins to put entries into the state; <see cref="EndApply"/> follows.</summary>
-    /// <param name="target">All up to here are committed and shown.</param>
-    /// <param name="maxEntries">How many entries at most; a few MiB of them is also enough at once.</param>
-    /// <param name="isBulk">Whether what is returned takes so long that the loop must not wait for it.</param>
-    /// <returns>What writes their rows.</returns>
+    /// <summary>
+    /// Starts applying the next batch of entries. The caller runs the returned action on any thread and then calls
+    /// <see cref="EndApply"/> on the replication loop.
+    /// </summary>
+    /// <param name="target">The highest index to apply. All entries up to it must be committed and visible.</param>
+    /// <param name="maxEntries">The maximum number of entries in the batch, which is also limited in bytes.</param>
+    /// <param name="isBulk">True if the returned action is too slow to run on the replication loop.</param>
+    /// <returns>An action that writes the rows into the batch.</returns>
     public Action BeginApply(long target, int maxEntries, out bool isBulk)
     {
-        Invariant.Check(_pending is null && target > AppliedIndex && target <= LastIndex,
-            $"SAME LOG: applying up to {target}, from {AppliedIndex} on, in a log that ends at {LastIndex}.");
-        var upTo = AppliedIndex;
-        var bytes = 0L;
-        var rows = 0;
-        var entries = new List<Entry>();
+        Invariant.Check(
+            _pending is null && target > AppliedIndex && target <= LastIndex,
+            $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
+
         var batch = _engine.CreateBatch();
-        while (upTo < target && entries.Count < maxEntries && bytes < (rows > 0 ? MaxIngestBytes : MaxBatchBytes))
+        var entries = new List<Entry>();
+        var lastIndex = AppliedIndex;
+        var bytes = 0L;
+        var packedRowCount = 0;
+        while (lastIndex < target
+            && entries.Count < maxEntries
+            && bytes < (packedRowCount > 0 ? MaxIngestBytes : MaxBatchBytes))
         {
-            var entry = Unapplied.GetEntry(++upTo)!;
+            lastIndex++;
+            var entry = Unapplied.GetEntry(lastIndex)!;
             entries.Add(entry);
-            rows += entry.Block?.Count ?? 0;
+            packedRowCount += entry.Block?.Count ?? 0;
             bytes += entry.Mutations.Count == 0
                 ? entry.Value.Length + entry.PackedRows.Length
-                : entry.Mutations.Sum(part => part.Value.Length);
+                : entry.Mutations.Sum(mutation => mutation.Value.Length);
             if (entry.IdempotencyKey.Length > 0)
             {
                 ApplyIdempotency(batch, IdempotencyKeys.CreateRow(entry));
             }
         }
 
-        isBulk = rows >= MinIngestRows;
-        var application =
-            _application = new Application(_view, upTo, batch, isBulk ? _engine.CreateSortedBatch(_view.Active) : null);
-        return () => Write(application, entries);
+        isBulk = packedRowCount >= MinIngestRows;
+        var sortedBatch = isBulk ? _engine.CreateSortedBatch(_generation.Family) : null;
+        var operation = new ApplyOperation(_generation, lastIndex, batch, sortedBatch);
+        _applyInProgress = operation;
+        return () => WriteRows(operation, entries);
     }
 
-    /// <summary>The rows are written: readers find them in the state from now on.</summary>
+    /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
     public void EndApply()
     {
-        var (view, upTo, batch, sorted) = _application!;
-        if (view == Latest) // Else a snapshot has taken its place.
+        var (generation, lastIndex, batch, sortedBatch) = _applyInProgress!;
+
+        // The batch is obsolete if a snapshot was installed while its rows were being written.
+        if (generation == LatestGeneration)
         {
-            if (sorted is not null)
+            if (sortedBatch is not null)
             {
-                // A crash may come between the rows and *applied*. Then the next start finds how far they are, and ends
-                // this.
-                using var begun = _engine.CreateBatch();
-                begun.Put(ColumnFamily.Meta, ApplyingRow, BigEndian(upTo));
-                _engine.Commit(begun);
-                _engine.Commit(sorted);
+                // Ingestion is not atomic with the update of the applied index. Record the intent first, so that
+                // recovery can finish the apply after a crash between the two.
+                using var intent = _engine.CreateBatch();
+                intent.Put(ColumnFamily.Meta, ApplyIntentKey, ToBigEndian(lastIndex));
+                _engine.Commit(intent);
+                _engine.Commit(sortedBatch);
             }
 
             _engine.Commit(batch, sync: false);
-            AppliedIndex = upTo;
-            _recentLogRows.RemoveAll(row => row.LastIndex <= upTo);
-            Unapplied.RemoveApplied(upTo); // After the write: a reader looks here first, and then into the state.
+            AppliedIndex = lastIndex;
+            _recentLogRows.RemoveAll(row => row.LastIndex <= lastIndex);
+
+            // This must follow the commit, because readers check the unapplied entries first and the engine second.
+            Unapplied.RemoveApplied(lastIndex);
         }
 
         batch.Dispose();
-        sorted?.Dispose();
-        _application = null;
+        sortedBatch?.Dispose();
+        _applyInProgress = null;
     }
 
-    /// <summary>Both at once.</summary>
-    /// <inheritdoc cref="BeginApply"/>
+    /// <summary>Applies one batch of entries synchronously. See <see cref="BeginApply"/>.</summary>
     public void Apply(long target, int maxEntries)
     {
-        BeginApply(target, maxEntries, out _)();
+        var writeRows = BeginApply(target, maxEntries, out _);
+        writeRows();
         EndApply();
     }
 
-    private void Write(Application application, List<Entry> entries)
+    private void WriteRows(ApplyOperation operation, List<Entry> entries)
     {
-        var (view, upTo, batch, sorted) = application;
-        var family = view.Active;
-        var rows = sorted ?? batch;
+        var (generation, lastIndex, batch, sortedBatch) = operation;
+        var family = generation.Family;
+        var rowBatch = sortedBatch ?? batch;
         var buffer = new ArrayBufferWriter<byte>();
 
-        // In the order of the keys: the engine's memory is a sorted list, and each place is found near the one before.
-        // Halves what that search takes of a follower's CPU, from 17 % to 9.
+        // Key order also helps regular batches: the memtable is a skip list, and each insert lands near the previous
+        // one. That reduces the skip list search from 17 % to 9 % of a follower's CPU time.
         foreach (var row in UnappliedEntries.Merge(entries))
         {
-            if (sorted is null)
+            if (sortedBatch is null)
             {
                 DeleteExpiryRow(batch, row.Key.Span);
             }
@@ -108,52 +122,49 @@ internal sealed partial class NodeStore
             if (row.IsDeleted)
             {
                 ExpiredKeyCount += row.IsExpiration ? 1 : 0;
-                rows.Delete(family, row.Key.Span);
+                rowBatch.Delete(family, row.Key.Span);
             }
             else
             {
-                PutState(rows, batch, family, row, buffer);
+                PutStateRow(rowBatch, batch, family, row, buffer);
             }
         }
 
-        foreach (var id in entries.Where(entry => entry.DroppedCollectionIds.Count > 0)
-            .SelectMany(entry => entry.DroppedCollectionIds))
+        var droppedIds = entries
+            .Where(entry => entry.DroppedCollectionIds.Count > 0)
+            .SelectMany(entry => entry.DroppedCollectionIds);
+        foreach (var id in droppedIds)
         {
             var elements = ElementRow.GetRange(id.Span);
             batch.DeleteRange(family, elements.Start.Span, elements.End.Span);
         }
 
-        batch.Put(ColumnFamily.Meta, AppliedRow, BigEndian(upTo));
+        batch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(lastIndex));
     }
 
-    /// <param name="ends">Takes when it ends, which stands before all keys: sorted rows could not.</param>
-    private void PutState(
-        IStorageBatch rows, IStorageBatch ends, ColumnFamily family, in StateRow row, ArrayBufferWriter<byte> buffer)
+    /// <param name="expiryBatch">
+    /// Receives the expiry index row. That row sorts before all keys, so it cannot go into a sorted batch.
+    /// </param>
+    private void PutStateRow(
+        IStorageBatch rowBatch,
+        IStorageBatch expiryBatch,
+        ColumnFamily family,
+        in StateRow row,
+        ArrayBufferWriter<byte> buffer)
     {
         Changes.ObserveType(row.Type);
         buffer.ResetWrittenCount();
         row.Encode(buffer);
-        rows.Put(family, row.Key.Span, buffer.WrittenSpan);
-        if (row.NextExpiryMs is > 0 and var endsAtMs)
+        rowBatch.Put(family, row.Key.Span, buffer.WrittenSpan);
+
+        var expiresAtMs = row.NextExpiryMs;
+        if (expiresAtMs > 0)
         {
-            ends.Put(family, CreateExpiryKey(endsAtMs, row.Key.Span), []);
+            expiryBatch.Put(family, CreateExpiryKey(expiresAtMs, row.Key.Span), []);
             _hasExpiryRows = true;
         }
     }
 
-    // As far as that is known without a look at the disk, which would hold up the loop; FindExpired finds the others.
-    // Only stores whose values end pay for it.
-    private void DeleteExpiryRow(IStorageBatch batch, ReadOnlySpan<byte> key)
-    {
-        if (_hasExpiryRows
-            && !ElementRow.IsElementKey(key)
-            && _engine.TryGet(_view.Active, key, out var row)
-            && row is not null
-            && StateRow.Decode(default, row).NextExpiryMs is > 0 and var atMs)
-        {
-            batch.Delete(_view.Active, CreateExpiryKey(atMs, key));
-        }
-    }
-
-    private sealed record Application(View View, long UpTo, IStorageBatch Batch, IStorageBatch? Sorted);
+    private sealed record ApplyOperation(
+        Generation Generation, long LastIndex, IStorageBatch Batch, IStorageBatch? SortedBatch);
 }

@@ -3,24 +3,24 @@ using System.Text.Json;
 namespace KvStore.Storage;
 
 /// <content>
-/// The log. A row's key is the index of its last entry and how many it has, so the first row at or behind an index is
-/// the one that has it. Beside it stands what the core saves: one row as JSON, which is small and changes with
-/// elections and settings alone, and one for each term of the log. Where two logs have the same term, they are the same
-/// up to there (SAME LOG): so an election changes the newest rows alone.
+/// The Raft log and the hard state. A log row holds one batch and is keyed by the batch's last index, so a seek to any
+/// index lands on the row that contains it. The hard state is one small JSON row, plus one row for the start of each
+/// term.
 /// </content>
 internal sealed partial class NodeStore
 {
-    private static readonly Comparer<LogSlice> ByLast =
-        Comparer<LogSlice>.Create((a, b) => a.LastIndex.CompareTo(b.LastIndex));
-    private static readonly byte[] TermRow = "term/"u8.ToArray(); // And its place among them.
+    private static readonly byte[] TermKeyPrefix = "term/"u8.ToArray(); // Followed by the term's position in the list.
 
-    // Above *applied*, so that what is sent as soon as it is written is not read.
+    private static readonly Comparer<LogSlice> ByLastIndex =
+        Comparer<LogSlice>.Create((a, b) => a.LastIndex.CompareTo(b.LastIndex));
+
+    // The rows appended since the store was opened and not yet applied. Replication reads them from here.
     private readonly List<LogSlice> _recentLogRows = [];
     private int _termRowCount;
 
     /// <summary>
-    /// Takes an entry, whose bytes follow with <see cref="AppendRow"/>. Nobody sees it before
-    /// <see cref="MakeVisible"/>.
+    /// Adds an entry to the log tail in memory. The caller passes its encoded form to <see cref="AppendRow"/> next.
+    /// The entry stays hidden from <see cref="Visible"/> until <see cref="MakeVisible"/>.
     /// </summary>
     public void Add(Entry entry)
     {
@@ -31,17 +31,21 @@ internal sealed partial class NodeStore
     }
 
     /// <summary>
-    /// Appends the bytes of entries that were added; they are durable with the next <see cref="Commit"/>.
+    /// Appends the encoded form of the entries just passed to <see cref="Add"/>. They become durable with the next
+    /// <see cref="Commit"/>.
     /// </summary>
     public void AppendRow(LogSlice slice)
     {
         Invariant.Check(
-            slice.LastIndex == LastIndex, $"SAME LOG: a row ends at {slice.LastIndex}, and the log at {LastIndex}.");
-        Pending.Put(ColumnFamily.Log, KeyOf(slice.LastIndex, slice.Count), slice.Batch.Span);
+            slice.LastIndex == LastIndex,
+            $"Log Matching: the appended batch ends at index {slice.LastIndex}, but the log ends at {LastIndex}.");
+        Pending.Put(ColumnFamily.Log, CreateLogKey(slice.LastIndex, slice.Count), slice.Batch.Span);
         _recentLogRows.Add(slice);
     }
 
-    /// <summary>Appends a CONFIG, which is no write: the core keeps what it says.</summary>
+    /// <summary>
+    /// Appends a placeholder for a configuration entry. The configuration itself is stored in the hard state.
+    /// </summary>
     public void AppendConfig(long index, long term, long timeMs)
     {
         var entry = new Entry { Index = index, Term = term, IsConfig = true, TimeMs = timeMs };
@@ -49,14 +53,13 @@ internal sealed partial class NodeStore
         AppendRow(new LogSlice(index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
     }
 
-    /// <summary>The bytes of entries that are in the log.</summary>
+    /// <summary>Returns an inclusive range of entries as one encoded <see cref="EntryBatch"/>.</summary>
     public ByteString ReadLog(long first, long last)
     {
         var batches = new List<ByteString>();
         while (first <= last)
         {
-            // Whoever catches up gets many small rows as one.
-            var slice = RowAt(first).Slice(first, last);
+            var slice = GetLogRow(first).Slice(first, last);
             batches.Add(slice.Batch);
             first = slice.LastIndex + 1;
         }
@@ -66,169 +69,193 @@ internal sealed partial class NodeStore
             return only;
         }
 
+        // A follower that is catching up receives many small rows as one batch.
         var joined = new ArrayBufferWriter<byte>(batches.Sum(batch => batch.Length));
         batches.ForEach(batch => joined.Write(batch.Span));
         return UnsafeByteOperations.UnsafeWrap(joined.WrittenMemory);
     }
 
-    /// <summary>Finds entries from an index on, as many as stand in one row.</summary>
+    /// <summary>Prepares to read the entries from an index to the end of the log row that contains it.</summary>
     /// <returns>
-    /// What reads them, on any thread, since it takes a disk's time; null when the log no longer has them then.
+    /// A function that performs the read on any thread, since it may block on disk. It returns null if the log no
+    /// longer contains the index.
     /// </returns>
     public Func<IEnumerable<Entry>?> PrepareEntryRead(long from)
     {
-        var row = FindRecentRow(from);
-        return () => (row ?? ReadRow(from)) is { } found ? EntriesOf(found, from) : null;
+        var recentRow = FindRecentLogRow(from);
+        return () => (recentRow ?? ReadLogRow(from)) is { } row ? DecodeEntries(row, from) : null;
     }
 
-    /// <summary>The entry at an index; null when it is not in the log.</summary>
-    public Entry? ReadEntry(long index) =>
-        index > LastIndex ? null : Unapplied.GetEntry(index) ?? EntriesOf(RowAt(index), index).First();
-
-    /// <summary>Saves what stands behind an entry to a file, and cuts it from the log.</summary>
-    public void Truncate(long lastIndex)
+    /// <summary>Returns the entry at an index, or null if the index is past the end of the log.</summary>
+    /// <exception cref="StorageException">The entry is missing from the log.</exception>
+    public Entry? ReadEntry(long index)
     {
-        Invariant.Check(
-            lastIndex >= AppliedIndex,
-            $"COMMITTED STAYS: the log is cut after {lastIndex}, and the state is at {AppliedIndex}.");
-        var row = RowAt(lastIndex + 1);
-        Changes.BeginChangeAll();
-        var cut = Unapplied.Truncate(lastIndex);
-        Changes.EndChange();
-        OnVisible?.Invoke(null);
-        _archive?.Save(cut);
-        cut.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
-        Pending.DeleteRange(ColumnFamily.Log, KeyOf(lastIndex + 1, 0), AboveAll);
-        _recentLogRows.RemoveAll(row => row.LastIndex > lastIndex);
-        if (row.FirstIndex <= lastIndex)
-        {
-            // The cut goes through a row: its beginning is written anew.
-            AppendRow(row.Slice(row.FirstIndex, lastIndex));
-        }
-    }
-
-    /// <summary>
-    /// Cuts the beginning of the log, file by file: to delete each row would have the engine write the whole log again.
-    /// </summary>
-    public void Compact(long firstIndex) => _engine.DeleteFiles(ColumnFamily.Log, KeyOf(firstIndex, 0));
-
-    private LogBounds LoadLog()
-    {
-        var firstIndex = AppliedIndex + 1;
-        var next = 0L;
-        var rows = new List<(long Last, int Bytes)>();
-        using var log = _engine.OpenView(ColumnFamily.Log);
-        foreach (var row in log.Rows().Select(RowOf))
-        {
-            if (next == 0 || (row.FirstIndex > next && row.FirstIndex <= AppliedIndex + 1))
-            {
-                firstIndex = row.FirstIndex;
-                next = row.FirstIndex; // What stands before a gap was cut, and its file was not deleted yet.
-                rows.Clear();
-            }
-
-            if (row.FirstIndex != next || row.FirstIndex > LastIndex + 1)
-            {
-                throw Damaged($"entry {Math.Min(next, LastIndex + 1)} is missing from the log");
-            }
-
-            next = row.LastIndex + 1;
-            rows.Add((row.LastIndex, row.Batch.Length));
-            if (row.LastIndex > AppliedIndex)
-            {
-                foreach (var entry in EntryBatch.Parser.ParseFrom(row.Batch)
-                    .Entries.Where(entry => entry.Index > AppliedIndex))
-                {
-                    Add(entry);
-                    MakeVisible(entry.Index); // A restart ends every lag.
-                }
-            }
-        }
-
-        var timeMs = rows is [.., var newest] ? ReadEntry(newest.Last)!.TimeMs : 0;
-        return next > 0 && next <= AppliedIndex
-            // The same with a gap at the end: all was cut.
-            ? new LogBounds(AppliedIndex + 1, LastIndex, AppliedIndex, timeMs, [])
-            : new LogBounds(firstIndex, LastIndex, AppliedIndex, timeMs, rows);
-    }
-
-    private HardState LoadSaved()
-    {
-        var row = _engine.Get(ColumnFamily.Meta, RaftRow);
-        var saved = row is null
-            ? new HardState()
-            : JsonSerializer.Deserialize(row, StoreJsonContext.Default.HardState)!;
-        RequireReadable(saved.Format, "The store");
-        using var meta = _engine.OpenView(ColumnFamily.Meta);
-        var terms = meta
-            .Rows(TermRow)
-            .TakeWhile(row => row.Key.AsSpan().StartsWith(TermRow))
-            .Select(row => new TermStart(
-                BinaryPrimitives.ReadInt64BigEndian(row.Value),
-                BinaryPrimitives.ReadInt64BigEndian(row.Value.AsSpan(sizeof(long))))).ToList();
-        _termRowCount = terms.Count;
-        return terms.Count > 0 ? saved with { Terms = terms } : saved; // Older stores have the terms in the JSON.
-    }
-
-    private void Save(HardState saved)
-    {
-        var terms = saved.Terms;
-        for (var i = terms.Count - 1; i >= 0 && (i >= _termRowCount || terms[i] != Saved.Terms[i]); i--)
-        {
-            Pending.Put(ColumnFamily.Meta, KeyOf(i), [.. BigEndian(terms[i].Term), .. BigEndian(terms[i].FirstIndex)]);
-        }
-
-        if (terms.Count < _termRowCount)
-        {
-            Pending.DeleteRange(ColumnFamily.Meta, KeyOf(terms.Count), KeyOf(long.MaxValue));
-        }
-
-        Pending.Put(
-            ColumnFamily.Meta,
-            RaftRow,
-            JsonSerializer.SerializeToUtf8Bytes(saved with { Terms = [] }, StoreJsonContext.Default.HardState));
-        Saved = saved;
-        _termRowCount = terms.Count;
-
-        static byte[] KeyOf(long number) => [.. TermRow, .. BigEndian(number)];
-    }
-
-    private LogSlice RowAt(long index)
-    {
-        Invariant.Check(
-            index <= LastIndex, $"SAME LOG: entry {index} is looked for in a log that ends at {LastIndex}.");
-        return FindRecentRow(index) ?? ReadRow(index) ?? throw Damaged($"entry {index} is missing from the log");
-    }
-
-    private LogSlice? FindRecentRow(long index)
-    {
-        if (!(_recentLogRows is [var oldest, ..] && oldest.FirstIndex <= index))
+        if (index > LastIndex)
         {
             return null;
         }
 
-        var at = _recentLogRows.BinarySearch(new LogSlice(index, 1, ByteString.Empty), ByLast);
-        return _recentLogRows[at < 0 ? ~at : at];
+        return Unapplied.GetEntry(index) ?? DecodeEntries(GetLogRow(index), index).First();
     }
 
-    private LogSlice? ReadRow(long index)
+    /// <summary>Archives the entries after <paramref name="lastIndex"/> and removes them from the log.</summary>
+    public void Truncate(long lastIndex)
     {
-        using var log = _engine.OpenView(ColumnFamily.Log);
-        var row = log.Rows(KeyOf(index, 0)).Select(RowOf).FirstOrDefault();
-        return row.FirstIndex <= index && row.LastIndex >= index ? row : null;
+        Invariant.Check(
+            lastIndex >= AppliedIndex,
+            $"Leader Completeness: cannot truncate after index {lastIndex}; the applied index is {AppliedIndex}.");
+        var boundaryRow = GetLogRow(lastIndex + 1);
+
+        Changes.BeginChangeAll();
+        var truncated = Unapplied.Truncate(lastIndex);
+        Changes.EndChange();
+        OnVisible?.Invoke(null);
+
+        _archive?.Save(truncated);
+        truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
+        Pending.DeleteRange(ColumnFamily.Log, CreateLogKey(lastIndex + 1, 0), MaxKey);
+        _recentLogRows.RemoveAll(row => row.LastIndex > lastIndex);
+        if (boundaryRow.FirstIndex <= lastIndex)
+        {
+            // The truncation point is inside a row, so rewrite the part of the row that remains.
+            AppendRow(boundaryRow.Slice(boundaryRow.FirstIndex, lastIndex));
+        }
     }
 
-    private static IEnumerable<Entry> EntriesOf(LogSlice row, long from) =>
+    /// <summary>
+    /// Discards log entries before <paramref name="firstIndex"/> by deleting whole files, so some of them may remain.
+    /// Deleting individual rows would make the engine rewrite the log in its own compactions.
+    /// </summary>
+    public void Compact(long firstIndex) => _engine.DeleteFiles(ColumnFamily.Log, CreateLogKey(firstIndex, 0));
+
+    private static byte[] CreateLogKey(long lastIndex, int count) =>
+        [.. ToBigEndian(lastIndex), .. ToBigEndian(count).AsSpan(sizeof(int))];
+
+    private static byte[] CreateTermKey(long position) => [.. TermKeyPrefix, .. ToBigEndian(position)];
+
+    private static LogSlice DecodeLogRow((byte[] Key, byte[] Value) row)
+    {
+        var lastIndex = BinaryPrimitives.ReadInt64BigEndian(row.Key);
+        var count = BinaryPrimitives.ReadInt32BigEndian(row.Key.AsSpan(sizeof(long)));
+        return new LogSlice(lastIndex - count + 1, count, UnsafeByteOperations.UnsafeWrap(row.Value));
+    }
+
+    private static IEnumerable<Entry> DecodeEntries(LogSlice row, long from) =>
         EntryBatch.Parser.ParseFrom(row.Batch).Entries.SkipWhile(entry => entry.Index < from);
 
-    private static LogSlice RowOf((byte[] Key, byte[] Value) row)
+    private static TermStart DecodeTermStart(ReadOnlySpan<byte> value) =>
+        new(BinaryPrimitives.ReadInt64BigEndian(value), BinaryPrimitives.ReadInt64BigEndian(value[sizeof(long)..]));
+
+    private static StorageException CreateMissingEntryException(long index) =>
+        new($"The store is corrupt: entry {index} is missing from the log. Stop the node and move its DATA_DIR away. "
+            + "A node that starts with an empty directory recovers all data from the cluster.");
+
+    // Scans the log at startup, checks that it is contiguous, and loads the unapplied entries into memory.
+    private LogBounds LoadLog()
     {
-        var count = BinaryPrimitives.ReadInt32BigEndian(row.Key.AsSpan(sizeof(long)));
-        return new LogSlice(
-            BinaryPrimitives.ReadInt64BigEndian(row.Key) - count + 1,
-            count,
-            UnsafeByteOperations.UnsafeWrap(row.Value));
+        var firstIndex = AppliedIndex + 1;
+        var nextIndex = 0L; // Zero until the first row is read.
+        var batches = new List<(long LastIndex, int Bytes)>();
+        using var log = _engine.OpenView(ColumnFamily.Log);
+        foreach (var row in log.Rows().Select(DecodeLogRow))
+        {
+            // Compaction deletes whole files, so stale rows can precede a gap. The log starts after the last such gap.
+            var followsCompactionGap = row.FirstIndex > nextIndex && row.FirstIndex <= AppliedIndex + 1;
+            if (nextIndex == 0 || followsCompactionGap)
+            {
+                firstIndex = row.FirstIndex;
+                nextIndex = row.FirstIndex;
+                batches.Clear();
+            }
+
+            if (row.FirstIndex != nextIndex || row.FirstIndex > LastIndex + 1)
+            {
+                throw CreateMissingEntryException(Math.Min(nextIndex, LastIndex + 1));
+            }
+
+            nextIndex = row.LastIndex + 1;
+            batches.Add((row.LastIndex, row.Batch.Length));
+            if (row.LastIndex > AppliedIndex)
+            {
+                foreach (var entry in DecodeEntries(row, AppliedIndex + 1))
+                {
+                    Add(entry);
+                    MakeVisible(entry.Index); // Simulated lag does not survive a restart.
+                }
+            }
+        }
+
+        var timeMs = batches is [.., var lastBatch] ? ReadEntry(lastBatch.LastIndex)!.TimeMs : 0;
+
+        // If the rows end before the applied index, the whole log was compacted and all of them are stale.
+        var isFullyCompacted = nextIndex > 0 && nextIndex <= AppliedIndex;
+        return isFullyCompacted
+            ? new LogBounds(AppliedIndex + 1, LastIndex, AppliedIndex, timeMs, [])
+            : new LogBounds(firstIndex, LastIndex, AppliedIndex, timeMs, batches);
     }
 
-    private static byte[] KeyOf(long last, int count) => [.. BigEndian(last), .. BigEndian(count).AsSpan(sizeof(int))];
+    private HardState LoadHardState()
+    {
+        var json = _engine.Get(ColumnFamily.Meta, HardStateKey);
+        var state = json is null
+            ? new HardState()
+            : JsonSerializer.Deserialize(json, StoreJsonContext.Default.HardState)!;
+        ThrowIfFormatUnsupported(state.Format, "The store");
+
+        using var meta = _engine.OpenView(ColumnFamily.Meta);
+        var terms = meta.Rows(TermKeyPrefix)
+            .TakeWhile(row => row.Key.AsSpan().StartsWith(TermKeyPrefix))
+            .Select(row => DecodeTermStart(row.Value))
+            .ToList();
+        _termRowCount = terms.Count;
+
+        // Stores written by older releases have no term rows and keep the terms in the JSON.
+        return terms.Count > 0 ? state with { Terms = terms } : state;
+    }
+
+    private void SaveHardState(HardState state)
+    {
+        // By Log Matching, if one term start is unchanged then so are all before it. An election therefore rewrites
+        // only the last few rows.
+        var terms = state.Terms;
+        for (var i = terms.Count - 1; i >= 0 && (i >= _termRowCount || terms[i] != Saved.Terms[i]); i--)
+        {
+            ReadOnlySpan<byte> value = [.. ToBigEndian(terms[i].Term), .. ToBigEndian(terms[i].FirstIndex)];
+            Pending.Put(ColumnFamily.Meta, CreateTermKey(i), value);
+        }
+
+        if (terms.Count < _termRowCount)
+        {
+            Pending.DeleteRange(ColumnFamily.Meta, CreateTermKey(terms.Count), CreateTermKey(long.MaxValue));
+        }
+
+        var json = JsonSerializer.SerializeToUtf8Bytes(state with { Terms = [] }, StoreJsonContext.Default.HardState);
+        Pending.Put(ColumnFamily.Meta, HardStateKey, json);
+        Saved = state;
+        _termRowCount = terms.Count;
+    }
+
+    private LogSlice GetLogRow(long index)
+    {
+        Invariant.Check(index <= LastIndex, $"Log Matching: cannot read entry {index}; the log ends at {LastIndex}.");
+        return FindRecentLogRow(index) ?? ReadLogRow(index) ?? throw CreateMissingEntryException(index);
+    }
+
+    private LogSlice? FindRecentLogRow(long index)
+    {
+        if (_recentLogRows.Count == 0 || index < _recentLogRows[0].FirstIndex)
+        {
+            return null;
+        }
+
+        var position = _recentLogRows.BinarySearch(new LogSlice(index, 1, ByteString.Empty), ByLastIndex);
+        return _recentLogRows[position < 0 ? ~position : position];
+    }
+
+    private LogSlice? ReadLogRow(long index)
+    {
+        using var log = _engine.OpenView(ColumnFamily.Log);
+        var row = log.Rows(CreateLogKey(index, 0)).Select(DecodeLogRow).FirstOrDefault();
+        return row.FirstIndex <= index && row.LastIndex >= index ? row : null;
+    }
 }

@@ -1,33 +1,37 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// Reading. What is newer than the state is looked for in memory, then the rows that were read last, then the engine:
-/// whatever leaves the first is in the last by then.
+/// The read path. A lookup checks the unapplied entries, then the row cache, then the engine. An entry is written to
+/// the engine before it leaves the unapplied entries, so a concurrent apply cannot hide a row from a reader.
 /// </content>
 internal sealed partial class NodeStore
 {
-    /// <summary>The newest versions that are shown; any thread.</summary>
+    /// <summary>The keyspace including all entries that have been made visible. Thread-safe.</summary>
     public IKeySource Visible { get; }
 
-    /// <summary>The versions at the end of the log, shown or not; any thread.</summary>
+    /// <summary>The keyspace including every entry in the log, whether visible or not. Thread-safe.</summary>
     public IKeySource LogTail { get; }
 
-    /// <summary>Everything that is shown now.</summary>
-    /// <param name="prefixOnly">Whether the view ends there.</param>
-    /// <param name="nowMs">The time by which values expire.</param>
-    public StateView OpenView(long visibleIndex, bool prefixOnly, long nowMs) =>
-        new(
-            _engine.OpenView(_view.Active),
-            _view.Newer.Copy(includeHidden: false).Where(entry => !prefixOnly || entry.Index <= visibleIndex))
-        {
-            Index = visibleIndex,
-            Terms = Terms,
-            NowMs = nowMs,
-        };
+    /// <summary>Opens a point-in-time view of the visible keyspace. Call it on the replication loop.</summary>
+    /// <param name="visibleIndex">The index up to which every entry is visible.</param>
+    /// <param name="prefixOnly">Whether to exclude visible entries after <paramref name="visibleIndex"/>.</param>
+    /// <param name="nowMs">The cluster time against which the view evaluates TTLs.</param>
+    public StateView OpenView(long visibleIndex, bool prefixOnly, long nowMs)
+    {
+        var state = _engine.OpenView(_generation.Family);
+        var entries = _generation.Unapplied.Copy(includeHidden: false)
+            .Where(entry => !prefixOnly || entry.Index <= visibleIndex);
+        return new StateView(state, entries) { Index = visibleIndex, Terms = Terms, NowMs = nowMs };
+    }
 
-    public StateView OpenAppliedView() => new(_engine.OpenView(_view.Active), []) { Index = AppliedIndex };
+    /// <summary>Opens a point-in-time view of the state machine alone, including expired rows.</summary>
+    public StateView OpenAppliedView() => new(_engine.OpenView(_generation.Family), []) { Index = AppliedIndex };
 
-    private sealed record View(UnappliedEntries Newer, ColumnFamily Active, RowCache Recent);
+    /// <summary>
+    /// The three layers that a read goes through. Installing a snapshot replaces all of them with one reference swap.
+    /// </summary>
+    /// <param name="Family">The column family that holds the state machine.</param>
+    private sealed record Generation(UnappliedEntries Unapplied, ColumnFamily Family, RowCache Cache);
 
     private sealed class KeySource(NodeStore store, bool includeHidden) : IKeySource
     {
@@ -37,40 +41,47 @@ internal sealed partial class NodeStore
 
         public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
         {
-            var view = store._view;
-            var since = Changes.Sequence;
-            var found = view.Newer.Find(key, includeHidden) is { } newer ? ReadResult.FromWrite(newer)
-                : view.Recent.TryRead(key, out var recent) ? recent
-                : ReadState(view, key, cacheOnly, since);
-            // A snapshot has taken the place of what was read.
-            return view == store._view ? found : Read(key, cacheOnly);
+            var generation = store._generation;
+            var sequence = Changes.Sequence;
+            ReadResult result;
+            if (generation.Unapplied.Find(key, includeHidden) is { } write)
+            {
+                result = ReadResult.FromWrite(write);
+            }
+            else if (!generation.Cache.TryRead(key, out result))
+            {
+                result = ReadFromEngine(generation, key, cacheOnly, sequence);
+            }
+
+            // Retry if a snapshot was installed during the read, because the old column family is then being cleared.
+            return generation == store._generation ? result : Read(key, cacheOnly);
         }
 
         public List<StateRow> Scan(in RowRange range, bool cacheOnly)
         {
-            var view = store._view;
-            var within = range;
-            var newer = view.Newer.Scan(range, includeHidden);
-            using var state = store._engine.OpenView(view.Active, fillCache: true, cacheOnly);
-            var older = (range.IsReverse ? state.RowsBefore(range.End) : state.Rows(range.Start))
-                .TakeWhile(row => within.Contains(row.Key)).Select(row => StateRow.Decode(row.Key, row.Value));
-            var found = StateRow.Merge(newer, older, range.IsReverse)
+            var generation = store._generation;
+            var bounds = range; // A lambda cannot capture an in parameter.
+            var unapplied = generation.Unapplied.Scan(range, includeHidden);
+            using var state = store._engine.OpenView(generation.Family, fillCache: true, cacheOnly);
+            var applied = (range.IsReverse ? state.RowsBefore(range.End) : state.Rows(range.Start))
+                .TakeWhile(row => bounds.Contains(row.Key))
+                .Select(row => StateRow.Decode(row.Key, row.Value));
+            var rows = StateRow.Merge(unapplied, applied, range.IsReverse)
                 .Where(row => !row.IsDeleted)
                 .Take(range.Limit)
                 .ToList();
-            return view == store._view ? found : Scan(range, cacheOnly);
+            return generation == store._generation ? rows : Scan(range, cacheOnly);
         }
 
         public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool cacheOnly)
         {
-            var view = store._view;
-            var newer = view.Newer.ScanKeys(from, includeHidden);
-            using var state = store._engine.OpenView(view.Active, fillCache: false, cacheOnly);
-            var older = state
-                .Rows(StateRow.GetSeekKey(from), maxValueBytes: StateRow.HeaderBytes)
+            var generation = store._generation;
+            var unapplied = generation.Unapplied.ScanKeys(from, includeHidden);
+            using var state = store._engine.OpenView(generation.Family, fillCache: false, cacheOnly);
+            var applied = state.Rows(StateRow.GetSeekKey(from), maxValueBytes: StateRow.HeaderBytes)
                 .TakeWhile(row => !ElementRow.IsElementKey(row.Key))
                 .Select(row => StateRow.Decode(row.Key, row.Value));
-            foreach (var row in StateRow.Merge(newer, older).Where(row => !row.IsDeleted))
+            foreach (var row in StateRow.Merge(unapplied, applied).Where(row => !row.IsDeleted))
             {
                 yield return row;
             }
@@ -78,27 +89,29 @@ internal sealed partial class NodeStore
 
         public void GenerateId(Span<byte> id) => store._random.NextBytes(id);
 
-        private ReadResult ReadState(View view, ReadOnlySpan<byte> key, bool cacheOnly, long since)
+        private ReadResult ReadFromEngine(Generation generation, ReadOnlySpan<byte> key, bool cacheOnly, long sequence)
         {
-            byte[]? bytes = null;
-            if (cacheOnly && !store._engine.TryGet(view.Active, key, out bytes))
+            byte[]? stored;
+            if (!cacheOnly)
+            {
+                stored = store._engine.Get(generation.Family, key);
+            }
+            else if (!store._engine.TryGet(generation.Family, key, out stored))
             {
                 return ReadResult.NotCached;
             }
 
-            bytes = cacheOnly ? bytes : store._engine.Get(view.Active, key);
-
-            // How far the state is, is asked after it was read: a deletion that it has taken in is not beyond that.
-            // An empty row says when another key ends: whoever asks for a key with U+0000 may hit one.
-            if (bytes is not { Length: > 0 })
+            // An empty row belongs to the expiry index. A lookup of a key that starts with U+0000 can hit one.
+            if (stored is not { Length: > 0 })
             {
-                return new ReadResult(null, store.Terms.PositionAt(view.Newer.AppliedIndex));
+                // The applied index is read after the row, so that it covers the entry that deleted the key.
+                return new ReadResult(null, store.Terms.PositionAt(generation.Unapplied.AppliedIndex));
             }
 
-            var row = StateRow.Decode(default, bytes);
-            var found = new ReadResult(row.Value, store.Terms.PositionAt(row.Index), row.ExpiresAtMs, row.Type);
-            view.Recent.Add(key, found, since);
-            return found;
+            var row = StateRow.Decode(default, stored);
+            var result = new ReadResult(row.Value, store.Terms.PositionAt(row.Index), row.ExpiresAtMs, row.Type);
+            generation.Cache.Add(key, result, sequence);
+            return result;
         }
     }
 }

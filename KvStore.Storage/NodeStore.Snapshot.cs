@@ -1,157 +1,157 @@
 namespace KvStore.Storage;
 
 /// <content>
-/// Snapshots. The state that a leader sends goes into the family that is not the state, and takes its place in one
-/// synced batch. A backup is a snapshot as well, kept in a file.
+/// Snapshots and backups. An incoming snapshot is written to the inactive state column family, which then becomes the
+/// active one in a single synced batch. A backup is a snapshot stored in a <see cref="SnapshotFile"/>.
 /// </content>
 internal sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
+    private const int MinFormatForRawBlocks = 1;
 
-    private readonly List<IdempotencyRow> _incomingKeys = [];
+    private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
-    private long _incomingBytes; // In those.
+    private long _incomingRowBytes;
 
-    // They come in the order of their keys, so they are written once, as finished files of the engine.
-    private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(Inactive);
+    // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
+    private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
 
-    /// <summary>Opens the state at *applied* for a follower.</summary>
+    /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
+    /// <param name="chunkBytes">The approximate size of each chunk.</param>
     public SnapshotReader OpenSnapshot(int chunkBytes)
     {
-        var state = _engine.OpenView(_view.Active);
+        var state = _engine.OpenView(_generation.Family);
         var view = new StateView(state, []) { Index = AppliedIndex };
-        return new(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
+        return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
         {
-            RawRows = Saved.Format >= 1 ? state : null
+            RawRows = Saved.Format >= MinFormatForRawBlocks ? state : null,
         };
     }
 
     /// <summary>
-    /// Takes in the next part of a leader's state; with the last one it takes the place of log and state, in the next
-    /// <see cref="Commit"/>.
+    /// Stores the next chunk of a snapshot. Chunk 0 discards any partial snapshot. After the last chunk, the next
+    /// <see cref="Commit"/> atomically replaces the log and the state machine.
     /// </summary>
     public void InstallSnapshot(SnapshotChunk chunk)
     {
         Invariant.Check(
-            _incoming is null,
-            $"SAME END: the snapshot at {chunk.Index} comes before the one at {AppliedIndex} is in place.");
+            _incomingGeneration is null,
+            $"Convergence: the snapshot at {chunk.Index} arrived before the snapshot at {AppliedIndex} was durable.");
         if (chunk.Number == 0)
         {
-            _incomingKeys.Clear();
-            DropIncomingRows();
-            Clear(Inactive);
+            _incomingIdempotencyRows.Clear();
+            ResetIncomingRows();
+            Clear(InactiveFamily);
         }
 
-        _incomingKeys.AddRange(chunk.Idempotency);
+        _incomingIdempotencyRows.AddRange(chunk.Idempotency);
         InstallRows(chunk.Rows);
         foreach (var block in chunk.RawBlocks)
         {
             InstallRawBlock(block.Span);
         }
 
-        if (_incomingRows is not null && (chunk.IsLast || _incomingBytes >= MaxIngestBytes))
+        if (_incomingRows is not null && (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes))
         {
             _engine.Commit(_incomingRows);
-            DropIncomingRows();
+            ResetIncomingRows();
         }
 
-        if (!chunk.IsLast)
+        if (chunk.IsLast)
         {
-            return;
+            StageSwitchToSnapshot(chunk.Index);
         }
-
-        Pending.DeleteRange(ColumnFamily.Log, [], AboveAll);
-        Pending.DeleteRange(ColumnFamily.Meta, KeysRow, [.. KeysRow, 0xFF]);
-        Idempotency.Clear();
-        _incomingKeys.ForEach(row => ApplyIdempotency(Pending, row));
-        Pending.Put(ColumnFamily.Meta, ActiveRow, [Inactive == ColumnFamily.StateB ? (byte)1 : (byte)0]);
-        Pending.Put(ColumnFamily.Meta, AppliedRow, BigEndian(chunk.Index));
-        Pending.Delete(ColumnFamily.Meta, ApplyingRow);
-        _incoming = CreateView(chunk.Index, Inactive);
-        AppliedIndex = chunk.Index;
-        _recentLogRows.Clear();
     }
 
     /// <summary>
-    /// Opens everything that is in the log, committed or not: it is for when nobody is left who could tell.
+    /// Opens a backup of everything in the log. Uncommitted entries are included: a backup is restored when the
+    /// cluster is gone, and no node is left that knows which of them were committed.
     /// </summary>
+    /// <param name="timeMs">The current cluster time.</param>
     public SnapshotReader OpenBackup(long timeMs)
     {
-        var newer = Unapplied.Copy(includeHidden: true);
-        var starts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
-        var head = new SnapshotChunk { Terms = { starts }, TimeMs = timeMs, Format = Saved.Format };
-        var keys = newer.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow);
-        var view = new StateView(_engine.OpenView(Latest.Active), newer) { Index = LastIndex };
-        return new SnapshotReader(view, head, Idempotency.Applied.ToArray().Concat(keys), BackupChunkBytes);
+        var unapplied = Unapplied.Copy(includeHidden: true);
+        var termStarts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
+        var firstChunk = new SnapshotChunk { Terms = { termStarts }, TimeMs = timeMs, Format = Saved.Format };
+        var idempotencyRows = Idempotency.Applied.ToArray()
+            .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
+        var view = new StateView(_engine.OpenView(LatestGeneration.Family), unapplied) { Index = LastIndex };
+        return new SnapshotReader(view, firstChunk, idempotencyRows, BackupChunkBytes);
     }
 
     /// <summary>
-    /// Puts a backup into an empty store, which belongs to no cluster: another one can be founded from it.
+    /// Restores a backup into an empty store. The result belongs to no cluster and can bootstrap a new one.
     /// </summary>
+    /// <exception cref="StorageException">The backup is corrupt or was written by a newer release.</exception>
     public void Restore(IEnumerable<SnapshotChunk> backup)
     {
-        var saved = new HardState();
+        var state = new HardState();
         foreach (var chunk in backup)
         {
-            RequireReadable(chunk.Format, "The snapshot");
+            ThrowIfFormatUnsupported(chunk.Format, "The snapshot");
             InstallSnapshot(chunk);
             if (chunk.Number == 0)
             {
-                var terms = chunk.Terms.Chunk(2).Select(start => new TermStart(start[0], start[1])).ToList();
-                saved = new HardState(
-                    terms is [.., var last] ? last.Term : 0,
-                    ClusterTimeMs: chunk.TimeMs,
-                    Format: chunk.Format)
-                {
-                    Terms = terms
-                };
+                var terms = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1])).ToList();
+                var lastTerm = terms is [.., var last] ? last.Term : 0;
+                state = new HardState(lastTerm, ClusterTimeMs: chunk.TimeMs, Format: chunk.Format) { Terms = terms };
             }
         }
 
-        Commit(saved);
+        Commit(state);
+    }
+
+    private void StageSwitchToSnapshot(long index)
+    {
+        Pending.DeleteRange(ColumnFamily.Log, [], MaxKey);
+        Pending.DeleteRange(ColumnFamily.Meta, IdempotencyKeyPrefix, [.. IdempotencyKeyPrefix, 0xFF]);
+        Idempotency.Clear();
+        _incomingIdempotencyRows.ForEach(row => ApplyIdempotency(Pending, row));
+        Pending.Put(ColumnFamily.Meta, ActiveFamilyKey, [InactiveFamily == ColumnFamily.StateB ? (byte)1 : (byte)0]);
+        Pending.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
+        Pending.Delete(ColumnFamily.Meta, ApplyIntentKey);
+        _incomingGeneration = CreateGeneration(index, InactiveFamily);
+        AppliedIndex = index;
+        _recentLogRows.Clear();
     }
 
     private void InstallRows(IEnumerable<SnapshotRow> rows)
     {
-        using var ends = _engine.CreateBatch();
+        using var expiryBatch = _engine.CreateBatch();
         var buffer = new ArrayBufferWriter<byte>();
         foreach (var row in rows)
         {
-            PutState(
-                IncomingRows,
-                ends,
-                Inactive,
-                new(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type),
-                buffer);
-            _incomingBytes += row.Key.Length + buffer.WrittenCount;
+            var stateRow = new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type);
+            PutStateRow(IncomingRows, expiryBatch, InactiveFamily, stateRow, buffer);
+            _incomingRowBytes += row.Key.Length + buffer.WrittenCount;
         }
 
-        _engine.Commit(ends, sync: false);
+        _engine.Commit(expiryBatch, sync: false);
     }
 
     private void InstallRawBlock(ReadOnlySpan<byte> block)
     {
-        _incomingBytes += block.Length;
+        _incomingRowBytes += block.Length;
         while (!block.IsEmpty)
         {
             var key = SnapshotReader.ReadLengthPrefixed(ref block);
-            var row = SnapshotReader.ReadLengthPrefixed(ref block);
-            IncomingRows.Put(Inactive, key, row);
-            if (row.IsEmpty)
+            var value = SnapshotReader.ReadLengthPrefixed(ref block);
+            IncomingRows.Put(InactiveFamily, key, value);
+            if (value.IsEmpty)
             {
-                _hasExpiryRows = true; // Such a row says when a value ends.
+                _hasExpiryRows = true; // Only expiry index rows are empty.
             }
             else
             {
-                Changes.ObserveType(StateRow.DecodeType(row));
+                Changes.ObserveType(StateRow.DecodeType(value));
             }
         }
     }
 
-    private void DropIncomingRows()
+    private void ResetIncomingRows()
     {
         _incomingRows?.Dispose();
         _incomingRows = null;
-        _incomingBytes = 0;
+        _incomingRowBytes = 0;
     }
 }

@@ -1,119 +1,119 @@
-using System.Text.Json.Serialization;
-
 namespace KvStore.Storage;
 
 /// <summary>
-/// What a node keeps: the log, one row for each batch, the bytes as they came; behind it the state, the newest version
-/// of each key up to *applied*; and in memory what is newer. The loop changes it; any thread reads
-/// <see cref="Visible"/> and <see cref="LogTail"/>.
+/// A node's storage: the Raft log, the hard state, the state machine (the latest version of each key up to the applied
+/// index), and an in-memory overlay of the entries that are not applied yet.
 /// </summary>
+/// <remarks>
+/// The replication loop is the only writer. Members are for that thread unless they are documented as thread-safe.
+/// Other threads read through <see cref="Visible"/> and <see cref="LogTail"/>.
+/// </remarks>
 internal sealed partial class NodeStore : IDisposable
 {
-    private static readonly byte[] StoreRow = "store"u8.ToArray();
-    private static readonly byte[] RaftRow = "raft"u8.ToArray();
-    private static readonly byte[] AppliedRow = "applied"u8.ToArray();
-    // Up to here the state may have rows beyond *applied*.
-    private static readonly byte[] ApplyingRow = "applying"u8.ToArray();
-    private static readonly byte[] ActiveRow = "active"u8.ToArray();
-    private static readonly byte[] KeysRow = "key/"u8.ToArray(); // And the index.
-    // Keys are UTF-8, which lacks this byte.
-    private static readonly byte[] AboveAll = [.. Enumerable.Repeat((byte)0xFF, 1100)];
+    // The keys of the Meta column family.
+    private static readonly byte[] OwnerKey = "store"u8.ToArray();
+    private static readonly byte[] HardStateKey = "raft"u8.ToArray();
+    private static readonly byte[] AppliedIndexKey = "applied"u8.ToArray();
+    private static readonly byte[] ApplyIntentKey = "applying"u8.ToArray(); // The last index of the latest ingestion.
+    private static readonly byte[] ActiveFamilyKey = "active"u8.ToArray(); // 0 for StateA, 1 for StateB.
+    private static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
+
+    // An upper bound for range deletions. No stored key starts with 0xFF, which does not occur in UTF-8.
+    private static readonly byte[] MaxKey = [.. Enumerable.Repeat((byte)0xFF, 1100)];
 
     private readonly IStorageEngine _engine;
     private readonly Random _random;
     private readonly TruncatedEntryArchive? _archive;
-    private IStorageBatch? _pending; // What the next Commit makes durable.
-    private volatile View _view; // What readers take, as a whole.
-    private View? _incoming; // A snapshot that takes its place with the next Commit.
-    private volatile bool _hasExpiryRows; // Whether values in the state end.
+    private IStorageBatch? _pending; // The changes that the next Commit makes durable.
+    private volatile Generation _generation;
+    private Generation? _incomingGeneration; // A complete snapshot that the next Commit publishes to readers.
 
     private NodeStore(IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive)
     {
         _engine = engine;
-        StoreId = storeId;
         _random = random;
         _archive = archive;
+        StoreId = storeId;
         Visible = new KeySource(this, includeHidden: false);
         LogTail = new KeySource(this, includeHidden: true);
-        Saved = LoadSaved();
-        AppliedIndex =
-            DurableIndex = Meta(AppliedRow) is { } applied ? BinaryPrimitives.ReadInt64BigEndian(applied) : 0;
-        _view = CreateView(AppliedIndex, Meta(ActiveRow) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA);
-        using (var state = engine.OpenView(_view.Active))
-        {
-            _hasExpiryRows = ReadExpiryRows(state).Any();
-            Changes.ObserveType(
-                state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any() ? DataType.Hash : DataType.String);
-        }
 
-        using (var meta = engine.OpenView(ColumnFamily.Meta))
-        {
-            foreach (var (_, row) in meta.Rows(KeysRow).TakeWhile(row => row.Key.AsSpan().StartsWith(KeysRow)))
-            {
-                Idempotency.Apply(IdempotencyRow.Parser.ParseFrom(row));
-            }
-        }
-
+        Saved = LoadHardState();
+        AppliedIndex = ReadMetaIndex(AppliedIndexKey);
+        DurableIndex = AppliedIndex;
+        var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
+        _generation = CreateGeneration(AppliedIndex, family);
+        DetectExpiryRowsAndCollections();
+        LoadIdempotencyKeys();
         Bounds = LoadLog();
-        for (var applying = Meta(ApplyingRow) is { } begun ? BinaryPrimitives.ReadInt64BigEndian(begun) : 0;
-            applying > AppliedIndex;)
+
+        // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
+        var intendedIndex = ReadMetaIndex(ApplyIntentKey);
+        while (AppliedIndex < intendedIndex)
         {
-            Apply(applying, int.MaxValue); // The process died on the way there.
+            Apply(intendedIndex, int.MaxValue);
             Bounds = Bounds with { AppliedIndex = AppliedIndex };
         }
 
-        Clear(Inactive); // A snapshot that was not finished, or the state that one has replaced.
-
-        byte[]? Meta(byte[] name) => engine.Get(ColumnFamily.Meta, name);
+        // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
+        Clear(InactiveFamily);
     }
 
-    /// <summary>Made with the store: an empty disk gets another one.</summary>
+    /// <summary>A random ID generated with the store, by which the cluster detects a replaced or wiped disk.</summary>
     public string StoreId { get; private set; }
 
-    /// <summary>What the core saved last.</summary>
-    public HardState Saved { get; private set => (field, Terms) = (value, LogTerms.From(value.Terms)); }
+    /// <summary>The most recently saved Raft hard state.</summary>
+    public HardState Saved
+    {
+        get;
+        private set
+        {
+            var terms = LogTerms.From(value.Terms);
+            field = value;
+            Terms = terms;
+        }
+    }
 
-    /// <summary>Where the terms began, of all that is on disk; any thread.</summary>
+    /// <summary>The first index of each term in the saved hard state. Thread-safe.</summary>
     public LogTerms Terms { get; private set; } = LogTerms.Empty;
 
-    /// <summary>What was in the log when it was opened.</summary>
+    /// <summary>The extent of the log when the store was opened.</summary>
     public LogBounds Bounds { get; }
 
-    /// <summary>Up to here the state holds everything.</summary>
+    /// <summary>The index of the last entry applied to the state machine.</summary>
     public long AppliedIndex { get; private set; }
 
-    /// <summary>Up to here it does so on disk.</summary>
+    /// <summary>The applied index as of the last fsync. The log must not be compacted beyond it.</summary>
     public long DurableIndex { get; private set; }
 
+    /// <summary>The index of the last entry in the log.</summary>
     public long LastIndex => Unapplied.LastIndex;
 
-    /// <summary>How many keys are gone since the start because their values have ended; any thread.</summary>
-    public long ExpiredKeyCount { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
-
-    /// <summary>Which entry an idempotency key stands for.</summary>
+    /// <summary>The idempotency keys of recent entries.</summary>
     public IdempotencyKeys Idempotency { get; } = new();
 
-    /// <summary>Which keys have changed, shown or not; any thread.</summary>
+    /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
     public KeyChangeTracker Changes { get; } = new();
 
     /// <summary>
-    /// Told on the loop of each entry once it is shown, and with null when anything may have changed.
+    /// Called on the replication loop with each entry that becomes visible, and with null when any key may have
+    /// changed because the log was truncated or a snapshot was installed.
     /// </summary>
     public Action<Entry?>? OnVisible { get; set; }
 
-    // The loop's own view: it sees a snapshot before it is on disk.
-    private View Latest => _incoming ?? _view;
+    // The replication loop sees an installed snapshot before it is durable. Readers do not.
+    private Generation LatestGeneration => _incomingGeneration ?? _generation;
 
-    private UnappliedEntries Unapplied => Latest.Newer;
+    private UnappliedEntries Unapplied => LatestGeneration.Unapplied;
 
     private IStorageBatch Pending => _pending ??= _engine.CreateBatch();
 
-    private ColumnFamily Inactive => _view.Active == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
+    private ColumnFamily InactiveFamily =>
+        _generation.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
 
-    /// <summary>Opens the store in a folder, or makes one there.</summary>
-    /// <param name="nodeId">Whose it is; null for whoever's.</param>
+    /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
+    /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
     /// <exception cref="StorageException">
-    /// It is damaged, in use, or another node's; the message says what to do.
+    /// The store is corrupt, locked, too new, or owned by another node. The message tells the operator what to do.
     /// </exception>
     public static NodeStore Open(string directory, string? nodeId)
     {
@@ -129,55 +129,60 @@ internal sealed partial class NodeStore : IDisposable
         }
     }
 
-    /// <summary>Opens the store that an engine holds, or makes one there.</summary>
-    /// <param name="random">Makes ids; any thread may use it.</param>
-    /// <param name="archive">Where entries are saved that a new leader lacks; null for nowhere.</param>
+    /// <summary>Opens or creates the store in a storage engine.</summary>
+    /// <param name="random">The source of store and collection IDs. Any thread that runs a transaction uses it.</param>
+    /// <param name="archive">Receives truncated entries, or null to discard them.</param>
     /// <inheritdoc cref="Open(string, string?)"/>
     public static NodeStore Open(
         IStorageEngine engine, string? nodeId, Random random, TruncatedEntryArchive? archive = null)
     {
-        var row = engine.Get(ColumnFamily.Meta, StoreRow);
-        var owner = row is null
+        var storedOwner = engine.Get(ColumnFamily.Meta, OwnerKey);
+        var owner = storedOwner is null
             ? new StoreOwner { StoreId = random.GetHexString(32, lowercase: true) }
-            : StoreOwner.Parser.ParseFrom(row);
+            : StoreOwner.Parser.ParseFrom(storedOwner);
         if (nodeId is not null && owner.NodeId.Length > 0 && owner.NodeId != nodeId)
         {
             throw new StorageException(
-                $"The store belongs to node '{owner.NodeId}', and NODE_ID is '{nodeId}'. "
-                + $"Set NODE_ID={owner.NodeId}, or give this node a DATA_DIR of its own.");
+                $"The store belongs to node '{owner.NodeId}', but NODE_ID is '{nodeId}'. "
+                + $"Set NODE_ID={owner.NodeId}, or give this node its own DATA_DIR.");
         }
 
-        // It writes nothing before it knows that it can read all.
+        // Load first, so that a store that this release cannot read is left untouched.
         var store = new NodeStore(engine, owner.StoreId, random, archive);
         if (owner.NodeId.Length == 0)
         {
-            // A new store, or a restored snapshot, which is whose who starts with it.
+            // A new or restored store belongs to the first node that starts with it.
             owner.NodeId = nodeId ?? "";
             using var batch = engine.CreateBatch();
-            batch.Put(ColumnFamily.Meta, StoreRow, owner.ToByteArray());
+            batch.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
             engine.Commit(batch);
         }
 
         return store;
     }
 
-    /// <summary>The disk counts as another one with the next <see cref="Commit"/>.</summary>
+    /// <summary>
+    /// Replaces the store ID, so that the cluster treats this store as a new disk. The change becomes durable with the
+    /// next <see cref="Commit"/>.
+    /// </summary>
     public void SetStoreId(string storeId)
     {
-        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, StoreRow));
-        StoreId = owner.StoreId = storeId;
-        Pending.Put(ColumnFamily.Meta, StoreRow, owner.ToByteArray());
+        var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, OwnerKey));
+        owner.StoreId = storeId;
+        StoreId = storeId;
+        Pending.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
     }
 
-    /// <summary>Makes durable what was appended, cut and installed since the last call, with one fsync.</summary>
-    /// <param name="sync">Always, but for a mistake.</param>
-    /// <returns>False when there was nothing.</returns>
-    /// <exception cref="StorageException">Nobody knows what is on disk now: the process must end.</exception>
+    /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
+    /// <param name="saved">The new hard state, or null if it is unchanged.</param>
+    /// <param name="sync">False only to inject a bug in the simulation.</param>
+    /// <returns>False if there was nothing to write.</returns>
+    /// <exception cref="StorageException">The state of the disk is unknown. The process must exit.</exception>
     public bool Commit(HardState? saved, bool sync = true)
     {
         if (saved is not null)
         {
-            Save(saved);
+            SaveHardState(saved);
         }
 
         if (_pending is null)
@@ -189,19 +194,20 @@ internal sealed partial class NodeStore : IDisposable
         DurableIndex = AppliedIndex;
         _pending.Dispose();
         _pending = null;
-        if (_incoming is not null)
+        if (_incomingGeneration is not null)
         {
             Changes.BeginChangeAll();
-            _view = _incoming; // Readers see the old state until here, and the new one from here on.
-            _incoming = null;
+            _generation = _incomingGeneration; // Readers switch to the snapshot here.
+            _incomingGeneration = null;
             Changes.EndChange();
             OnVisible?.Invoke(null);
-            Clear(Inactive);
+            Clear(InactiveFamily);
         }
 
         return true;
     }
 
+    /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing for an applied entry.</summary>
     public void MakeVisible(long index)
     {
         if (Unapplied.GetEntry(index) is { } entry)
@@ -213,109 +219,82 @@ internal sealed partial class NodeStore : IDisposable
         }
     }
 
-    /// <summary>
-    /// Some keys whose values have ended and are still in the log and in the state. It reads the disk; any one thread.
-    /// </summary>
-    public List<byte[]> FindExpired(long nowMs, int maxCount)
-    {
-        var expired = new List<byte[]>();
-        var replaced = new List<byte[]>();
-        var active = _view.Active;
-        using var state = _engine.OpenView(active);
-        foreach (var (atMs, key) in _hasExpiryRows
-            ? ReadExpiryRows(state).TakeWhile(end => end.AtMs <= nowMs && expired.Count < maxCount)
-            : [])
-        {
-            if (!(_engine.Get(active, key) is { } row && StateRow.Decode(key, row).NextExpiryMs == atMs))
-            {
-                replaced.Add(CreateExpiryKey(atMs, key)); // The key has another value by now, or none.
-            }
-            else if (LogTail.Read(key) is { Value: { } value } found
-                && new StateRow(
-                    key,
-                    found.Position.Index,
-                    value,
-                    found.ExpiresAtMs,
-                    found.Type).NextExpiryMs is > 0 and var nextMs && nextMs <= nowMs)
-            {
-                expired.Add(key);
-            }
-        }
-
-        if (replaced.Count > 0)
-        {
-            using var batch = _engine.CreateBatch();
-            replaced.ForEach(row => batch.Delete(active, row));
-            _engine.Commit(batch, sync: false);
-        }
-
-        return expired;
-    }
-
     public void Dispose()
     {
         _pending?.Dispose();
-        DropIncomingRows();
+        ResetIncomingRows();
         _engine.Dispose();
     }
 
-    private View CreateView(long appliedIndex, ColumnFamily active) =>
-        new(new UnappliedEntries(appliedIndex), active, new RowCache(Changes));
+    private static byte[] CreateIdempotencyRowKey(IdempotencyRow row) =>
+        [.. IdempotencyKeyPrefix, .. ToBigEndian(row.Index)];
 
-    private void ApplyIdempotency(IStorageBatch batch, IdempotencyRow row)
-    {
-        batch.Put(ColumnFamily.Meta, KeyOf(row), row.ToByteArray());
-        if (Idempotency.Apply(row) is { } oldest)
-        {
-            batch.Delete(ColumnFamily.Meta, KeyOf(oldest));
-        }
-
-        static byte[] KeyOf(IdempotencyRow row) => [.. KeysRow, .. BigEndian(row.Index)];
-    }
-
-    // The state has a row for each value that ends, so that whoever leads finds those whose time has come.
-    private static IEnumerable<(long AtMs, byte[] Key)> ReadExpiryRows(IStorageView state) =>
-        state.Rows().TakeWhile(row => row.Key[0] == 0)
-            .Select(row => (BinaryPrimitives.ReadInt64BigEndian(row.Key.AsSpan(1)), row.Key[(1 + sizeof(long))..]));
-
-    // No key begins with 0.
-    private static byte[] CreateExpiryKey(long atMs, ReadOnlySpan<byte> key) => [0, .. BigEndian(atMs), .. key];
-
-    private static byte[] BigEndian(long number)
+    private static byte[] ToBigEndian(long number)
     {
         var bytes = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64BigEndian(bytes, number);
         return bytes;
     }
 
-    private void Clear(ColumnFamily family)
-    {
-        using var rows = _engine.OpenView(family);
-        if (!rows.Rows().Any())
-        {
-            return; // The engine would merge the deletion with the files that come next, and so write them again.
-        }
-
-        using var batch = _engine.CreateBatch();
-        batch.DeleteRange(family, [], AboveAll);
-        _engine.Commit(batch, sync: false);
-    }
-
-    // Rule 16.
-    private static void RequireReadable(int format, string what)
+    // Rule 16 of docs/replication.md: a node must not touch data in a format that it cannot read.
+    private static void ThrowIfFormatUnsupported(int format, string subject)
     {
         if (format > FormatVersions.Latest)
         {
             throw new StorageException(
-                $"{what} has format {format}, and this version reads up to {FormatVersions.Latest}: a newer version has written it. Start that one.");
+                $"{subject} was written by a newer release: it has format {format}, and this release reads formats "
+                + $"up to {FormatVersions.Latest}. Use the newer release.");
         }
     }
 
-    private static StorageException Damaged(string what) =>
-        new($"The store is damaged: {what}. Stop the node and move its DATA_DIR away: "
-            + "started with an empty one, it gets everything back from the others.");
-}
+    private Generation CreateGeneration(long appliedIndex, ColumnFamily family) =>
+        new(new UnappliedEntries(appliedIndex), family, new RowCache(Changes));
 
-/// <summary>What the core saves, as JSON.</summary>
-[JsonSerializable(typeof(HardState))]
-internal sealed partial class StoreJsonContext : JsonSerializerContext;
+    private long ReadMetaIndex(byte[] key) =>
+        _engine.Get(ColumnFamily.Meta, key) is { } value ? BinaryPrimitives.ReadInt64BigEndian(value) : 0;
+
+    private void DetectExpiryRowsAndCollections()
+    {
+        using var state = _engine.OpenView(_generation.Family);
+        _hasExpiryRows = ReadExpiryRows(state).Any();
+
+        // Every row after the reserved IDs is an element of a collection. Its exact type does not matter here.
+        if (state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any())
+        {
+            Changes.ObserveType(DataType.Hash);
+        }
+    }
+
+    private void LoadIdempotencyKeys()
+    {
+        using var meta = _engine.OpenView(ColumnFamily.Meta);
+        var rows = meta.Rows(IdempotencyKeyPrefix).TakeWhile(row => row.Key.AsSpan().StartsWith(IdempotencyKeyPrefix));
+        foreach (var (_, value) in rows)
+        {
+            Idempotency.Apply(IdempotencyRow.Parser.ParseFrom(value));
+        }
+    }
+
+    private void ApplyIdempotency(IStorageBatch batch, IdempotencyRow row)
+    {
+        batch.Put(ColumnFamily.Meta, CreateIdempotencyRowKey(row), row.ToByteArray());
+        if (Idempotency.Apply(row) is { } evicted)
+        {
+            batch.Delete(ColumnFamily.Meta, CreateIdempotencyRowKey(evicted));
+        }
+    }
+
+    private void Clear(ColumnFamily family)
+    {
+        using var view = _engine.OpenView(family);
+        if (!view.Rows().Any())
+        {
+            // A needless range tombstone would overlap the files ingested next and make the engine rewrite them.
+            return;
+        }
+
+        using var batch = _engine.CreateBatch();
+        batch.DeleteRange(family, [], MaxKey);
+        _engine.Commit(batch, sync: false);
+    }
+}

@@ -1,30 +1,31 @@
 namespace KvStore.Storage;
 
-/// <summary>What a key holds.</summary>
-/// <param name="Value">Null when it has none.</param>
-/// <param name="Position">
-/// The write that this is of; without one, a place in the log where the key has no value.
+/// <summary>The result of reading one row.</summary>
+/// <param name="Value">
+/// The value, or null if the row does not exist. A collection's value is its encoded <see cref="CollectionMetadata"/>.
 /// </param>
-/// <param name="ExpiresAtMs">When the value ends, in the cluster's time; 0 for never.</param>
-/// <param name="Type">What the value is; of a collection it is a <see cref="CollectionMetadata"/>.</param>
+/// <param name="Position">
+/// The log position of the write that produced the value or, for a missing row, a position at which it was missing.
+/// </param>
+/// <param name="ExpiresAtMs">The expiry in cluster time (Unix milliseconds), or 0 if there is no TTL.</param>
 internal readonly record struct ReadResult(
     ReadOnlyMemory<byte>? Value, LogPosition Position, long ExpiresAtMs = 0, DataType Type = DataType.String)
 {
-    /// <summary>Only the disk knows, and it was not to be asked.</summary>
+    /// <summary>The result of a cache-only read that would have needed the disk.</summary>
     public static ReadResult NotCached { get; } = new(null, new LogPosition(0, -1));
 
     public bool IsNotCached => Position.Index < 0;
 
-    /// <summary>What a write leaves behind.</summary>
+    /// <summary>Returns the result of reading a row directly after a write to it.</summary>
     public static ReadResult FromWrite(Entry write)
     {
+        // The local must be nullable: next to a plain ReadOnlyMemory, null would convert to an empty value.
         ReadOnlyMemory<byte>? value = write.Value.Memory;
-        // An untyped null would become an empty value.
-        return new ReadResult(
-            write.IsDelete ? null : value, new LogPosition(write.Term, write.Index), write.ExpiresAtMs, write.Type);
+        var position = new LogPosition(write.Term, write.Index);
+        return new ReadResult(write.IsDelete ? null : value, position, write.ExpiresAtMs, write.Type);
     }
 
-    /// <summary>What is left of it at a later time, in milliseconds since 1970.</summary>
+    /// <summary>Applies the TTL: returns a missing row if this one has expired at <paramref name="nowMs"/>.</summary>
     public ReadResult AsOf(long nowMs) =>
         ExpiresAtMs > 0 && ExpiresAtMs <= nowMs ? new ReadResult(null, Position) : this;
 }

@@ -4,21 +4,28 @@ using static KvStore.Storage.RocksDbNative;
 
 namespace KvStore.Storage;
 
-/// <summary>The production engine: one RocksDB in one folder, every commit fsynced.</summary>
-/// <remarks>Reads that go on when it is disposed keep it open until they end; those that come then fail.</remarks>
+/// <summary>The production storage engine: one RocksDB database in one directory.</summary>
+/// <remarks>
+/// The database is reference-counted. Reads that are in progress when the engine is disposed keep it open until they
+/// finish, and later reads throw <see cref="StorageException"/>.
+/// </remarks>
 internal sealed unsafe class RocksDbEngine : IStorageEngine
 {
-    private const string Remedy =
-        "stop the node and move its folder away: started with an empty folder, it gets everything back from the others.";
+    private const string CorruptionRemedy =
+        "stop the node and move its data directory away. "
+        + "A node that starts with an empty directory recovers all data from the cluster.";
 
-    // In the order of StorageFamily. RocksDB insists on its default family; nothing is kept there.
-    private static readonly string[] Names = ["log", "state_a", "state_b", "meta", "default"];
+    private const int BlockCacheTier = 1; // RocksDB's kBlockCacheTier: read only from memtables and the block cache.
 
-    // The write-ahead log's files are used again: an fsync that need not write down that a file has grown takes a third
-    // less CPU and time. All families leave memory together, or `meta`, which hardly ever fills a write buffer, would
-    // keep every file. Larger buffers: fewer files, but entries land far apart in memory, and each costs more. With
-    // another size on each node they do not all write files at once, while clients wait for a quorum. All families
-    // share one block cache.
+    // In the order of ColumnFamily. RocksDB requires the default column family, which stays empty.
+    private static readonly string[] FamilyNames = ["log", "state_a", "state_b", "meta", "default"];
+
+    // recycle_log_file_num: an fsync of a recycled WAL file has no file size to update, and takes a third less CPU and
+    //   time.
+    // atomic_flush: otherwise "meta", which rarely fills a write buffer, would keep every WAL file alive.
+    // write_buffer_size: larger buffers mean fewer files but worse memory locality for each insert. The size is random
+    //   so that the nodes do not all flush at once while clients wait for a quorum.
+    // block_cache: shared by all column families.
     private static readonly string OptionsText = $$"""
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
@@ -28,164 +35,176 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         stats_dump_period_sec=0; info_log_level=WARN_LEVEL; keep_log_file_num=2
         """;
 
-    // These never change, and live as long as the process.
+    // These native objects are immutable after the static constructor and live as long as the process.
     private static readonly nint Options = rocksdb_options_create();
-    private static readonly nint Environment = rocksdb_envoptions_create();
-    private static readonly nint Ingestions = rocksdb_ingestexternalfileoptions_create();
-    private static readonly nint Reads = rocksdb_readoptions_create();
-    private static readonly nint CachedReads = rocksdb_readoptions_create();
-    private static readonly nint Scans = rocksdb_readoptions_create();
-    private static readonly nint UnsyncedWrites = rocksdb_writeoptions_create();
-    private static readonly nint SyncedWrites = rocksdb_writeoptions_create();
+    private static readonly nint EnvOptions = rocksdb_envoptions_create();
+    private static readonly nint IngestOptions = rocksdb_ingestexternalfileoptions_create();
+    private static readonly nint ReadOptions = rocksdb_readoptions_create();
+    private static readonly nint CacheOnlyReadOptions = rocksdb_readoptions_create();
+    private static readonly nint ScanReadOptions = rocksdb_readoptions_create();
+    private static readonly nint UnsyncedWriteOptions = rocksdb_writeoptions_create();
+    private static readonly nint SyncedWriteOptions = rocksdb_writeoptions_create();
 
     private readonly nint _db;
-    private readonly nint[] _families = new nint[Names.Length];
-    private readonly OpenDatabase _open;
-    private readonly string _incoming; // Where files are made that the database takes as they are.
+    private readonly nint[] _families = new nint[FamilyNames.Length];
+    private readonly DatabaseHandle _handle;
+    private readonly string _ingestDirectory; // Where SST files are built before ingestion.
 
-    // Up to where the write-ahead log was on disk (DURABLE). In a file that is used again, a damaged record looks like
-    // the torn end that a crash leaves, and RocksDB drops what follows either; but only what was never confirmed may
-    // go.
-    private readonly SafeFileHandle _synced;
+    // Holds the sequence number of the last synced write. In a recycled WAL file, a corrupt record looks like the torn
+    // tail that a crash leaves, and RocksDB silently drops everything after either. Durability permits losing only
+    // unacknowledged writes, so the recovered sequence number is checked against this one at startup.
+    private readonly SafeFileHandle _syncedSequenceFile;
 
     static RocksDbEngine()
     {
         rocksdb_get_options_from_string(Options, OptionsText, Options, out var error);
-        ThrowOn(error);
-        rocksdb_ingestexternalfileoptions_set_move_files(Ingestions, 1);
-        rocksdb_writeoptions_set_sync(SyncedWrites, 1);
-        rocksdb_readoptions_set_read_tier(CachedReads, value: 1); // What is in memory, and nothing else.
-        rocksdb_readoptions_set_fill_cache(Scans, 0); // What is read once must not drive out what is read often.
+        ThrowIfError(error);
+        rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions, 1);
+        rocksdb_writeoptions_set_sync(SyncedWriteOptions, 1);
+        rocksdb_readoptions_set_read_tier(CacheOnlyReadOptions, BlockCacheTier);
+        rocksdb_readoptions_set_fill_cache(ScanReadOptions, 0); // One-off scans must not evict hot blocks.
     }
 
-    /// <summary>
-    /// Opens the database in <paramref name="directory"/>, making it when the folder is empty or absent.
-    /// </summary>
-    /// <exception cref="StorageException">It is open in another process, or damaged.</exception>
-    /// <exception cref="IOException">The folder cannot be used.</exception>
-    /// <exception cref="UnauthorizedAccessException">The same.</exception>
+    /// <summary>Opens the database in <paramref name="directory"/>, or creates it if there is none.</summary>
+    /// <exception cref="StorageException">The database is corrupt or open in another process.</exception>
+    /// <exception cref="IOException">The directory cannot be used.</exception>
+    /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
     public RocksDbEngine(string directory)
     {
-        _incoming = Path.Combine(directory, "incoming");
-        Directory.CreateDirectory(_incoming);
-        // A process died before they were part of the database.
-        Array.ForEach(Directory.GetFiles(_incoming), File.Delete);
+        _ingestDirectory = Path.Combine(directory, "incoming");
+        Directory.CreateDirectory(_ingestDirectory);
+        Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete); // Left by a crash before their ingestion.
+
+        nint[] familyOptions = [.. FamilyNames.Select(_ => Options)];
         _db = rocksdb_open_column_families(
-            Options, directory, Names.Length, Names, [.. Names.Select(_ => Options)], _families, out var error);
-        _open = new OpenDatabase(_db, _families);
+            Options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
+        _handle = new DatabaseHandle(_db, _families);
         if (ConsumeError(error) is { } message)
         {
             throw new StorageException(message.Contains("/LOCK", StringComparison.Ordinal)
-                ? $"The database in '{directory}' is open in another process: stop that one first ({message})."
-                : $"The database in '{directory}' cannot be opened: {message}. If the disk is full, make room. "
-                    + $"If the database is damaged, {Remedy}");
+                ? $"The database in '{directory}' is open in another process. Stop that process first ({message})."
+                : $"The database in '{directory}' cannot be opened: {message}. If the disk is full, free some space. "
+                    + $"If the database is corrupt, {CorruptionRemedy}");
         }
 
-        _synced = File.OpenHandle(Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite);
-        var synced = 0L;
-        RandomAccess.Read(_synced, MemoryMarshal.AsBytes(new Span<long>(ref synced)), 0);
-        if (rocksdb_get_latest_sequence_number(_db) < synced)
+        _syncedSequenceFile =
+            File.OpenHandle(Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite);
+        var syncedSequence = 0L;
+        RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
+        if (rocksdb_get_latest_sequence_number(_db) < syncedSequence)
         {
             Dispose();
             throw new StorageException(
-                $"The database in '{directory}' is damaged: it lacks the end of what was on disk. To mend that, {Remedy}");
+                $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log. "
+                + $"To recover, {CorruptionRemedy}");
         }
     }
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
-        ThrowOn(Get(family, key, Reads, out var value));
+        ThrowIfError(GetCore(family, key, ReadOptions, out var value));
         return value;
     }
 
     public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
-        var error = Get(family, key, CachedReads, out value);
-        rocksdb_free(error); // It says that the disk would have to be read.
+        var error = GetCore(family, key, CacheOnlyReadOptions, out value);
+        rocksdb_free(error); // RocksDB reports a cache miss as an "incomplete" error.
         return error == 0;
     }
 
     public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
     {
-        var use = _open.Use();
-        var options = cacheOnly ? CachedReads : fillCache ? Reads : Scans;
-        return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), use, cacheOnly);
+        var options = fillCache ? ReadOptions : ScanReadOptions;
+        if (cacheOnly)
+        {
+            options = CacheOnlyReadOptions;
+        }
+
+        var lease = _handle.AcquireLease();
+        return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), lease, cacheOnly);
     }
 
-    public IStorageBatch CreateBatch() => new Batch(_families);
+    public IStorageBatch CreateBatch() => new WriteBatch(_families);
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new SortedBatch(family, _incoming);
+    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new SstBatch(family, _ingestDirectory);
 
     public void Commit(IStorageBatch batch, bool sync)
     {
-        if (batch is SortedBatch sorted)
+        if (batch is SstBatch sstBatch)
         {
-            var paths = sorted.Finish();
-            rocksdb_ingest_external_file_cf(
-                _db, _families[(int)sorted.Family], paths, paths.Length, Ingestions, out var fault);
-            ThrowOn(fault);
+            Ingest(sstBatch);
             return;
         }
 
-        rocksdb_write(_db, sync ? SyncedWrites : UnsyncedWrites, ((Batch)batch).Native, out var error);
-        ThrowOn(error);
+        rocksdb_write(_db, sync ? SyncedWriteOptions : UnsyncedWriteOptions, ((WriteBatch)batch).Handle, out var error);
+        ThrowIfError(error);
         if (sync)
         {
-            var synced = rocksdb_get_latest_sequence_number(_db);
-            RandomAccess.Write(_synced, MemoryMarshal.AsBytes(new ReadOnlySpan<long>(in synced)), 0);
+            var sequence = rocksdb_get_latest_sequence_number(_db);
+            RandomAccess.Write(_syncedSequenceFile, MemoryMarshal.AsBytes(new ReadOnlySpan<long>(in sequence)), 0);
         }
     }
 
     public void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end)
     {
         rocksdb_delete_file_in_range_cf(_db, _families[(int)family], default, 0, end, end.Length, out var error);
-        ThrowOn(error);
+        ThrowIfError(error);
     }
 
     public void Dispose()
     {
-        _open.Dispose();
-        _synced.Dispose();
+        _handle.Dispose();
+        _syncedSequenceFile.Dispose();
     }
 
-    private nint Get(ColumnFamily family, ReadOnlySpan<byte> key, nint options, out byte[]? value)
+    private static byte[] ToArray(byte* bytes, nint length) => new ReadOnlySpan<byte>(bytes, (int)length).ToArray();
+
+    private static void ThrowIfError(nint error)
     {
-        using var use = _open.Use();
+        if (ConsumeError(error) is { } message)
+        {
+            throw new StorageException($"The database failed: {message}. If it is corrupt, {CorruptionRemedy}");
+        }
+    }
+
+    /// <returns>The native error message, which the caller must free, or 0 on success.</returns>
+    private nint GetCore(ColumnFamily family, ReadOnlySpan<byte> key, nint options, out byte[]? value)
+    {
+        using var lease = _handle.AcquireLease();
         var slice = rocksdb_get_pinned_cf(_db, options, _families[(int)family], key, key.Length, out var error);
-        value = slice == 0 ? null : Copy(rocksdb_pinnableslice_value(slice, out var length), length);
+        value = slice == 0 ? null : ToArray(rocksdb_pinnableslice_value(slice, out var length), length);
         rocksdb_pinnableslice_destroy(slice);
         return error;
     }
 
-    private static byte[] Copy(byte* bytes, nint length) => new ReadOnlySpan<byte>(bytes, (int)length).ToArray();
-
-    private static void ThrowOn(nint error)
+    private void Ingest(SstBatch batch)
     {
-        if (ConsumeError(error) is { } message)
-        {
-            throw new StorageException($"The database failed: {message}. If it is damaged, {Remedy}");
-        }
+        var paths = batch.Finish();
+        var family = _families[(int)batch.Family];
+        rocksdb_ingest_external_file_cf(_db, family, paths, paths.Length, IngestOptions, out var error);
+        ThrowIfError(error);
     }
 
-    // Closes the database when nobody uses it any more.
-    private sealed class OpenDatabase(nint db, nint[] families) : SafeHandle(db, ownsHandle: true)
+    /// <summary>Closes the database once the handle is disposed and its last lease is released.</summary>
+    private sealed class DatabaseHandle(nint db, nint[] families) : SafeHandle(db, ownsHandle: true)
     {
         public override bool IsInvalid => handle == 0;
 
-        /// <exception cref="StorageException">It is closed.</exception>
-        public Use Use()
+        /// <exception cref="StorageException">The database is closed.</exception>
+        public Lease AcquireLease()
         {
-            var isUsed = false;
+            var success = false;
             try
             {
-                DangerousAddRef(ref isUsed);
+                DangerousAddRef(ref success);
             }
             catch (ObjectDisposedException e)
             {
-                throw new StorageException("The database is closed: the node is stopping.", e);
+                throw new StorageException("The database is closed because the node is shutting down.", e);
             }
 
-            return new Use(this);
+            return new Lease(this);
         }
 
         protected override bool ReleaseHandle()
@@ -196,59 +215,62 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
     }
 
-    private readonly struct Use(OpenDatabase database) : IDisposable
+    private readonly struct Lease(DatabaseHandle database) : IDisposable
     {
         public void Dispose() => database.DangerousRelease();
     }
 
-    private sealed class Batch(nint[] families) : IStorageBatch
+    private sealed class WriteBatch(nint[] families) : IStorageBatch
     {
-        public nint Native { get; } = rocksdb_writebatch_create();
+        public nint Handle { get; } = rocksdb_writebatch_create();
 
         public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
-            rocksdb_writebatch_put_cf(Native, families[(int)family], key, key.Length, value, value.Length);
+            rocksdb_writebatch_put_cf(Handle, families[(int)family], key, key.Length, value, value.Length);
 
         public void Delete(ColumnFamily family, ReadOnlySpan<byte> key) =>
-            rocksdb_writebatch_delete_cf(Native, families[(int)family], key, key.Length);
+            rocksdb_writebatch_delete_cf(Handle, families[(int)family], key, key.Length);
 
         public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
-            rocksdb_writebatch_delete_range_cf(Native, families[(int)family], from, from.Length, end, end.Length);
+            rocksdb_writebatch_delete_range_cf(Handle, families[(int)family], from, from.Length, end, end.Length);
 
-        public void Dispose() => rocksdb_writebatch_destroy(Native);
+        public void Dispose() => rocksdb_writebatch_destroy(Handle);
     }
 
-    // Rows as files of the database. What comes with new collections stands behind that of older ones, so elements have
-    // a file of their own: as a rule it lies beside all others, and is never merged with them.
-    private sealed class SortedBatch(ColumnFamily family, string directory) : IStorageBatch
+    /// <summary>
+    /// Writes sorted rows to SST files for ingestion. Element rows get a file of their own: collection IDs increase
+    /// over time, so such a file usually overlaps no existing one and never needs to be compacted.
+    /// </summary>
+    private sealed class SstBatch(ColumnFamily family, string directory) : IStorageBatch
     {
         private readonly List<string> _paths = [];
         private nint _writer;
-        private bool _isOfElements;
+        private bool _isWritingElements;
 
         public ColumnFamily Family => family;
 
         public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
         {
-            rocksdb_sstfilewriter_put(WriterFor(key), key, key.Length, value, value.Length, out var error);
-            ThrowOn(error);
+            rocksdb_sstfilewriter_put(GetWriter(key), key, key.Length, value, value.Length, out var error);
+            ThrowIfError(error);
         }
 
         public void Delete(ColumnFamily family, ReadOnlySpan<byte> key)
         {
-            rocksdb_sstfilewriter_delete(WriterFor(key), key, key.Length, out var error);
-            ThrowOn(error);
+            rocksdb_sstfilewriter_delete(GetWriter(key), key, key.Length, out var error);
+            ThrowIfError(error);
         }
 
         public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
             throw new NotSupportedException();
 
+        /// <summary>Completes the current file and returns the paths of all files written so far.</summary>
         public string[] Finish()
         {
             if (_writer != 0)
             {
                 rocksdb_sstfilewriter_finish(_writer, out var error);
-                ThrowOn(error);
-                Close();
+                ThrowIfError(error);
+                DestroyWriter();
             }
 
             return [.. _paths];
@@ -256,11 +278,11 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
         public void Dispose()
         {
-            Close();
-            _paths.ForEach(File.Delete); // If the database has not taken them.
+            DestroyWriter();
+            _paths.ForEach(File.Delete); // Ingestion moves the files, so they only exist if it did not happen.
         }
 
-        private void Close()
+        private void DestroyWriter()
         {
             if (_writer != 0)
             {
@@ -269,24 +291,25 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             }
         }
 
-        private nint WriterFor(ReadOnlySpan<byte> key)
+        private nint GetWriter(ReadOnlySpan<byte> key)
         {
-            if (_writer == 0 || ElementRow.IsElementKey(key) != _isOfElements)
+            var isElement = ElementRow.IsElementKey(key);
+            if (_writer == 0 || isElement != _isWritingElements)
             {
                 Finish();
-                _isOfElements = ElementRow.IsElementKey(key);
+                _isWritingElements = isElement;
                 _paths.Add(Path.Combine(directory, Guid.NewGuid().ToString()));
-                _writer = rocksdb_sstfilewriter_create(Environment, Options);
+                _writer = rocksdb_sstfilewriter_create(EnvOptions, Options);
                 rocksdb_sstfilewriter_open(_writer, _paths[^1], out var error);
-                ThrowOn(error);
+                ThrowIfError(error);
             }
 
             return _writer;
         }
     }
 
-    // An iterator sees the database as it was when it was made.
-    private sealed class View(nint iterator, Use use, bool cacheOnly) : IStorageView
+    /// <summary>Wraps a RocksDB iterator, which sees the database as it was when the iterator was created.</summary>
+    private sealed class View(nint iterator, Lease lease, bool cacheOnly) : IStorageView
     {
         private ReadOnlySpan<byte> Key => new(rocksdb_iter_key(iterator, out var length), (int)length);
 
@@ -294,17 +317,19 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
         public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
         {
-            for (rocksdb_iter_seek(iterator, from.Span, from.Length); IsAtRow(); rocksdb_iter_next(iterator))
+            for (rocksdb_iter_seek(iterator, from.Span, from.Length); IsValid(); rocksdb_iter_next(iterator))
             {
-                yield return Read(maxValueBytes);
+                yield return CopyRow(maxValueBytes);
             }
         }
 
         public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
         {
-            for (rocksdb_iter_seek_for_prev(iterator, end.Span, end.Length); IsAtRow(); rocksdb_iter_prev(iterator))
+            for (rocksdb_iter_seek_for_prev(iterator, end.Span, end.Length); IsValid(); rocksdb_iter_prev(iterator))
             {
-                if (Read() is var row && !row.Key.AsSpan().SequenceEqual(end.Span))
+                // SeekForPrev includes its target, and the upper bound is exclusive.
+                var row = CopyRow();
+                if (!row.Key.AsSpan().SequenceEqual(end.Span))
                 {
                     yield return row;
                 }
@@ -314,22 +339,24 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
         {
             rocksdb_iter_seek(iterator, from, from.Length);
-            for (var isWanted = true; isWanted && IsAtRow(); rocksdb_iter_next(iterator))
+            var shouldContinue = true;
+            while (shouldContinue && IsValid())
             {
-                isWanted = visit(Key, Value);
+                shouldContinue = visit(Key, Value);
+                rocksdb_iter_next(iterator);
             }
 
-            return IsAtRow() ? Key.ToArray() : null;
+            return IsValid() ? Key.ToArray() : null;
         }
 
         public void Dispose()
         {
             rocksdb_iter_destroy(iterator);
-            use.Dispose();
+            lease.Dispose();
         }
 
-        // After an I/O error it looks like one at the end; a read must not take one for the other.
-        private bool IsAtRow()
+        // An iterator is also invalid after an I/O error or a cache miss. Neither may be mistaken for the last row.
+        private bool IsValid()
         {
             if (rocksdb_iter_valid(iterator) != 0)
             {
@@ -343,11 +370,15 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 throw new OffloadRequiredException();
             }
 
-            ThrowOn(error);
+            ThrowIfError(error);
             return false;
         }
 
-        private (byte[] Key, byte[] Value) Read(int maxValueBytes = int.MaxValue) =>
-            (Key.ToArray(), Copy(rocksdb_iter_value(iterator, out var length), Math.Min(length, maxValueBytes)));
+        private (byte[] Key, byte[] Value) CopyRow(int maxValueBytes = int.MaxValue)
+        {
+            var key = Key.ToArray();
+            var value = Value;
+            return (key, value[..Math.Min(value.Length, maxValueBytes)].ToArray());
+        }
     }
 }

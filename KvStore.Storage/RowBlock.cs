@@ -1,150 +1,165 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The rows that an entry writes, in the order of their keys and in one piece of memory. An entry with many rows has
-/// them so: an object for each would take every node longer than all else about it.
+/// The writes of a large entry, sorted by key and packed into one buffer (<see cref="Entry.PackedRows"/>). Readers
+/// search the buffer in place, because an object per row would dominate the cost of the entry on every node.
 /// </summary>
-/// <remarks>Behind the rows stands where each of them ends (32 bits), and how many there are.</remarks>
+/// <remarks>
+/// The buffer holds the rows, then the end offset of each row (32 bits), then the row count (32 bits). A row is its key
+/// length (32 bits), its <see cref="StateRow.ExpiresAtMs"/> (64 bits), its type (8 bits), its key and its value. All
+/// numbers are little-endian.
+/// </remarks>
 internal sealed class RowBlock
 {
-    // How long the key is, when the value ends, and what it is.
     private const int HeaderBytes = sizeof(int) + sizeof(long) + 1;
 
     private readonly ReadOnlyMemory<byte> _rows;
-    private readonly ReadOnlyMemory<byte> _ends;
-    private readonly long _version;
+    private readonly ReadOnlyMemory<byte> _endOffsets;
+    private readonly long _index;
 
-    /// <param name="bytes">What <see cref="Pack"/> has made, which must stay as it is.</param>
-    /// <param name="index">The entry's index.</param>
-    /// <exception cref="StorageException">It is something else, or not whole.</exception>
+    /// <param name="bytes">The output of <see cref="Pack"/>. It is not copied and must not change.</param>
+    /// <param name="index">The log index of the entry.</param>
+    /// <exception cref="StorageException">The buffer is truncated or is not a row block.</exception>
     public RowBlock(ReadOnlyMemory<byte> bytes, long index)
     {
         Count = bytes.Length < sizeof(int) ? -1 : BinaryPrimitives.ReadInt32LittleEndian(bytes.Span[^sizeof(int)..]);
         var rowBytes = bytes.Length - ((Count + 1L) * sizeof(int));
         if (Count <= 0 || rowBytes < (long)Count * HeaderBytes)
         {
-            throw new StorageException($"Entry {index} is damaged: its rows are not whole.");
+            throw new StorageException($"Entry {index} is corrupt: its packed rows are truncated.");
         }
 
         _rows = bytes[..(int)rowBytes];
-        _ends = bytes[(int)rowBytes..^sizeof(int)];
-        _version = index;
-        if (StartOf(Count) != rowBytes)
+        _endOffsets = bytes[(int)rowBytes..^sizeof(int)];
+        _index = index;
+        if (GetOffset(Count) != rowBytes)
         {
             throw new StorageException(
-                $"Entry {index} is damaged: its rows end at byte {StartOf(Count)} of {rowBytes}.");
+                $"Entry {index} is corrupt: its packed rows end at byte {GetOffset(Count)} instead of {rowBytes}.");
         }
     }
 
-    /// <summary>How many rows there are.</summary>
+    /// <summary>The number of rows.</summary>
     public int Count { get; }
 
     /// <summary>
-    /// The <see cref="KeyChangeTracker.HashKey"/> of each key, ascending. Most who look for a key need no more.
+    /// The sorted <see cref="KeyChangeTracker.HashKey"/> values of all keys. Most lookups are ruled out by searching
+    /// these alone.
     /// </summary>
-    public int[] Hashes => field ??= HashAll();
+    public int[] Hashes => field ??= ComputeHashes();
 
-    /// <summary>All rows, in the order of their keys, deleted ones too.</summary>
-    public IEnumerable<StateRow> Rows => Enumerable.Range(0, Count).Select(at => this[at]);
+    /// <summary>All rows in key order, including deletions.</summary>
+    public IEnumerable<StateRow> Rows => Enumerable.Range(0, Count).Select(position => this[position]);
 
-    public StateRow this[int at]
+    public StateRow this[int position]
     {
         get
         {
-            var row = _rows[StartOf(at)..StartOf(at + 1)];
-            var head = row.Span;
-            var valueAt = HeaderBytes + BinaryPrimitives.ReadInt32LittleEndian(head);
-            return new StateRow(
-                row[HeaderBytes..valueAt], _version, row[valueAt..],
-                BinaryPrimitives.ReadInt64LittleEndian(head[sizeof(int)..]), (DataType)head[HeaderBytes - 1]);
+            var row = _rows[GetOffset(position)..GetOffset(position + 1)];
+            var header = row.Span;
+            var valueOffset = HeaderBytes + BinaryPrimitives.ReadInt32LittleEndian(header);
+            var expiresAtMs = BinaryPrimitives.ReadInt64LittleEndian(header[sizeof(int)..]);
+            var type = (DataType)header[HeaderBytes - 1];
+            return new StateRow(row[HeaderBytes..valueOffset], _index, row[valueOffset..], expiresAtMs, type);
         }
     }
 
-    /// <summary>Packs writes, each of another row.</summary>
+    /// <summary>Encodes writes, which must have distinct keys, as a row block.</summary>
     public static ByteString Pack(IEnumerable<Entry> writes)
     {
-        var rows = writes.ToArray();
-        Array.Sort(rows, static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
-        var ends = new int[rows.Length + 1];
-        var end = 0;
-        for (var i = 0; i < rows.Length; i++)
+        var sorted = writes.ToArray();
+        Array.Sort(sorted, static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
+
+        var trailer = new int[sorted.Length + 1];
+        var rowBytes = 0;
+        for (var i = 0; i < sorted.Length; i++)
         {
-            ends[i] = end += HeaderBytes + rows[i].Key.Length + rows[i].Value.Length;
+            rowBytes += HeaderBytes + sorted[i].Key.Length + sorted[i].Value.Length;
+            trailer[i] = rowBytes;
         }
 
-        ends[^1] = rows.Length;
-        var bytes = new byte[end + (ends.Length * sizeof(int))];
-        var rest = bytes.AsSpan();
-        foreach (var row in rows.Select(StateRow.FromWrite))
+        trailer[^1] = sorted.Length;
+
+        var bytes = new byte[rowBytes + (trailer.Length * sizeof(int))];
+        var remaining = bytes.AsSpan();
+        foreach (var row in sorted.Select(StateRow.FromWrite))
         {
-            BinaryPrimitives.WriteInt32LittleEndian(rest, row.Key.Length);
-            BinaryPrimitives.WriteInt64LittleEndian(rest[sizeof(int)..], row.ExpiresAtMs);
-            rest[HeaderBytes - 1] = (byte)row.Type;
-            row.Key.Span.CopyTo(rest[HeaderBytes..]);
-            row.Value.Span.CopyTo(rest[(HeaderBytes + row.Key.Length)..]);
-            rest = rest[(HeaderBytes + row.Key.Length + row.Value.Length)..];
+            BinaryPrimitives.WriteInt32LittleEndian(remaining, row.Key.Length);
+            BinaryPrimitives.WriteInt64LittleEndian(remaining[sizeof(int)..], row.ExpiresAtMs);
+            remaining[HeaderBytes - 1] = (byte)row.Type;
+            row.Key.Span.CopyTo(remaining[HeaderBytes..]);
+            row.Value.Span.CopyTo(remaining[(HeaderBytes + row.Key.Length)..]);
+            remaining = remaining[(HeaderBytes + row.Key.Length + row.Value.Length)..];
         }
 
-        foreach (var number in ends)
+        foreach (var number in trailer)
         {
-            BinaryPrimitives.WriteInt32LittleEndian(rest, number);
-            rest = rest[sizeof(int)..];
+            BinaryPrimitives.WriteInt32LittleEndian(remaining, number);
+            remaining = remaining[sizeof(int)..];
         }
 
         return UnsafeByteOperations.UnsafeWrap(bytes);
     }
 
-    public ReadOnlySpan<byte> KeyAt(int at)
+    /// <summary>Returns the position of the first row at or after a key, or <see cref="Count"/> if none is.</summary>
+    /// <param name="isMatch">Whether that row has exactly this key.</param>
+    public int LowerBound(ReadOnlySpan<byte> key, out bool isMatch)
     {
-        var row = _rows.Span[StartOf(at)..];
-        return row.Slice(HeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(row));
-    }
-
-    /// <summary>Where the first row at or behind a key is.</summary>
-    public int LowerBound(ReadOnlySpan<byte> key, out bool isThere)
-    {
-        var first = 0;
-        var last = Count - 1;
-        while (first <= last)
+        var low = 0;
+        var high = Count - 1;
+        while (low <= high)
         {
-            var middle = (first + last) / 2;
-            var order = KeyAt(middle).SequenceCompareTo(key);
+            var middle = (low + high) / 2;
+            var order = GetKey(middle).SequenceCompareTo(key);
             if (order == 0)
             {
-                isThere = true;
+                isMatch = true;
                 return middle;
             }
 
-            (first, last) = order < 0 ? (middle + 1, last) : (first, middle - 1);
+            if (order < 0)
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle - 1;
+            }
         }
 
-        isThere = false;
-        return first;
+        isMatch = false;
+        return low;
     }
 
-    /// <summary>Those in a range, without its limit.</summary>
+    /// <summary>Enumerates the rows in a range, including deletions. The range's limit is ignored.</summary>
     public IEnumerable<StateRow> Scan(RowRange range)
     {
-        var first = LowerBound(range.Start.Span, out _);
+        var start = LowerBound(range.Start.Span, out _);
         var end = LowerBound(range.End.Span, out _);
-        for (var i = first; i < end; i++)
+        for (var i = start; i < end; i++)
         {
-            yield return this[range.IsReverse ? first + end - 1 - i : i];
+            yield return this[range.IsReverse ? start + end - 1 - i : i];
         }
     }
 
-    private int[] HashAll()
+    private ReadOnlySpan<byte> GetKey(int position)
+    {
+        var row = _rows.Span[GetOffset(position)..];
+        return row.Slice(HeaderBytes, BinaryPrimitives.ReadInt32LittleEndian(row));
+    }
+
+    private int[] ComputeHashes()
     {
         var hashes = new int[Count];
         for (var i = 0; i < Count; i++)
         {
-            hashes[i] = KeyChangeTracker.HashKey(KeyAt(i));
+            hashes[i] = KeyChangeTracker.HashKey(GetKey(i));
         }
 
         Array.Sort(hashes);
         return hashes;
     }
 
-    private int StartOf(int at) =>
-        at == 0 ? 0 : BinaryPrimitives.ReadInt32LittleEndian(_ends.Span[((at - 1) * sizeof(int))..]);
+    private int GetOffset(int position) =>
+        position == 0 ? 0 : BinaryPrimitives.ReadInt32LittleEndian(_endOffsets.Span[((position - 1) * sizeof(int))..]);
 }

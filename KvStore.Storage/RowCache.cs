@@ -1,57 +1,65 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The rows of the state that were read last, as far as their keys are unchanged: what many ask for is found ten times
-/// faster than in the engine. Any thread; a set-associative cache, in which a key takes the place of another when its
-/// set is full.
+/// A lock-free, set-associative cache of small state machine rows. A hit is about ten times faster than a lookup in
+/// the engine. Writers never touch the cache; each hit is validated against the <see cref="KeyChangeTracker"/>.
 /// </summary>
 internal sealed class RowCache(KeyChangeTracker changes)
 {
-    private const int Places = 1 << 14;
-    // With one place for each key, a quarter of the reads of 10,000 keys found another one there.
-    private const int Ways = 16;
-    private const int RowBytesMax = 1 << 10;
+    private const int SlotCount = 1 << 14;
+    private const int Ways = 16; // A direct-mapped cache missed a quarter of the reads over 10,000 keys.
+    private const int MaxRowBytes = 1 << 10;
 
-    private readonly Row?[] _rows = new Row?[Places];
-    private readonly int[] _hashes = new int[Places]; // Say where to look, and no more: threads may mix them up.
-    private int _evictions;
+    private readonly CachedRow?[] _rows = new CachedRow?[SlotCount];
 
-    /// <summary>Finds what a key holds in the state.</summary>
+    // Only a hint: racing threads can leave a hash next to the wrong row, so lookups also compare the key.
+    private readonly int[] _hashes = new int[SlotCount];
+    private int _evictionCount;
+
+    /// <summary>Looks up a key, and succeeds only if the key has not changed since it was cached.</summary>
     public bool TryRead(ReadOnlySpan<byte> key, out ReadResult found)
     {
         var hash = KeyChangeTracker.HashKey(key);
-        var row = Find(SetOf(hash), hash) is { } place ? Volatile.Read(ref _rows[place]) : null;
-        found = row?.Found ?? default;
-        return row is not null && key.SequenceEqual(row.Key) && changes.IsUnchanged(hash, ref row.Since);
+        var row = FindSlot(GetFirstSlot(hash), hash) is { } slot ? Volatile.Read(ref _rows[slot]) : null;
+        found = row?.Result ?? default;
+        return row is not null && key.SequenceEqual(row.Key) && changes.IsUnchanged(hash, ref row.Sequence);
     }
 
-    /// <summary>Keeps what was read.</summary>
-    /// <param name="since">A moment before it was looked whether anything newer than the state is there.</param>
+    /// <summary>Caches a row that was read from the engine, unless it is too large.</summary>
+    /// <param name="since">
+    /// The <see cref="KeyChangeTracker.Sequence"/> from before the reader checked the unapplied entries.
+    /// </param>
     public void Add(ReadOnlySpan<byte> key, in ReadResult found, long since)
     {
-        if (key.Length + found.Value?.Length <= RowBytesMax)
+        if (found.Value is not { } value || key.Length + value.Length > MaxRowBytes)
         {
-            var hash = KeyChangeTracker.HashKey(key);
-            var set = SetOf(hash);
-            var place =
-                Find(set, hash) ?? Find(set, hash: 0) ?? set + (Interlocked.Increment(ref _evictions) & (Ways - 1));
-            _hashes[place] = hash;
-            Volatile.Write(ref _rows[place], new Row(key.ToArray(), found, since));
+            return;
         }
+
+        // Prefer the key's own slot, then an empty one, and otherwise evict round-robin.
+        var hash = KeyChangeTracker.HashKey(key);
+        var firstSlot = GetFirstSlot(hash);
+        var slot = FindSlot(firstSlot, hash)
+            ?? FindSlot(firstSlot, hash: 0)
+            ?? firstSlot + (Interlocked.Increment(ref _evictionCount) & (Ways - 1));
+        _hashes[slot] = hash;
+        Volatile.Write(ref _rows[slot], new CachedRow(key.ToArray(), found, since));
     }
 
-    // Its first place.
-    private static int SetOf(int hash) => hash % (Places / Ways) * Ways;
+    private static int GetFirstSlot(int hash) => hash % (SlotCount / Ways) * Ways;
 
-    private int? Find(int set, int hash) =>
-        _hashes.AsSpan(set, Ways).IndexOf(hash) is >= 0 and var way ? set + way : null;
-
-    private sealed class Row(byte[] key, in ReadResult found, long since)
+    private int? FindSlot(int firstSlot, int hash)
     {
-        public long Since = since;
+        var way = _hashes.AsSpan(firstSlot, Ways).IndexOf(hash);
+        return way >= 0 ? firstSlot + way : null;
+    }
+
+    private sealed class CachedRow(byte[] key, in ReadResult result, long sequence)
+    {
+        public long Sequence = sequence; // The change sequence at which the row was last known to be current.
 
         public byte[] Key { get; } = key;
 
-        public ReadResult Found { get; } = found;
+        public ReadResult Result { get; } = result;
     }
 }

@@ -3,54 +3,69 @@ using System.IO.Hashing;
 namespace KvStore.Storage;
 
 /// <summary>
-/// A backup as a file: each part after its length (32 bits) and its XxHash3 (64 bits), both little-endian.
+/// The backup file format: a sequence of encoded <see cref="SnapshotChunk"/> messages, each preceded by its length
+/// (32 bits) and its XxHash3 checksum (64 bits), both little-endian.
 /// </summary>
 internal static class SnapshotFile
 {
-    private const int HeaderBytes = 12;
+    private const int HeaderBytes = sizeof(int) + sizeof(ulong);
 
-    /// <summary>Writes a backup.</summary>
+    /// <summary>Writes a backup to a stream.</summary>
     /// <param name="dutyCycle">
-    /// Which share of the time it may work: writes go on meanwhile, and would wait for their turn.
+    /// The fraction of time, in (0, 1], spent working. Pausing between chunks keeps the backup from slowing clients.
     /// </param>
     public static async Task WriteAsync(
         SnapshotReader backup, Stream file, double dutyCycle, CancellationToken cancellationToken)
     {
-        for (var isLast = false; !isLast;)
+        SnapshotChunk chunk;
+        do
         {
             var startedAt = Stopwatch.GetTimestamp();
-            var chunk = backup.ReadChunk();
-            var bytes = new byte[HeaderBytes + chunk.CalculateSize()];
-            chunk.WriteTo(bytes.AsSpan(HeaderBytes));
-            BinaryPrimitives.WriteInt32LittleEndian(bytes, bytes.Length - HeaderBytes);
-            BinaryPrimitives.WriteUInt64LittleEndian(bytes.AsSpan(4), XxHash3.HashToUInt64(bytes.AsSpan(HeaderBytes)));
-            await file.WriteAsync(bytes, cancellationToken);
-            isLast = chunk.IsLast;
+            chunk = backup.ReadChunk();
+            await file.WriteAsync(Encode(chunk), cancellationToken);
             await Task.Delay(Stopwatch.GetElapsedTime(startedAt) * ((1 / dutyCycle) - 1), cancellationToken);
         }
+        while (!chunk.IsLast);
     }
 
-    /// <summary>Reads a backup.</summary>
-    /// <exception cref="StorageException">It is no backup, or not whole.</exception>
+    /// <summary>Lazily reads the chunks of a backup from a seekable stream.</summary>
+    /// <exception cref="StorageException">The file is not a backup, or is truncated or corrupt.</exception>
     public static IEnumerable<SnapshotChunk> Read(Stream file)
     {
         var header = new byte[HeaderBytes];
-        for (var isLast = false; !isLast;)
+        SnapshotChunk chunk;
+        do
         {
-            var isWhole = file.ReadAtLeast(header, HeaderBytes, throwOnEndOfStream: false) == HeaderBytes;
+            var hasHeader = file.ReadAtLeast(header, HeaderBytes, throwOnEndOfStream: false) == HeaderBytes;
             var length = BinaryPrimitives.ReadInt32LittleEndian(header);
-            var bytes = new byte[isWhole && length > 0 && length <= file.Length - file.Position ? length : 0];
-            file.ReadExactly(bytes);
-            if (bytes.Length == 0
-                || XxHash3.HashToUInt64(bytes) != BinaryPrimitives.ReadUInt64LittleEndian(header.AsSpan(4)))
+            if (!hasHeader || length <= 0 || length > file.Length - file.Position)
             {
-                throw new StorageException(
-                    $"This is no snapshot, or it is damaged near byte {file.Position}: take another one.");
+                throw CreateCorruptionException(file);
             }
 
-            var chunk = SnapshotChunk.Parser.ParseFrom(bytes);
-            isLast = chunk.IsLast;
+            var body = new byte[length];
+            file.ReadExactly(body);
+            if (XxHash3.HashToUInt64(body) != BinaryPrimitives.ReadUInt64LittleEndian(header.AsSpan(sizeof(int))))
+            {
+                throw CreateCorruptionException(file);
+            }
+
+            chunk = SnapshotChunk.Parser.ParseFrom(body);
             yield return chunk;
         }
+        while (!chunk.IsLast);
     }
+
+    private static byte[] Encode(SnapshotChunk chunk)
+    {
+        var bytes = new byte[HeaderBytes + chunk.CalculateSize()];
+        var body = bytes.AsSpan(HeaderBytes);
+        chunk.WriteTo(body);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes, body.Length);
+        BinaryPrimitives.WriteUInt64LittleEndian(bytes.AsSpan(sizeof(int)), XxHash3.HashToUInt64(body));
+        return bytes;
+    }
+
+    private static StorageException CreateCorruptionException(Stream file) =>
+        new($"The file is not a snapshot, or is corrupt near byte {file.Position}. Use a different snapshot.");
 }

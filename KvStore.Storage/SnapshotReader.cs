@@ -1,26 +1,29 @@
 namespace KvStore.Storage;
 
-/// <summary>The state at an index with all that stands with it, in parts: for a follower, or for a file.</summary>
-/// <param name="head">What the first part says beside its rows.</param>
+/// <summary>
+/// Splits a point-in-time view and its idempotency keys into snapshot chunks, for another node or for a backup file.
+/// The reader owns the view. Any thread may use the reader, but only one at a time.
+/// </summary>
+/// <param name="firstChunk">The first chunk, with any header fields already set.</param>
+/// <param name="chunkBytes">The size at which a chunk is complete. The last row or block may exceed it.</param>
 internal sealed class SnapshotReader(
-    StateView view, SnapshotChunk head, IEnumerable<IdempotencyRow> idempotency, int chunkBytes)
-    : IDisposable
+    StateView view, SnapshotChunk firstChunk, IEnumerable<IdempotencyRow> idempotency, int chunkBytes) : IDisposable
 {
-    private const int BlockBytes = 64 << 10;
+    private const int RawBlockBytes = 64 << 10;
 
     private readonly IEnumerator<IdempotencyRow> _idempotency = idempotency.GetEnumerator();
-    private readonly IEnumerator<SnapshotRow> _rows = view.AllRows().Select(RowOf).GetEnumerator();
-    private readonly ArrayBufferWriter<byte> _block = new();
-    private byte[]? _nextKey = [];
-    private int _number;
+    private readonly IEnumerator<SnapshotRow> _rows = view.AllRows().Select(ToSnapshotRow).GetEnumerator();
+    private readonly ArrayBufferWriter<byte> _rawBlock = new();
+    private byte[]? _nextRawKey = [];
+    private int _nextChunkNumber;
 
     /// <summary>
-    /// The engine's rows, if the view has no others and its reader takes them as they are: neither makes an object of
-    /// each.
+    /// The engine rows to copy verbatim into <see cref="SnapshotChunk.RawBlocks"/>, which spares both sides an object
+    /// per row. Set it only if the view has no unapplied entries and the receiver supports raw blocks.
     /// </summary>
     public IStorageView? RawRows { get; init; }
 
-    /// <summary>Takes the next key, or value, off one of a part's <see cref="SnapshotChunk.RawBlocks"/>.</summary>
+    /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>
     public static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
     {
         var bytes = block.Slice(sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(block));
@@ -28,21 +31,23 @@ internal sealed class SnapshotReader(
         return bytes;
     }
 
-    /// <summary>Reads the next part, which there must be; any one thread.</summary>
+    /// <summary>Reads the next chunk. Must not be called after it has returned the last one.</summary>
     public SnapshotChunk ReadChunk()
     {
-        var chunk = _number == 0 ? head : new SnapshotChunk();
+        var chunk = _nextChunkNumber == 0 ? firstChunk : new SnapshotChunk();
         chunk.Index = view.Index;
-        chunk.Number = _number++;
+        chunk.Number = _nextChunkNumber++;
+
         var bytes = 0;
-        for (; bytes < chunkBytes && _idempotency.MoveNext(); bytes += _idempotency.Current.CalculateSize())
+        while (bytes < chunkBytes && _idempotency.MoveNext())
         {
             chunk.Idempotency.Add(_idempotency.Current);
+            bytes += _idempotency.Current.CalculateSize();
         }
 
         while (bytes < chunkBytes && !chunk.IsLast)
         {
-            bytes += RawRows is null ? AddRow(chunk) : AddBlock(chunk, RawRows);
+            bytes += RawRows is null ? AddRow(chunk) : AddRawBlock(chunk, RawRows);
         }
 
         return chunk;
@@ -55,6 +60,16 @@ internal sealed class SnapshotReader(
         view.Dispose();
     }
 
+    private static SnapshotRow ToSnapshotRow(StateRow row) => new()
+    {
+        Key = UnsafeByteOperations.UnsafeWrap(row.Key),
+        Index = row.Index,
+        Value = UnsafeByteOperations.UnsafeWrap(row.Value),
+        ExpiresAtMs = row.ExpiresAtMs,
+        Type = row.Type,
+    };
+
+    /// <returns>The number of bytes added.</returns>
     private int AddRow(SnapshotChunk chunk)
     {
         chunk.IsLast = !_rows.MoveNext();
@@ -67,34 +82,26 @@ internal sealed class SnapshotReader(
         return _rows.Current.CalculateSize();
     }
 
-    private int AddBlock(SnapshotChunk chunk, IStorageView stored)
+    /// <returns>The number of bytes added.</returns>
+    private int AddRawBlock(SnapshotChunk chunk, IStorageView rawRows)
     {
-        _block.ResetWrittenCount();
-        _nextKey = stored.Visit(_nextKey, (key, value) =>
+        _rawBlock.ResetWrittenCount();
+        _nextRawKey = rawRows.Visit(_nextRawKey, (key, value) =>
         {
-            Write(key);
-            Write(value);
-            return _block.WrittenCount < Math.Min(chunkBytes, BlockBytes);
+            WriteLengthPrefixed(key);
+            WriteLengthPrefixed(value);
+            return _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
         });
-        chunk.RawBlocks.Add(ByteString.CopyFrom(_block.WrittenSpan));
-        chunk.IsLast = _nextKey is null;
-        return _block.WrittenCount;
+        chunk.RawBlocks.Add(ByteString.CopyFrom(_rawBlock.WrittenSpan));
+        chunk.IsLast = _nextRawKey is null;
+        return _rawBlock.WrittenCount;
     }
 
-    private void Write(ReadOnlySpan<byte> bytes)
+    private void WriteLengthPrefixed(ReadOnlySpan<byte> bytes)
     {
-        var room = _block.GetSpan(sizeof(int) + bytes.Length);
-        BinaryPrimitives.WriteInt32LittleEndian(room, bytes.Length);
-        bytes.CopyTo(room[sizeof(int)..]);
-        _block.Advance(sizeof(int) + bytes.Length);
+        var destination = _rawBlock.GetSpan(sizeof(int) + bytes.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(destination, bytes.Length);
+        bytes.CopyTo(destination[sizeof(int)..]);
+        _rawBlock.Advance(sizeof(int) + bytes.Length);
     }
-
-    private static SnapshotRow RowOf(StateRow row) => new()
-    {
-        Key = UnsafeByteOperations.UnsafeWrap(row.Key),
-        Index = row.Index,
-        Value = UnsafeByteOperations.UnsafeWrap(row.Value),
-        ExpiresAtMs = row.ExpiresAtMs,
-        Type = row.Type,
-    };
 }

@@ -4,18 +4,23 @@ using System.Text.Unicode;
 namespace KvStore.Storage;
 
 /// <summary>
-/// The folder <c>cut</c>: writes that this node had in its log and a new leader did not, as lines of JSON.
+/// Saves the uncommitted entries that a new leader truncates from this node's log, so that an operator can recover
+/// them. Each truncation produces one JSON Lines file in the data directory's <c>cut</c> folder.
 /// </summary>
 internal sealed class TruncatedEntryArchive(string directory)
 {
     private const int MaxFiles = 20;
 
-    /// <summary>Writes a file of entries, on disk when this returns.</summary>
+    /// <summary>Writes the entries to a new file, fsyncs it, and deletes the oldest files over the limit.</summary>
+    /// <param name="entries">At least one entry, in log order.</param>
     public void Save(List<Entry> entries)
     {
         Directory.CreateDirectory(directory);
-        var files = new DirectoryInfo(directory).GetFiles().OrderByDescending(file => file.LastWriteTimeUtc);
-        files.Skip(MaxFiles - 1).ToList().ForEach(old => old.Delete()); // BOUNDED
+        var newestFirst = new DirectoryInfo(directory).GetFiles().OrderByDescending(file => file.LastWriteTimeUtc);
+        foreach (var oldFile in newestFirst.Skip(MaxFiles - 1))
+        {
+            oldFile.Delete();
+        }
 
         var path = Path.Combine(directory, $"{entries[0].Index}-{entries[^1].Index}-term-{entries[^1].Term}.jsonl");
         using var file = new FileStream(path, FileMode.Create);
@@ -23,11 +28,12 @@ internal sealed class TruncatedEntryArchive(string directory)
         foreach (var entry in entries.Where(entry => !entry.IsConfig))
         {
             var writes = entry.Writes.ToList();
-            var collections = writes.Where(write => write.Type != DataType.String)
+            var keysByCollectionId = writes
+                .Where(write => write.Type != DataType.String)
                 .ToDictionary(write => CollectionMetadata.Parser.ParseFrom(write.Value).Id, write => write.Key);
             foreach (var write in writes)
             {
-                writer.WriteLine(Describe(write, collections).ToJsonString());
+                writer.WriteLine(ToJson(write, keysByCollectionId).ToJsonString());
             }
         }
 
@@ -35,17 +41,21 @@ internal sealed class TruncatedEntryArchive(string directory)
         file.Flush(flushToDisk: true);
     }
 
-    private static JsonObject Describe(Entry write, Dictionary<ByteString, ByteString> collections)
+    private static JsonObject ToJson(Entry write, Dictionary<ByteString, ByteString> keysByCollectionId)
     {
-        // Of a collection that is gone the name is not known.
         var isElement = ElementRow.IsElementKey(write.Key.Span);
-        var key = isElement
-            ? collections.GetValueOrDefault(ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes)))
-            : write.Key;
+        var key = write.Key;
+        if (isElement)
+        {
+            // The key is null if the entry deleted the collection, because it then has no metadata with this ID.
+            var collectionId = ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes));
+            key = keysByCollectionId.GetValueOrDefault(collectionId);
+        }
+
         var line = new JsonObject { ["version"] = write.Index, ["term"] = write.Term, ["key"] = key?.ToStringUtf8() };
         if (isElement)
         {
-            Add("element", ElementRow.GetElement(write.Key.Memory).Span);
+            AddBytes(line, "element", ElementRow.GetElement(write.Key.Memory).Span);
         }
 
         if (write.IsDelete)
@@ -54,7 +64,7 @@ internal sealed class TruncatedEntryArchive(string directory)
         }
         else if (write.Type == DataType.String)
         {
-            Add("value", write.Value.Span);
+            AddBytes(line, "value", write.Value.Span);
         }
         else
         {
@@ -62,13 +72,17 @@ internal sealed class TruncatedEntryArchive(string directory)
         }
 
         return line;
+    }
 
-        void Add(string name, ReadOnlySpan<byte> bytes)
+    private static void AddBytes(JsonObject line, string name, ReadOnlySpan<byte> bytes)
+    {
+        if (Utf8.IsValid(bytes))
         {
-            var isText = Utf8.IsValid(bytes);
-            line[isText ? name : $"{name}_base64"] = isText
-                ? Encoding.UTF8.GetString(bytes)
-                : Convert.ToBase64String(bytes);
+            line[name] = Encoding.UTF8.GetString(bytes);
+        }
+        else
+        {
+            line[$"{name}_base64"] = Convert.ToBase64String(bytes);
         }
     }
 }

@@ -1,30 +1,36 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// Which elements of each collection are in memory, in their order. The loop changes it, and any thread reads it.
+/// A sorted, per-collection index of the element keys in <see cref="UnappliedEntries"/>, which makes range scans
+/// possible. The replication loop is the only writer; any thread may read.
 /// </summary>
 internal sealed class UnappliedElementIndex
 {
-    private readonly ConcurrentDictionary<
-        ByteString, SortedSet<ByteString>>.AlternateLookup<ReadOnlySpan<byte>> _collections =
-        new ConcurrentDictionary<ByteString, SortedSet<ByteString>>(KeyComparer.Instance)
+    private readonly ConcurrentDictionary<ByteString, SortedSet<ByteString>>.AlternateLookup<ReadOnlySpan<byte>>
+        _collections = new ConcurrentDictionary<ByteString, SortedSet<ByteString>>(KeyComparer.Instance)
             .GetAlternateLookup<ReadOnlySpan<byte>>();
 
     /// <summary>
-    /// The keys of a collection's elements in a range, without its limit. The loop waits until the reader has enough.
+    /// Enumerates the element keys in a range, ignoring its limit. The enumerator holds the collection's lock, which
+    /// can block the replication loop, so callers must dispose of it promptly.
     /// </summary>
     public IEnumerable<ByteString> GetKeys(RowRange range)
     {
-        var from = UnsafeByteOperations.UnsafeWrap(range.Start);
+        var start = UnsafeByteOperations.UnsafeWrap(range.Start);
         var end = UnsafeByteOperations.UnsafeWrap(range.End);
-        if (KeyComparer.Instance.Compare(from, end) < 0
-            && _collections.TryGetValue(ElementRow.GetCollectionPrefix(range.Start.Span), out var elements))
+        if (KeyComparer.Instance.Compare(start, end) >= 0
+            || !_collections.TryGetValue(ElementRow.GetCollectionPrefix(range.Start.Span), out var elements))
         {
-            lock (elements)
+            yield break;
+        }
+
+        lock (elements)
+        {
+            // The view includes its upper bound, and the range does not.
+            var view = elements.GetViewBetween(start, end);
+            foreach (var key in range.IsReverse ? view.Reverse() : view)
             {
-                var within = elements.GetViewBetween(from, end); // With the end.
-                foreach (var key in (range.IsReverse ? within.Reverse() : within)
-                    .Where(key => range.Contains(key.Span)))
+                if (range.Contains(key.Span))
                 {
                     yield return key;
                 }
@@ -32,28 +38,49 @@ internal sealed class UnappliedElementIndex
         }
     }
 
-    /// <summary>A key has come, or has gone.</summary>
-    public void Change(ByteString key, bool isHere)
+    /// <summary>Adds a key to the index. Top-level keys are ignored.</summary>
+    public void Add(ByteString key)
     {
         if (!ElementRow.IsElementKey(key.Span))
         {
             return;
         }
 
-        var collection = ElementRow.GetCollectionPrefix(key.Span);
-        if (!_collections.TryGetValue(collection, out var elements))
+        var prefix = ElementRow.GetCollectionPrefix(key.Span);
+        if (!_collections.TryGetValue(prefix, out var elements))
         {
-            _collections[collection] = elements = new SortedSet<ByteString>(KeyComparer.Instance);
+            elements = new SortedSet<ByteString>(KeyComparer.Instance);
+            _collections[prefix] = elements;
         }
 
         lock (elements)
         {
-            _ = isHere ? elements.Add(key) : elements.Remove(key);
+            elements.Add(key);
+        }
+    }
+
+    /// <summary>Removes a key from the index. Top-level keys are ignored.</summary>
+    public void Remove(ByteString key)
+    {
+        if (!ElementRow.IsElementKey(key.Span))
+        {
+            return;
+        }
+
+        var prefix = ElementRow.GetCollectionPrefix(key.Span);
+        if (!_collections.TryGetValue(prefix, out var elements))
+        {
+            return;
+        }
+
+        lock (elements)
+        {
+            elements.Remove(key);
         }
 
         if (elements.Count == 0)
         {
-            _collections.TryRemove(collection, out _);
+            _collections.TryRemove(prefix, out _);
         }
     }
 }

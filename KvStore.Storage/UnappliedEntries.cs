@@ -1,141 +1,45 @@
 namespace KvStore.Storage;
 
 /// <summary>
-/// The entries above *applied*, in the order of the log and by key. The loop changes them; any thread reads the newest
-/// version of a key that is shown, without a lock.
+/// The log entries after the applied index, indexed by log position and by key. Reads consult this overlay before the
+/// state machine. Each key has a chain of versions, as in MVCC, and a version is hidden until its entry is made
+/// visible. The replication loop is the only writer; point lookups from other threads take no lock.
 /// </summary>
-/// <param name="after">It begins empty, behind this index.</param>
-internal sealed class UnappliedEntries(long after)
+/// <param name="appliedIndex">The index after which the initially empty overlay begins.</param>
+internal sealed class UnappliedEntries(long appliedIndex)
 {
     private const long Hidden = long.MaxValue;
 
-    private readonly ConcurrentDictionary<ByteString, Version> _newest = new(KeyComparer.Instance);
+    private readonly ConcurrentDictionary<ByteString, Version> _latestByKey = new(KeyComparer.Instance);
     private readonly List<Version> _byIndex = [];
     private readonly UnappliedElementIndex _elements = new();
-    private volatile Version[] _blocks = []; // Those whose rows are in a block of their own, and nowhere else here.
-    private long _firstIndex = after + 1; // The index of the first in _byIndex.
-    private long _visibleCount; // How often an entry was shown.
+    private long _firstIndex = appliedIndex + 1; // The log index of _byIndex[0].
+    private long _visibleCount; // How many entries have ever been made visible.
 
-    /// <summary>Up to here the state has everything; any thread.</summary>
+    // The entries with packed rows, in log order. Their keys are in neither _latestByKey nor _elements.
+    private volatile Version[] _blocks = [];
+
+    /// <summary>The last index that the state machine contains. Thread-safe.</summary>
     public long AppliedIndex => Volatile.Read(ref _firstIndex) - 1;
 
-    /// <summary>What the entries with many rows take.</summary>
+    /// <summary>The total size of the packed rows in the overlay.</summary>
     public long BlockBytes => _blocks.Sum(static block => (long)block.Entry.PackedRows.Length);
 
     public long LastIndex => _firstIndex + _byIndex.Count - 1;
 
-    /// <summary>Adds an entry, which nobody sees yet.</summary>
-    public void Add(Entry entry)
-    {
-        var version = new Version(entry);
-        _byIndex.Add(version);
-        if (entry.Block is not null)
-        {
-            _blocks = [.. _blocks, version];
-        }
-
-        foreach (var write in version.Writes)
-        {
-            if (_newest.TryAdd(write.Entry.Key, write))
-            {
-                _elements.Change(write.Entry.Key, isHere: true);
-                continue;
-            }
-
-            var older = _newest[write.Entry.Key];
-            write.Older = older;
-            older.Newer = write;
-            _newest[write.Entry.Key] = write;
-        }
-    }
-
-    public void MakeVisible(long index)
-    {
-        if (Find(index) is { VisibleSequence: Hidden } version)
-        {
-            version.VisibleSequence = ++_visibleCount;
-        }
-    }
-
-    /// <summary>An entry above *applied*; null when it is not there.</summary>
-    public Entry? GetEntry(long index) => Find(index)?.Entry;
-
-    /// <summary>The newest version of a key; any thread. Null when there is none here.</summary>
-    /// <param name="includeHidden">Shown or not.</param>
-    public Entry? Find(ReadOnlySpan<byte> key, bool includeHidden)
-    {
-        var blocks = _blocks;
-        var version = _newest.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var newest) ? newest : null;
-        while (!includeHidden && version is { VisibleSequence: Hidden })
-        {
-            version = version.Older;
-        }
-
-        var hash = blocks.Length == 0 ? 0 : KeyChangeTracker.HashKey(key);
-        for (var i = blocks.Length - 1; i >= 0 && !(blocks[i].Entry.Index < version?.Entry.Index); i--)
-        {
-            if ((includeHidden || blocks[i].VisibleSequence != Hidden)
-                && Array.BinarySearch(blocks[i].Entry.Block!.Hashes, hash) >= 0
-                && blocks[i].Entry.FindWrite(key) is { } write)
-            {
-                // Something newer may have left before it was looked for.
-                return write.Index > AppliedIndex ? write : null;
-            }
-        }
-
-        return version?.Entry;
-    }
-
-    /// <summary>
-    /// The elements in a range as far as they are here, deleted ones too; any thread. What leaves meanwhile is in the
-    /// state by then: read that afterwards.
-    /// </summary>
-    /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
-    public IEnumerable<StateRow> Scan(in RowRange range, bool includeHidden)
-    {
-        var blocks = _blocks;
-        var left = range.Limit; // Without those that are deleted.
-        var found = _elements.GetKeys(range).Select(key => Find(key.Span, includeHidden)).OfType<Entry>()
-            .TakeWhile(entry => left > 0 && (entry.IsDelete || left-- > 0)).Select(StateRow.FromWrite).ToList();
-        return Merge(blocks, found, range, includeHidden);
-    }
-
-    /// <summary>
-    /// The keys from one on, as far as they are here, deleted ones too, in the order of their bytes; any thread.
-    /// </summary>
-    /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
-    public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool includeHidden)
-    {
-        var blocks = _blocks;
-        var found = _newest.Select(version => version.Key)
-            .Where(key => !ElementRow.IsElementKey(key.Span) && key.Span.SequenceCompareTo(from.Span) >= 0)
-            .Select(key => Find(key.Span, includeHidden)).OfType<Entry>().Select(StateRow.FromWrite).ToList();
-        found.Sort(StateRow.Compare);
-        return Merge(blocks, found, new RowRange(from, new[] { ElementRow.Marker }), includeHidden);
-    }
-
-    /// <summary>
-    /// The entries that are here now, in the order of the log. They are copied at once, and chosen by who reads them.
-    /// </summary>
-    /// <inheritdoc cref="Find(ReadOnlySpan{byte}, bool)"/>
-    public IEnumerable<Entry> Copy(bool includeHidden)
-    {
-        var all = _byIndex.ToArray();
-        var shown = _visibleCount;
-        return all.Where(version => includeHidden || version.VisibleSequence <= shown).Select(version => version.Entry);
-    }
-
-    /// <summary>The newest write of each row, in the order of the keys.</summary>
-    /// <param name="entries">In the order of the log.</param>
+    /// <summary>Returns the last write to each row, including deletions, in key order.</summary>
+    /// <param name="entries">The entries, in log order.</param>
     public static IEnumerable<StateRow> Merge(IEnumerable<Entry> entries)
     {
+        // A block is already a sorted run. The individual writes between two blocks are sorted into another run.
         var runs = new List<IEnumerable<StateRow>>();
         var writes = new List<Entry>();
         foreach (var entry in entries)
         {
             if (entry.Block is { } block)
             {
-                runs.AddRange([Sort(writes), block.Rows]);
+                runs.Add(ToSortedRun(writes));
+                runs.Add(block.Rows);
                 writes = [];
                 continue;
             }
@@ -147,105 +51,271 @@ internal sealed class UnappliedEntries(long after)
             }
         }
 
-        return StateRow.Merge([.. runs, Sort(writes)]);
+        return StateRow.Merge([.. runs, ToSortedRun(writes)]);
     }
 
-    /// <summary>Lets go of what the state holds now.</summary>
+    /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
+    public void Add(Entry entry)
+    {
+        var version = new Version(entry);
+        _byIndex.Add(version);
+        if (entry.Block is not null)
+        {
+            _blocks = [.. _blocks, version];
+        }
+
+        foreach (var write in version.Writes)
+        {
+            if (_latestByKey.TryAdd(write.Entry.Key, write))
+            {
+                _elements.Add(write.Entry.Key);
+                continue;
+            }
+
+            var older = _latestByKey[write.Entry.Key];
+            write.Older = older;
+            older.Newer = write;
+            _latestByKey[write.Entry.Key] = write;
+        }
+    }
+
+    /// <summary>Makes all writes of an entry visible atomically.</summary>
+    public void MakeVisible(long index)
+    {
+        if (GetVersion(index) is { VisibleSequence: Hidden } version)
+        {
+            _visibleCount++;
+            version.VisibleSequence = _visibleCount;
+        }
+    }
+
+    /// <summary>Returns the entry at an index, or null if it is already applied or does not exist.</summary>
+    public Entry? GetEntry(long index) => GetVersion(index)?.Entry;
+
+    /// <summary>Returns the latest unapplied write to a key, or null if there is none. Thread-safe.</summary>
+    /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
+    public Entry? Find(ReadOnlySpan<byte> key, bool includeHidden)
+    {
+        var blocks = _blocks;
+        _latestByKey.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var version);
+        while (!includeHidden && version is { VisibleSequence: Hidden })
+        {
+            version = version.Older;
+        }
+
+        var hash = blocks.Length == 0 ? 0 : KeyChangeTracker.HashKey(key);
+        for (var i = blocks.Length - 1; i >= 0; i--)
+        {
+            var block = blocks[i];
+            if (version is not null && block.Entry.Index < version.Entry.Index)
+            {
+                break;
+            }
+
+            if ((includeHidden || block.VisibleSequence != Hidden)
+                && Array.BinarySearch(block.Entry.Block!.Hashes, hash) >= 0
+                && block.Entry.FindWrite(key) is { } write)
+            {
+                // If the block was applied in the meantime, a later write to the key may have been applied and removed
+                // with it. Returning null sends the caller to the state machine.
+                return write.Index > AppliedIndex ? write : null;
+            }
+        }
+
+        return version?.Entry;
+    }
+
+    /// <summary>
+    /// Returns the unapplied element rows in a range, including deletions. Thread-safe. Callers must open the state
+    /// machine after this call, so that it contains any row that is applied and removed concurrently.
+    /// </summary>
+    /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
+    public IEnumerable<StateRow> Scan(in RowRange range, bool includeHidden)
+    {
+        var blocks = _blocks;
+        var rows = new List<StateRow>();
+        var remaining = range.Limit; // Deletions do not count toward the limit.
+        foreach (var key in _elements.GetKeys(range))
+        {
+            if (remaining <= 0)
+            {
+                break;
+            }
+
+            if (Find(key.Span, includeHidden) is { } write)
+            {
+                rows.Add(StateRow.FromWrite(write));
+                remaining -= write.IsDelete ? 0 : 1;
+            }
+        }
+
+        return MergeWithBlocks(blocks, rows, range, includeHidden);
+    }
+
+    /// <summary>
+    /// Returns the unapplied top-level rows at or after a key, including deletions, in key order. Thread-safe.
+    /// </summary>
+    /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
+    public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool includeHidden)
+    {
+        var blocks = _blocks;
+        var rows = _latestByKey
+            .Select(pair => pair.Key)
+            .Where(key => !ElementRow.IsElementKey(key.Span) && key.Span.SequenceCompareTo(from.Span) >= 0)
+            .Select(key => Find(key.Span, includeHidden))
+            .OfType<Entry>()
+            .Select(StateRow.FromWrite)
+            .ToList();
+        rows.Sort(StateRow.Compare);
+        return MergeWithBlocks(blocks, rows, new RowRange(from, new[] { ElementRow.Marker }), includeHidden);
+    }
+
+    /// <summary>
+    /// Captures the current entries in log order. The replication loop only copies an array of references; filtering
+    /// is deferred to the thread that enumerates the result.
+    /// </summary>
+    /// <param name="includeHidden">Whether to include entries that are not visible at the time of this call.</param>
+    public IEnumerable<Entry> Copy(bool includeHidden)
+    {
+        var versions = _byIndex.ToArray();
+        var visibleCount = _visibleCount;
+        return versions
+            .Where(version => includeHidden || version.VisibleSequence <= visibleCount)
+            .Select(version => version.Entry);
+    }
+
+    /// <summary>Removes the entries up to and including an index, which the state machine now contains.</summary>
     public void RemoveApplied(long upTo)
     {
         var count = (int)(upTo - AppliedIndex);
-        Volatile.Write(ref _firstIndex, upTo + 1); // Before a deletion goes, of which nothing else would tell.
-        Remove(0, count);
+
+        // Advance the applied index first. Once a deletion has left the overlay, readers report the applied index as
+        // the position of the missing key, and that position must not precede the deletion.
+        Volatile.Write(ref _firstIndex, upTo + 1);
+        RemoveRange(0, count);
     }
 
-    /// <summary>Lets go of what stands behind an entry.</summary>
-    /// <returns>That, in the order of the log.</returns>
-    public List<Entry> Truncate(long lastIndex) =>
-        Remove((int)(lastIndex - AppliedIndex), (int)(LastIndex - lastIndex)).ConvertAll(version => version.Entry);
-
-    private static IEnumerable<StateRow> Sort(List<Entry> writes)
+    /// <summary>Removes the entries after <paramref name="lastIndex"/>.</summary>
+    /// <returns>The removed entries, in log order.</returns>
+    public List<Entry> Truncate(long lastIndex)
     {
-        writes.Sort(static (a, b) =>
-            a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var order ? order : a.Index.CompareTo(b.Index));
+        var removed = RemoveRange((int)(lastIndex - AppliedIndex), (int)(LastIndex - lastIndex));
+        return removed.ConvertAll(version => version.Entry);
+    }
+
+    // Sorts the writes by key and keeps only the last write to each key.
+    private static IEnumerable<StateRow> ToSortedRun(List<Entry> writes)
+    {
+        writes.Sort(static (a, b) => CompareByKeyThenIndex(a, b));
         return writes
-            .Where((write, at) => at == writes.Count - 1 || !write.Key.Span.SequenceEqual(writes[at + 1].Key.Span))
+            .Where((write, i) => i == writes.Count - 1 || !write.Key.Span.SequenceEqual(writes[i + 1].Key.Span))
             .Select(StateRow.FromWrite);
     }
 
-    // What was found by its key is the newest of its row. And what is in the state by now, something newer there may
-    // have replaced.
-    private IEnumerable<StateRow> Merge(Version[] blocks, List<StateRow> found, RowRange range, bool includeHidden)
+    private static int CompareByKeyThenIndex(Entry a, Entry b)
     {
-        var applied = AppliedIndex;
-        var rows = blocks.Where(block =>
-            block.Entry.Index > applied && (includeHidden || block.VisibleSequence != Hidden))
-            .Select(block => block.Entry.Block!.Scan(range));
-        return StateRow.Merge([.. rows, found], range.IsReverse);
+        var order = a.Key.Span.SequenceCompareTo(b.Key.Span);
+        return order != 0 ? order : a.Index.CompareTo(b.Index);
     }
 
-    private Version? Find(long index) =>
+    // The given rows came from Find, so they already are the latest versions and override the blocks. Blocks that were
+    // applied in the meantime are skipped, because the state machine may hold later versions of their rows.
+    private IEnumerable<StateRow> MergeWithBlocks(
+        Version[] blocks, List<StateRow> rows, RowRange range, bool includeHidden)
+    {
+        var applied = AppliedIndex;
+        var runs = blocks
+            .Where(block => block.Entry.Index > applied && (includeHidden || block.VisibleSequence != Hidden))
+            .Select(block => block.Entry.Block!.Scan(range));
+        return StateRow.Merge([.. runs, rows], range.IsReverse);
+    }
+
+    private Version? GetVersion(long index) =>
         index >= _firstIndex && index <= LastIndex ? _byIndex[(int)(index - _firstIndex)] : null;
 
-    private List<Version> Remove(int start, int count)
+    private List<Version> RemoveRange(int start, int count)
     {
         var removed = _byIndex.GetRange(start, count);
         _byIndex.RemoveRange(start, count);
-        _blocks = _blocks.Length == 0 ? _blocks : [.. _blocks.Except(removed)];
+        if (_blocks.Length > 0)
+        {
+            _blocks = [.. _blocks.Except(removed)];
+        }
+
         foreach (var write in removed.SelectMany(version => version.Writes))
         {
-            if (write.Newer is { } newer)
-            {
-                newer.Older = write.Older;
-            }
-            else if (write.Older is { } newest)
-            {
-                _newest[write.Entry.Key] = newest;
-            }
-            else
-            {
-                _newest.TryRemove(write.Entry.Key, out _);
-                _elements.Change(write.Entry.Key, isHere: false);
-            }
-
-            if (write.Older is { } older)
-            {
-                older.Newer = write.Newer;
-            }
+            Unlink(write);
         }
 
         return removed;
     }
 
-    /// <summary>An entry, or one of its parts, among the versions of its key.</summary>
+    private void Unlink(Version write)
+    {
+        if (write.Newer is { } newer)
+        {
+            newer.Older = write.Older;
+        }
+        else if (write.Older is { } latest)
+        {
+            _latestByKey[write.Entry.Key] = latest;
+        }
+        else
+        {
+            _latestByKey.TryRemove(write.Entry.Key, out _);
+            _elements.Remove(write.Entry.Key);
+        }
+
+        if (write.Older is { } older)
+        {
+            older.Newer = write.Newer;
+        }
+    }
+
+    /// <summary>A log entry or one of its mutations, as a node in the doubly linked version chain of its key.</summary>
     private sealed class Version
     {
-        private readonly Version _whole; // Parts are shown together.
-        private long _shownAs = Hidden;
+        private readonly Version _root; // The whole entry, whose visibility all its mutations share.
+        private long _visibleSequence = Hidden;
         private volatile Version? _older;
 
-        public Version(Entry entry, Version? whole = null)
+        public Version(Entry entry, Version? root = null)
         {
             Entry = entry;
-            _whole = whole ?? this;
-            Writes = entry.IsConfig || entry.Block is not null ? []
-                : entry.Mutations.Count == 0 ? [this]
-                : [.. entry.Mutations.Select(part => new Version(part, this))];
+            _root = root ?? this;
+            if (entry.IsConfig || entry.Block is not null)
+            {
+                Writes = [];
+            }
+            else if (entry.Mutations.Count == 0)
+            {
+                Writes = [this];
+            }
+            else
+            {
+                Writes = [.. entry.Mutations.Select(mutation => new Version(mutation, this))];
+            }
         }
 
         public Entry Entry { get; }
 
-        /// <summary>What it writes, if that is no block: itself, its parts, or nothing when it is a CONFIG.</summary>
+        /// <summary>The entry's nodes in version chains. Empty for configuration entries and packed rows.</summary>
         public Version[] Writes { get; }
 
-        /// <summary>How many were shown before, and itself; <see cref="Hidden"/> when nobody sees it yet.</summary>
+        /// <summary>The order in which the entry became visible, counting from 1, or <see cref="Hidden"/>.</summary>
         public long VisibleSequence
         {
-            get => Volatile.Read(ref _whole._shownAs);
-            set => Volatile.Write(ref _shownAs, value);
+            get => Volatile.Read(ref _root._visibleSequence);
+            set => Volatile.Write(ref _visibleSequence, value);
         }
 
-        public Version? Older { get => _older; set => _older = value; }
+        public Version? Older
+        {
+            get => _older;
+            set => _older = value;
+        }
 
-        public Version? Newer { get; set; } // Of the loop alone.
+        /// <summary>The next version of the key. Only the replication loop follows this link.</summary>
+        public Version? Newer { get; set; }
     }
 }

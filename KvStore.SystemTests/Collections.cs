@@ -11,11 +11,11 @@ public sealed class AppHostClusterTests : ICollectionFixture<ClusterFixture>;
 
 /// <summary>Tests that share an in-process cluster.</summary>
 [CollectionDefinition(FlushableCluster.Name)]
-public sealed class FlushedClusterTests : ICollectionFixture<FlushableCluster>;
+public sealed class FlushableClusterTests : ICollectionFixture<FlushableCluster>;
 
-/// <summary>These tests run one after another, and beside nothing else.</summary>
+/// <summary>Tests that start their own cluster, and must not compete with other tests for the CPU.</summary>
 [CollectionDefinition(Name, DisableParallelization = true)]
-public sealed class NamespaceTests
+public sealed class ExclusiveTests
 {
-    public const string Name = "Machines";
+    public const string Name = "Exclusive";
 }

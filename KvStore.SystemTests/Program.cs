@@ -1,15 +1,14 @@
 using KvStore.SystemTests.Comparison;
 using KvStore.SystemTests.Namespaces;
 
-if (args is ["compare", .. var options])
+// The entry point for long runs that are started by hand. `dotnet test` does not use it.
+switch (args)
 {
-    return await CompareCommand.RunAsync(options);
+    case ["compare", .. var rest]:
+        return await CompareCommand.RunAsync(rest);
+    case ["distances", .. var rest]:
+        return await DistanceCommand.RunAsync(rest);
+    default:
+        Console.Error.WriteLine($"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments}");
+        return 1;
 }
-
-if (args is ["distances", .. var counts])
-{
-    return await DistanceCommand.RunAsync(counts);
-}
-
-Console.Error.WriteLine($"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments}");
-return 1;

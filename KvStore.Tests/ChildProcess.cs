@@ -1,15 +1,12 @@
 namespace KvStore.Tests;
 
-/// <summary>Runs programs to their end.</summary>
+/// <summary>Runs a program to completion and captures its output.</summary>
 internal static class ChildProcess
 {
-    /// <summary>Runs a program, and reads all that it prints.</summary>
-    /// <param name="program">The program.</param>
-    /// <param name="arguments">Its arguments.</param>
-    /// <param name="timeout">How long it may take.</param>
-    /// <param name="environment">Variables that it gets beside those of this process.</param>
-    /// <param name="folder">Its working folder; this process's when null.</param>
-    /// <exception cref="TimeoutException">It took longer, and was killed.</exception>
+    /// <summary>Runs a program with a closed standard input.</summary>
+    /// <param name="environment">Variables to set in addition to those of this process.</param>
+    /// <param name="folder">The working directory; null for that of this process.</param>
+    /// <exception cref="TimeoutException">The program exceeded the timeout and was killed.</exception>
     public static async Task<ProcessResult> RunAsync(
         string program,
         IEnumerable<string> arguments,
@@ -24,14 +21,12 @@ internal static class ChildProcess
             RedirectStandardError = true,
             WorkingDirectory = folder ?? "",
         };
-        // `dotnet test` tells its children which MSBuild to use; what is run here finds its own.
-        foreach (var name in start.Environment.Keys
-            .Where(name => name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase))
-            .ToList())
-        {
-            start.Environment.Remove(name);
-        }
 
+        // `dotnet test` passes its own MSBuild location to child processes, which must not inherit it.
+        var msBuildVariables = start.Environment.Keys
+            .Where(name => name.StartsWith("MSBUILD", StringComparison.OrdinalIgnoreCase))
+            .ToList();
+        msBuildVariables.ForEach(name => start.Environment.Remove(name));
         foreach (var (name, value) in environment ?? new Dictionary<string, string>())
         {
             start.Environment[name] = value;
@@ -40,8 +35,8 @@ internal static class ChildProcess
         var output = new StringBuilder();
         var error = new StringBuilder();
         using var process = new Process { StartInfo = start };
-        process.OutputDataReceived += (_, line) => Append(output, line.Data);
-        process.ErrorDataReceived += (_, line) => Append(error, line.Data);
+        process.OutputDataReceived += (_, line) => AppendLine(output, line.Data);
+        process.ErrorDataReceived += (_, line) => AppendLine(error, line.Data);
         process.Start();
         process.StandardInput.Close();
         process.BeginOutputReadLine();
@@ -55,13 +50,13 @@ internal static class ChildProcess
         {
             process.Kill(entireProcessTree: true);
             throw new TimeoutException(
-                $"{program} {string.Join(' ', start.ArgumentList)} took longer than {timeout}. It printed: {output}{error}");
+                $"{program} {string.Join(' ', start.ArgumentList)} timed out after {timeout}. Output: {output}{error}");
         }
 
-        return new(process.ExitCode, $"{output}", $"{error}");
+        return new ProcessResult(process.ExitCode, output.ToString(), error.ToString());
     }
 
-    private static void Append(StringBuilder text, string? line)
+    private static void AppendLine(StringBuilder text, string? line)
     {
         if (line is not null)
         {
@@ -70,10 +65,10 @@ internal static class ChildProcess
     }
 }
 
-/// <summary>What a program printed, and how it ended.</summary>
+/// <summary>The exit code, standard output and standard error of a program.</summary>
 internal sealed record ProcessResult(int ExitCode, string Output, string Error)
 {
-    /// <summary>Fails the test when the program did not end with 0.</summary>
+    /// <summary>Fails the test unless the exit code is 0.</summary>
     public ProcessResult EnsureSuccess()
     {
         Assert.True(ExitCode == 0, $"Exit code {ExitCode}. {Output}{Error}");

@@ -2,41 +2,38 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests;
 
-/// <summary>
-/// Waits for conditions that nothing announces, up to a deadline that is far beyond what any machine needs.
-/// </summary>
+/// <summary>Polls for a condition, with a deadline that is generous even on a slow, busy machine.</summary>
 internal static class Eventually
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>Looks again and again until something holds.</summary>
-    /// <exception cref="TimeoutException">It did not by the deadline.</exception>
+    /// <summary>Polls until a condition is true.</summary>
+    /// <param name="description">Completes "Timed out waiting for …".</param>
+    /// <exception cref="TimeoutException">The condition was still false at the deadline.</exception>
     public static Task IsTrueAsync(string description, Func<Task<bool>> condition) =>
-        WaitForAsync(condition, holds => holds, holds => $"{holds}", description);
+        WaitForAsync(condition, isTrue => isTrue, isTrue => $"{isTrue}", description);
 
-    /// <summary>Does something until the store takes it, as applications do while nobody leads.</summary>
+    /// <summary>Retries an action while it fails with a client error, as applications do during a failover.</summary>
+    /// <exception cref="TimeoutException">The action was still failing at the deadline.</exception>
     public static async Task<T> SucceedsAsync<T>(Func<Task<T>> action)
     {
         T? result = default;
-        await WaitForAsync(
-            async () =>
-            {
-                try
-                {
-                    result = await action();
-                    return "";
-                }
-                catch (Exception e) when (IsOfStore(e) || IsOfStore(e.InnerException))
-                {
-                    return e.Message;
-                }
-            },
-            fault => fault.Length == 0, fault => fault, "success");
+        await WaitForAsync(TryAsync, error => error is null, error => error!.Message, "the operation to succeed");
         return result!;
 
-        static bool IsOfStore(Exception? e) =>
-            e is RedisException or RedisCommandException or RedisTimeoutException or HttpRequestException;
+        async Task<Exception?> TryAsync()
+        {
+            try
+            {
+                result = await action();
+                return null;
+            }
+            catch (Exception e) when (IsClientError(e) || IsClientError(e.InnerException))
+            {
+                return e;
+            }
+        }
     }
 
     /// <inheritdoc cref="SucceedsAsync{T}"/>
@@ -46,31 +43,31 @@ internal static class Eventually
         return true;
     });
 
-    /// <summary>Looks again and again until what is seen is right.</summary>
-    /// <param name="observe">Sees how things are.</param>
-    /// <param name="isExpected">Whether that is what is waited for.</param>
-    /// <param name="describe">Puts it into words, for the message.</param>
-    /// <param name="description">What is waited for.</param>
-    /// <returns>What was seen last, which is right.</returns>
-    /// <exception cref="TimeoutException">It was not by the deadline.</exception>
+    /// <summary>Polls until an observed value is the expected one, and returns that value.</summary>
+    /// <param name="describe">Formats the last observed value for the timeout message.</param>
+    /// <param name="description">Completes "Timed out waiting for …".</param>
+    /// <exception cref="TimeoutException">The value was still unexpected at the deadline.</exception>
     public static async Task<T> WaitForAsync<T>(
         Func<Task<T>> observe, Func<T, bool> isExpected, Func<T, string> describe, string description)
     {
         using var deadline = new CancellationTokenSource(Deadline);
         while (true)
         {
-            var seen = await observe();
-            if (isExpected(seen))
+            var observed = await observe();
+            if (isExpected(observed))
             {
-                return seen;
+                return observed;
             }
 
             if (deadline.IsCancellationRequested)
             {
-                throw new TimeoutException($"Waited in vain for {description}. Seen last: {describe(seen)}");
+                throw new TimeoutException($"Timed out waiting for {description}. Last observed: {describe(observed)}");
             }
 
             await Task.Delay(PollInterval);
         }
     }
+
+    private static bool IsClientError(Exception? e) =>
+        e is RedisException or RedisCommandException or RedisTimeoutException or HttpRequestException;
 }

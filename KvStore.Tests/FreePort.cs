@@ -4,25 +4,23 @@ using System.Net.Sockets;
 namespace KvStore.Tests;
 
 /// <summary>
-/// Ports for the nodes of tests, each given once. Port 0 would come from the range that also serves outgoing
-/// connections and everybody else's port 0: what a stopped node leaves could go to a node of another test, and the
-/// leader that looks for the stopped one would find that.
+/// Allocates each port once per test run. Binding port 0 is not safe here: the operating system could give a stopped
+/// node's port to a node of another test, and the stopped node's peers would then connect to the wrong cluster.
 /// </summary>
 internal static class FreePort
 {
-    // Below what operating systems give away (Linux from 32768 on) and what the application's own tests take (from
-    // 15000 on).
+    // Below the ephemeral ports (from 32768 on Linux), and below the ports of the sample's tests (from 15000).
     private const int First = 9_000;
     private const int Count = 6_000;
 
-    private static int _taken = Random.Shared.Next(Count); // Another run on the same machine begins elsewhere.
+    private static int _lastOffset = Random.Shared.Next(Count); // Concurrent test runs start at different ports.
 
-    /// <summary>The next port of the loopback address that nobody listens on.</summary>
+    /// <summary>Returns the next unused loopback port.</summary>
     public static int Next()
     {
-        for (var left = Count; left > 0; left--)
+        for (var attempt = 0; attempt < Count; attempt++)
         {
-            var port = First + (int)((uint)Interlocked.Increment(ref _taken) % Count);
+            var port = First + (int)((uint)Interlocked.Increment(ref _lastOffset) % Count);
             if (IsFree(port))
             {
                 return port;
@@ -44,7 +42,7 @@ internal static class FreePort
         catch (SocketException e)
             when (e.SocketErrorCode is SocketError.AddressAlreadyInUse or SocketError.AccessDenied)
         {
-            return false; // Windows keeps some ports to itself.
+            return false; // Windows reserves some ports, and denies access to them.
         }
     }
 }

@@ -6,10 +6,12 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests;
 
-/// <summary>The classes that wait longest begin first, so that others compute meanwhile.</summary>
+/// <summary>
+/// Starts the test classes that spend the most time waiting first, so that CPU-bound tests overlap with them.
+/// </summary>
 public sealed class LongestFirstOrderer : ITestCollectionOrderer
 {
-    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(LiveClusterTests)];
+    private static readonly Type[] Longest = [typeof(FailoverTests), typeof(MembershipTests), typeof(LiveClusterTests)];
 
     public IEnumerable<ITestCollection> OrderTestCollections(IEnumerable<ITestCollection> testCollections) =>
         testCollections.OrderByDescending(collection => Longest.Any(

@@ -1,15 +1,24 @@
 namespace KvStore.Tests;
 
-/// <summary>The clone that the tests were built in.</summary>
+/// <summary>Locates files in the checkout that the tests were built from.</summary>
 internal static class Repository
 {
-    /// <summary>Its folder.</summary>
-    public static string Root { get; } = Find(new DirectoryInfo(AppContext.BaseDirectory));
+    /// <summary>The directory that contains <c>KvStore.sln</c>.</summary>
+    public static string Root { get; } = FindRoot();
 
-    /// <summary>A file or folder of it.</summary>
-    public static string GetPath(params string[] parts) => Path.Combine([Root, .. parts]);
+    /// <summary>Returns the absolute path of a file or directory in the checkout.</summary>
+    public static string GetPath(params string[] segments) => Path.Combine([Root, .. segments]);
 
-    private static string Find(DirectoryInfo? folder) => folder is null
-        ? throw new InvalidOperationException($"No folder above {AppContext.BaseDirectory} has a KvStore.sln.")
-        : File.Exists(Path.Combine(folder.FullName, "KvStore.sln")) ? folder.FullName : Find(folder.Parent);
+    private static string FindRoot()
+    {
+        for (var folder = new DirectoryInfo(AppContext.BaseDirectory); folder is not null; folder = folder.Parent)
+        {
+            if (File.Exists(Path.Combine(folder.FullName, "KvStore.sln")))
+            {
+                return folder.FullName;
+            }
+        }
+
+        throw new InvalidOperationException($"No directory above {AppContext.BaseDirectory} contains KvStore.sln.");
+    }
 }

@@ -2,15 +2,15 @@ using System.Runtime.CompilerServices;
 
 namespace KvStore.Tests;
 
-/// <summary>What holds for the whole process of the tests.</summary>
+/// <summary>Process-wide settings for the test run.</summary>
 internal static class TestProcess
 {
-    private const int ThreadsMin = 32;
+    private const int MinThreads = 32;
 
     /// <summary>
-    /// Many nodes run in this one process, beside tests that compute: with as few pool threads as there are processors,
-    /// a node would wait seconds for one, and look dead.
+    /// Raises the thread pool's minimum. Many nodes share this process with CPU-bound tests. With the default of one
+    /// thread per processor, a node could wait seconds for a thread, and its peers would consider it failed.
     /// </summary>
     [ModuleInitializer]
-    public static void Prepare() => ThreadPool.SetMinThreads(ThreadsMin, ThreadsMin);
+    public static void Initialize() => ThreadPool.SetMinThreads(MinThreads, MinThreads);
 }

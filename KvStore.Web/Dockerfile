@@ -1,8 +1,8 @@
-# The image of KvStore.Web. Build it in the folder above: docker build -f KvStore.Web/Dockerfile -t kvstore-web .
+# The cluster page's image. Build it from the repository root: docker build -f KvStore.Web/Dockerfile -t kvstore-web .
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 WORKDIR /source
 
-# What is restored changes less often than the sources: a layer of its own.
+# Restore in a separate layer, because dependencies change less often than the sources.
 COPY global.json Directory.Build.props Directory.Packages.props ./
 COPY KvStore.ServiceDefaults/KvStore.ServiceDefaults.csproj KvStore.ServiceDefaults/
 COPY KvStore.Web/KvStore.Web.csproj KvStore.Web/
@@ -15,7 +15,7 @@ RUN dotnet publish KvStore.Web --no-restore --configuration Release --use-curren
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0
 
-# A volume that is mounted here gets this owner.
+# A volume mounted here inherits this directory's owner.
 RUN mkdir /secret && chown $APP_UID:$APP_UID /secret
 ENV HTTP_PORTS=8010
 USER $APP_UID

@@ -4,62 +4,75 @@ using Microsoft.AspNetCore.Http.HttpResults;
 
 namespace KvStore.Web;
 
-/// <summary>Who opens the login link gets a cookie, and who brings the cookie is let in.</summary>
+/// <summary>Authenticates browsers. The login link exchanges the token for a cookie that later requests send.</summary>
 /// <remarks>
-/// The cookie is derived from the token and does not show it. So it holds over restarts for as long as the token does.
+/// The cookie is an HMAC keyed with the token. It does not reveal the token, and it stays valid across restarts as long
+/// as the token is unchanged.
 /// </remarks>
 internal sealed class LoginMiddleware(WebOptions options)
 {
-    public const string CookieName = "kvstore-web";
+    private const string CookieName = "kvstore-web";
 
-    // Blazor sets styles inline. Nothing comes from another machine, and nobody frames the page.
+    // Blazor needs inline styles. The page loads nothing from other origins and cannot be framed.
     private const string ContentSecurityPolicy =
-        "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'self'; form-action 'self'; frame-ancestors 'none'";
+        "default-src 'self'; style-src 'self' 'unsafe-inline'; base-uri 'self'; form-action 'self'; "
+        + "frame-ancestors 'none'";
 
-    private readonly string _cookie =
+    private readonly string _cookieValue =
         Convert.ToHexString(HMACSHA256.HashData(Encoding.UTF8.GetBytes(options.Token), "cluster page"u8));
 
-    /// <summary>Lets a request pass, or shows the login in its place. Probes and files need none.</summary>
-    public Task GuardAsync(HttpContext context, RequestDelegate next)
+    /// <summary>
+    /// Passes on an authenticated request, and responds to any other with the login page. Probes, style sheets and
+    /// icons need no authentication.
+    /// </summary>
+    public Task InvokeAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
-        var response = context.Response;
-        response.Headers.ContentSecurityPolicy = ContentSecurityPolicy;
-        response.Headers.XContentTypeOptions = "nosniff";
-        response.Headers["Referrer-Policy"] = "no-referrer"; // The login link holds the token.
-        var token = request.Query["t"].ToString();
-        if (request.Path == "/login" && AreEqual(token, options.Token))
-        {
-            response.Cookies.Append(CookieName, _cookie, new CookieOptions
-            {
-                HttpOnly = true,
-                IsEssential = true,
-                MaxAge = TimeSpan.FromDays(3),
-                // The link is opened from a terminal or a chat as often as from the address bar.
-                SameSite = SameSiteMode.Lax,
-                Secure = request.IsHttps,
-            });
-            response.Redirect("/");
-            return Task.CompletedTask;
-        }
+        var headers = context.Response.Headers;
+        headers.ContentSecurityPolicy = ContentSecurityPolicy;
+        headers.XContentTypeOptions = "nosniff";
+        headers["Referrer-Policy"] = "no-referrer"; // The login URL contains the token.
 
-        if (request.Path != "/login" && (IsOpen(request.Path) || AreEqual(request.Cookies[CookieName] ?? "", _cookie)))
+        var token = request.Query["t"].ToString();
+        if (request.Path == "/login")
+        {
+            if (FixedTimeEquals(token, options.Token))
+            {
+                SignIn(context);
+                return Task.CompletedTask;
+            }
+        }
+        else if (AllowsAnonymous(request.Path) || FixedTimeEquals(request.Cookies[CookieName] ?? "", _cookieValue))
         {
             return next(context);
         }
 
-        return new RazorComponentResult<LoginPage>(new { IsRefused = token.Length > 0 })
+        var loginPage = new RazorComponentResult<LoginPage>(new { IsTokenInvalid = token.Length > 0 })
         {
-            StatusCode = StatusCodes.Status401Unauthorized
-        }
-            .ExecuteAsync(context);
+            StatusCode = StatusCodes.Status401Unauthorized,
+        };
+        return loginPage.ExecuteAsync(context);
     }
 
-    private static bool IsOpen(PathString path) =>
+    private static bool AllowsAnonymous(PathString path) =>
         path == "/health" || path == "/alive" || path == "/metrics" || Path.GetExtension(path) is ".css" or ".svg";
 
-    private static bool AreEqual(string one, string other) =>
-        CryptographicOperations.FixedTimeEquals(Hash(one), Hash(other));
+    // Hashing first keeps the comparison from revealing the secret's length.
+    private static bool FixedTimeEquals(string left, string right) =>
+        CryptographicOperations.FixedTimeEquals(Hash(left), Hash(right));
 
     private static byte[] Hash(string text) => SHA256.HashData(Encoding.UTF8.GetBytes(text));
+
+    private void SignIn(HttpContext context)
+    {
+        context.Response.Cookies.Append(CookieName, _cookieValue, new CookieOptions
+        {
+            HttpOnly = true,
+            IsEssential = true,
+            MaxAge = TimeSpan.FromDays(3),
+            SameSite = SameSiteMode.Lax, // Strict would break a login link opened from another site, such as a chat.
+            Secure = context.Request.IsHttps,
+        });
+        context.Response.Redirect("/");
+    }
 }

@@ -15,11 +15,11 @@ try
 }
 catch (OperationCanceledException)
 {
-    return 0; // Told to stop while it was still starting.
+    return 0; // Shutdown was requested during startup.
 }
 catch (Exception e) when (e is IOException or OptionsValidationException)
 {
-    // The person at the console can mend these; a stack trace would only hide what to do.
+    // The operator can fix these errors, and a stack trace would only bury the message.
     await Console.Error.WriteLineAsync($"The cluster page cannot start.{Environment.NewLine}{e.Message}");
     return 1;
 }

@@ -6,18 +6,15 @@ using OpenTelemetry.Instrumentation.AspNetCore;
 
 namespace KvStore.Web;
 
-/// <summary>Puts the cluster page together.</summary>
+/// <summary>Builds the Blazor Server application that serves the cluster page.</summary>
 internal static partial class WebApp
 {
-    /// <summary>Where it listens when nothing is configured.</summary>
+    /// <summary>The port to listen on if none is configured.</summary>
     public const int DefaultPort = 8010;
 
-    /// <summary>
-    /// Builds the application that the environment, or <paramref name="args"/> (such as <c>--NODES=…</c>), describes.
-    /// </summary>
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// A variable has a value that is not allowed.
-    /// </exception>
+    /// <summary>Builds the application from environment variables and command-line arguments.</summary>
+    /// <param name="args">Settings that override the environment, such as <c>--NODES=…</c>.</param>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is invalid.</exception>
     public static WebApplication Build(string[] args)
     {
         var builder = WebApplication.CreateBuilder(new WebApplicationOptions
@@ -28,7 +25,7 @@ internal static partial class WebApp
         });
         var options = WebOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
-        builder.WebHost.UseStaticWebAssets(); // Also when it runs from the build's output.
+        builder.WebHost.UseStaticWebAssets(); // Needed when running from the build output instead of a published app.
         builder.WebHost.ConfigureKestrel(kestrel => kestrel.AddServerHeader = false);
         if (builder.Configuration["urls"] is null && builder.Configuration["http_ports"] is null)
         {
@@ -38,57 +35,67 @@ internal static partial class WebApp
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(options.Nodes);
         builder.Services.AddSingleton<LoginMiddleware>();
-        builder.Services.AddSingleton<NodeClient>();
         builder.Services.AddSingleton<ClusterMonitor>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<ClusterMonitor>());
         builder.Services.AddRazorComponents().AddInteractiveServerComponents();
+        AddNodeClient(builder.Services, options);
 
-        // One call, one answer: who looks at the page wants to see a failure and not its third repetition. Each call
-        // names its trace itself. Where a node sends a client on to is meant for browsers; this page may reach the same
-        // node elsewhere.
-        builder.Services.AddHttpClient(NodeClient.HttpClientName, client => client.DefaultRequestHeaders.Authorization =
-                options.ClusterSecret is { } secret ? new AuthenticationHeaderValue("Bearer", secret) : null)
-            .WithoutResilience().RemoveAllLoggers()
-            .ConfigurePrimaryHttpMessageHandler(
-                () => new SocketsHttpHandler
-                {
-                    ActivityHeadersPropagator = null,
-                    AllowAutoRedirect = false,
-                    ConnectCallback = options.Certificates is { } certificates ? certificates.ConnectAsync : null,
-                });
-
-        // What is protected is a live connection, which ends with the process. A browser may still bring what earlier
-        // keys have protected.
+        // Data protection only covers Blazor circuits, which do not outlive the process. After a restart a browser may
+        // send data protected with the previous keys; the resulting log messages are harmless.
         builder.Services.AddDataProtection().UseEphemeralDataProtectionProvider();
         builder.Logging.AddFilter("Microsoft.AspNetCore.DataProtection", LogLevel.Error);
         builder.Logging.AddFilter("Microsoft.AspNetCore.Antiforgery", LogLevel.None);
 
-        // An open page connects anew at once, and would hold up the end.
+        // An open page reconnects immediately, which would delay shutdown for the whole default timeout.
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.FromSeconds(2));
 
-        // Nothing of this page is worth a trace: it is drawn several times a second.
-        builder.Services.PostConfigure<AspNetCoreTraceInstrumentationOptions>(http =>
+        // The page renders several times per second, so tracing it would only produce noise.
+        builder.Services.PostConfigure<AspNetCoreTraceInstrumentationOptions>(tracing =>
         {
-            http.EnableAspNetCoreSignalRSupport = false;
-            http.EnableRazorComponentsSupport = false;
-            http.Filter = _ => false;
+            tracing.EnableAspNetCoreSignalRSupport = false;
+            tracing.EnableRazorComponentsSupport = false;
+            tracing.Filter = _ => false;
         });
 
         var app = builder.Build();
-        app.Use(app.Services.GetRequiredService<LoginMiddleware>().GuardAsync);
+        app.Use(app.Services.GetRequiredService<LoginMiddleware>().InvokeAsync);
         app.MapDefaultEndpoints();
         app.MapStaticAssets();
-        // There is no form that the browser posts.
+
+        // Antiforgery tokens are unnecessary because the browser never posts a form.
         app.MapRazorComponents<App>().AddInteractiveServerRenderMode().DisableAntiforgery();
-        if (!options.IsTokenGiven)
+        if (!options.IsTokenConfigured)
         {
             app.Lifetime.ApplicationStarted.Register(
-                () => LogLogin(app.Logger, app.Urls.First().Replace("[::]", "localhost"), options.Token));
+                () => LogLoginLink(app.Logger, app.Urls.First().Replace("[::]", "localhost"), options.Token));
         }
 
         return app;
     }
 
-    [LoggerMessage(1, LogLevel.Information, "The cluster, live: {Address}/login?t={Token}")]
-    private static partial void LogLogin(ILogger logger, string address, string token);
+    private static void AddNodeClient(IServiceCollection services, WebOptions options)
+    {
+        var authorization = options.ClusterSecret is { } secret
+            ? new AuthenticationHeaderValue("Bearer", secret)
+            : null;
+
+        // There are no retries, so that the page reports a failure as soon as it happens.
+        services.AddSingleton<NodeClient>();
+        services.AddHttpClient(NodeClient.HttpClientName)
+            .ConfigureHttpClient(client => client.DefaultRequestHeaders.Authorization = authorization)
+            .WithoutResilience()
+            .RemoveAllLoggers()
+            .ConfigurePrimaryHttpMessageHandler(() => new SocketsHttpHandler
+            {
+                // NodeClient sets the traceparent header of each request itself.
+                ActivityHeadersPropagator = null,
+
+                // A redirect points to the leader's public URL, which may not be reachable from this process.
+                AllowAutoRedirect = false,
+                ConnectCallback = options.Certificates is { } certificates ? certificates.ConnectAsync : null,
+            });
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "Log in to the cluster page at {Address}/login?t={Token}")]
+    private static partial void LogLoginLink(ILogger logger, string address, string token);
 }

@@ -4,45 +4,45 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Web;
 
-/// <summary>What the environment says of the page and its cluster, read and checked once.</summary>
-/// <param name="Nodes">All nodes, as <c>NODES</c> of a node has them. Any of them may lead.</param>
-/// <param name="ClusterSecret">What administers a node; null when the cluster has none.</param>
-/// <param name="Certificates">What the page trusts, and shows the nodes; null when nobody has said.</param>
-/// <param name="Token">What a browser must bring to be let in.</param>
-/// <param name="IsTokenGiven">Whether somebody has set the token, so that it needs not be printed.</param>
-/// <param name="AspireDashboard">Where a browser finds Aspire's dashboard; null for no links to it.</param>
+/// <summary>The cluster page's settings, read and validated once at startup.</summary>
+/// <param name="Nodes">The nodes listed in <c>NODES</c>, in their state before the first poll.</param>
+/// <param name="ClusterSecret">The credential for admin requests, or null if the cluster has none.</param>
+/// <param name="Certificates">The TLS certificates for connecting to nodes, or null if none are configured.</param>
+/// <param name="Token">The token with which a browser logs in.</param>
+/// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is logged.</param>
+/// <param name="AspireDashboard">The browser-facing URL of the Aspire dashboard, or null to omit links to it.</param>
 internal sealed record WebOptions(
     IReadOnlyList<NodeView> Nodes,
     string? ClusterSecret,
     Certificates? Certificates,
     string Token,
-    bool IsTokenGiven,
+    bool IsTokenConfigured,
     Uri? AspireDashboard)
 {
-    private const int TokenLengthMin = 8;
+    private const int MinTokenLength = 8;
+    private const int GeneratedTokenLength = 32;
 
-    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
-    /// One message per variable that is wrong.
-    /// </exception>
+    /// <summary>Reads and validates the settings.</summary>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">A setting is invalid.</exception>
     public static WebOptions Read(IConfiguration configuration)
     {
-        var variables = new SettingsReader(configuration);
-        var nodes = variables.GetNodes()
-            .Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "It was not asked yet."));
-        var token = variables.GetString("WEB_TOKEN");
-        if (token is { Length: < TokenLengthMin })
+        var settings = new SettingsReader(configuration);
+        var nodes = settings.GetNodes()
+            .Select((node, index) => new NodeView(index, node.Id, node.Address, Error: "Not polled yet."));
+        var token = settings.GetString("WEB_TOKEN");
+        if (token is { Length: < MinTokenLength })
         {
-            variables.AddError("WEB_TOKEN", $"a secret of {TokenLengthMin} characters or more");
+            settings.AddError("WEB_TOKEN", $"at least {MinTokenLength} characters long");
         }
 
         var options = new WebOptions(
             [.. nodes],
-            variables.GetClusterSecret(),
-            Certificates.FromEnvironment(variables, TimeProvider.System),
-            token ?? RandomNumberGenerator.GetHexString(32),
-            token is not null,
-            variables.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
-        variables.ThrowIfInvalid();
+            settings.GetClusterSecret(),
+            Certificates.FromEnvironment(settings, TimeProvider.System),
+            token ?? RandomNumberGenerator.GetHexString(GeneratedTokenLength),
+            IsTokenConfigured: token is not null,
+            settings.GetHttpUrl("ASPIRE_DASHBOARD_URL"));
+        settings.ThrowIfInvalid();
         return options;
     }
 }

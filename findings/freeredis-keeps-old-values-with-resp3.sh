@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# FreeRedis 1.5.5 with Redis 8.8.0: a client that keeps what it reads in its own memory (UseClientSideCaching) hears of changes when it
-# speaks RESP2, which it does by default. With protocol=RESP3 it hears of none, without an error, and Get returns the old value for good.
+# FreeRedis 1.5.5 with Redis 8.8.0: a client with UseClientSideCaching receives invalidations over RESP2, which is its default. With
+# protocol=RESP3 it receives none, reports no error, and Get returns the stale value forever.
 #
-# Seen here, three seconds after another client has put "new" in place of "old":
+# Observed three seconds after another client replaced "old" with "new":
 #   RESP2: new
 #   RESP3: old
 #
-# What helps: leave the protocol as it is.
+# Workaround: keep the default protocol.
 #
-# Needs micromamba, which fetches Redis from conda-forge, and the .NET SDK. Exits with 0 as long as it is so.
+# Needs micromamba, which fetches Redis from conda-forge, and the .NET SDK. Exits with 0 while the behaviour is unchanged.
 set -eu
 folder=$(mktemp -d)
 server=''

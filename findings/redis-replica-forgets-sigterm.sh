@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Redis 8.8.0 (7.0.15 does the same): a new replica with an append-only file that gets SIGTERM while it first writes that file goes
-# on for good. The signal is not kept for later, though the file is finished a moment after it. So whoever starts replicas, waits until
-# they are in step, ends them and waits for their end (a test, a benchmark, a rolling update) waits for ever.
+# Redis 8.8.0 (7.0.15 does the same): a new replica with an append-only file ignores a SIGTERM that arrives during its initial
+# AOF write. It does not act on the signal later, although the file is complete a moment afterwards. A test, benchmark or rolling update
+# that stops a replica as soon as it is in sync, and waits for it to exit, therefore waits forever.
 #
-# Seen here:
+# Observed:
 #   Writing initial AOF, can't exit
 #   Errors trying to shut down the server. …
 #   ten seconds later it answers: PONG
 #   the second SIGTERM ends it
 #
-# What helps: send the signal again.
+# Workaround: send the signal again.
 #
-# Needs micromamba, which fetches Redis from conda-forge. Exits with 0 as long as it is so.
+# Needs micromamba, which fetches Redis from conda-forge. Exits with 0 while the behaviour is unchanged.
 set -eu
 folder=$(mktemp -d)
 pids=''
@@ -26,13 +26,13 @@ start() { # NAME PORT OPTIONS...
 }
 
 start master 29910 --enable-debug-command local
-cli 29910 debug populate 2000000 >/dev/null # So that to write them takes a while.
+cli 29910 debug populate 2000000 >/dev/null # Enough keys to make the AOF write take a while.
 start replica 29911 --appendonly yes --replicaof 127.0.0.1 29910
 replica=$!
 until cli 29911 info replication | grep -q master_link_status:up; do sleep 0.02; done
 kill -TERM "$replica"
 until cli 29911 info persistence | grep -q aof_rewrite_in_progress:0; do sleep 0.1; done
-sleep 10 # Time in which it could end.
+sleep 10 # Enough time for it to exit.
 
 grep -o "Writing initial AOF, can't exit\|Errors trying to shut down.*" "$folder/replica/log"
 answer=$(cli 29911 ping)

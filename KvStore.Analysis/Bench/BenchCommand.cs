@@ -4,11 +4,16 @@ using Spectre.Console.Cli;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>Measures KvStore and other stores in turn, since a machine is not the same from minute to minute.</summary>
+/// <summary>
+/// The <c>bench</c> command. It measures KvStore and the other stores in interleaved rounds, so that drift in the
+/// machine's speed affects all of them equally.
+/// </summary>
 internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSettings>
 {
     private const int Rounds = 5;
-    private const int FillConnections = 64;
+    private const int PreloadConnections = 64;
+
+    private static readonly string[] ComparisonPrograms = ["redis-server", "valkey-server", "etcd"];
 
     public override async Task<int> ExecuteAsync(
         CommandContext context, BenchSettings settings, CancellationToken cancellationToken)
@@ -16,143 +21,164 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         if (new DriveInfo(Path.GetTempPath()).DriveFormat == "tmpfs")
         {
             console.WriteLine(
-                $"{Path.GetTempPath()} is in memory, where an fsync costs nothing. Name a folder on a disk: TMPDIR=…");
+                $"{Path.GetTempPath()} is a tmpfs, where fsync is free. Set TMPDIR to a directory on a disk.");
         }
 
-        var stores = new List<LocalCluster>();
+        var clusters = new List<LocalCluster>();
         try
         {
-            AddOthers(stores, settings);
-            stores.Add(new KvStoreCluster(maxDelayMs: 0, settings.Followers));
-            foreach (var store in stores)
+            if (!settings.Alone)
             {
-                await store.StartAsync(cancellationToken);
-                console.WriteLine($"{store.Name}: writing {settings.Keys:N0} keys first");
-                if (settings.CatchUp)
-                {
-                    var took = await store.CatchUpAsync(
-                        () => Fill(store, settings, cancellationToken), cancellationToken);
-                    console.WriteLine(
-                        $"{store.Name}: a follower without them has them {took.TotalSeconds:0.0} s after its start");
-                }
-                else
-                {
-                    Fill(store, settings, cancellationToken);
-                }
+                AddComparisonClusters(clusters, settings.Followers);
+            }
+
+            clusters.Add(new KvStoreCluster(maxDelayMs: 0, settings.Followers));
+            foreach (var cluster in clusters)
+            {
+                await StartAndPreloadAsync(cluster, settings, cancellationToken);
             }
 
             if (!settings.CatchUp)
             {
-                Compete(stores, settings, cancellationToken);
+                RunBenchmark(clusters, settings, cancellationToken);
             }
 
-            foreach (var store in stores)
+            foreach (var cluster in clusters)
             {
-                var what = await store.CompareAsync(cancellationToken);
-                console.WriteLine($"{store.Name}: all {store.Nodes.Count} nodes hold the same, {what}");
+                var digest = await cluster.WaitForConvergenceAsync(cancellationToken);
+                console.WriteLine($"{cluster.Name}: all {cluster.Nodes.Count} nodes are identical, {digest}");
             }
 
             return 0;
         }
         finally
         {
-            stores.ForEach(store => store.Dispose());
+            clusters.ForEach(cluster => cluster.Dispose());
         }
     }
 
-    private static void Fill(LocalCluster store, BenchSettings settings, CancellationToken cancellationToken)
+    // Writes every key once.
+    private static void Preload(LocalCluster cluster, BenchSettings settings, CancellationToken cancellationToken)
     {
-        var writer = Contenders(store, reads: false, settings.ValueBytes).First();
-        Measurement.Take(
-            writer, FillConnections, Enumerable.Range(0, settings.Keys), TimeSpan.MaxValue, cancellationToken);
+        var target = CreateWriteTargets(cluster, settings.ValueBytes)[0];
+        var keys = Enumerable.Range(0, settings.Keys);
+        Measurement.Run(target, PreloadConnections, keys, TimeSpan.MaxValue, cancellationToken);
     }
 
-    private void Compete(List<LocalCluster> stores, BenchSettings settings, CancellationToken cancellationToken)
+    private static BenchTarget[] CreateReadTargets(LocalCluster cluster) => cluster switch
     {
-        var contenders = stores.SelectMany(store => Contenders(store, settings.Reads, settings.ValueBytes)).ToList();
-        var results = Measure(contenders, settings, cancellationToken);
-        if (settings.Plot is not null)
+        KvStoreCluster kvStore =>
+        [
+            new("KvStore, RESP", cluster, kvStore.RedisEndPoint, RedisProtocol.CreateRead()),
+            new("KvStore, HTTP", cluster, cluster.Nodes[0], HttpProtocol.CreateRead()),
+        ],
+        RedisReplicationGroup => [new(cluster.Name, cluster, cluster.Nodes[0], RedisProtocol.CreateRead())],
+        _ => [new(cluster.Name, cluster, cluster.Nodes[0], HttpProtocol.CreateEtcdRead())],
+    };
+
+    // Redis needs WAIT to get a write quorum. KvStore does not, but is also measured with it, for the same requests.
+    private static BenchTarget[] CreateWriteTargets(LocalCluster cluster, int valueBytes)
+    {
+        var setAndWait = RedisProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);
+        return cluster switch
         {
-            stores.ForEach(store => store.KillFollower());
-            BenchPlot.Save(results, Measure(contenders, settings, cancellationToken), settings);
-            console.WriteLine($"Written: {settings.Plot}");
-        }
+            KvStoreCluster kvStore =>
+            [
+                new("KvStore, RESP", cluster, kvStore.RedisEndPoint, RedisProtocol.CreateWrite(0, valueBytes)),
+                new("KvStore, RESP with WAIT", cluster, kvStore.RedisEndPoint, setAndWait),
+                new("KvStore, HTTP", cluster, cluster.Nodes[0], HttpProtocol.CreateWrite(valueBytes)),
+            ],
+            RedisReplicationGroup => [new(cluster.Name, cluster, cluster.Nodes[0], setAndWait)],
+            _ => [new(cluster.Name, cluster, cluster.Nodes[0], HttpProtocol.CreateEtcdWrite(valueBytes))],
+        };
     }
 
-    private void AddOthers(List<LocalCluster> stores, BenchSettings settings)
-    {
-        var followers = settings.Followers;
-        foreach (var program in settings.Alone ? [] : new[] { "redis-server", "valkey-server", "etcd" })
-        {
-            var name = ServerProcess.Identify(program);
-            if (name is null)
-            {
-                console.WriteLine($"{program} is not on the PATH, and is left out.");
-            }
-            else if (stores.All(store => store.Name != name)) // Valkey may be installed under both names.
-            {
-                stores.Add(
-                    program == "etcd"
-                        ? new EtcdCluster(name, followers)
-                        : new RedisReplicationGroup(program, name, followers));
-            }
-        }
-    }
-
-    // The results of each number of connections.
-    private List<List<BenchResult>> Measure(
-        List<BenchTarget> contenders, BenchSettings settings, CancellationToken cancellationToken)
-    {
-        // Code is compiled in its last form only after a while: this one does not count.
-        Round(0, settings.Connections.Max());
-        var what = $"{(settings.Reads ? "Reads" : "Writes")} of {settings.ValueBytes:N0} bytes; "
-            + $"followers: {contenders[0].Store.Nodes.Count - 1}; rounds: {Rounds} of {settings.Seconds} s";
-        return [.. settings.Connections.Select(connections =>
-        {
-            var rounds = Enumerable.Range(1, Rounds).Select(number => Round(number, connections)).ToList();
-            var results = contenders
-                .Select((contender, i) => new BenchResult(contender.Name, rounds.ConvertAll(turns => turns[i])))
-                .ToList();
-            BenchTables.Write(console, $"{what}; connections: {connections}", results);
-            return results;
-        })];
-
-        // The same keys for every contender of a round.
-        List<Measurement> Round(int number, int connections) => contenders.ConvertAll(contender => Measurement.Take(
-            contender,
-            connections,
-            RandomKeys(number, settings.Keys),
-            TimeSpan.FromSeconds(settings.Seconds),
-            cancellationToken));
-    }
-
-    private static IEnumerable<BenchTarget> Contenders(LocalCluster store, bool reads, int valueBytes)
-    {
-        var waiting = reads ? RedisProtocol.Reads() : RedisProtocol.Writes(store.WriteQuorum, valueBytes);
-        if (store is not KvStoreCluster kvStore)
-        {
-            yield return new(store.Name, store, store.Nodes[0], store is RedisReplicationGroup ? waiting
-                : reads ? HttpProtocol.EtcdReads() : HttpProtocol.EtcdWrites(valueBytes));
-            yield break;
-        }
-
-        yield return new(
-            "KvStore, RESP", store, kvStore.RedisAddress, reads ? waiting : RedisProtocol.Writes(0, valueBytes));
-        if (!reads)
-        {
-            yield return new("KvStore, RESP with WAIT", store, kvStore.RedisAddress, waiting);
-        }
-
-        yield return new(
-            "KvStore, HTTP", store, store.Nodes[0], reads ? HttpProtocol.Reads() : HttpProtocol.Writes(valueBytes));
-    }
-
-    private static IEnumerable<int> RandomKeys(int seed, int count)
+    private static IEnumerable<int> GenerateRandomKeys(int seed, int keyCount)
     {
         var random = new Random(seed);
         while (true)
         {
-            yield return random.Next(count);
+            yield return random.Next(keyCount);
         }
+    }
+
+    private void AddComparisonClusters(List<LocalCluster> clusters, int followers)
+    {
+        foreach (var program in ComparisonPrograms)
+        {
+            var name = ServerProcess.GetNameAndVersion(program);
+            if (name is null)
+            {
+                console.WriteLine($"Skipping {program}, which is not on the PATH.");
+            }
+            else if (clusters.All(cluster => cluster.Name != name)) // Valkey can also be installed as redis-server.
+            {
+                clusters.Add(program == "etcd"
+                    ? new EtcdCluster(name, followers)
+                    : new RedisReplicationGroup(program, name, followers));
+            }
+        }
+    }
+
+    private async Task StartAndPreloadAsync(
+        LocalCluster cluster, BenchSettings settings, CancellationToken cancellationToken)
+    {
+        await cluster.StartAsync(cancellationToken);
+        console.WriteLine($"{cluster.Name}: preloading {settings.Keys:N0} keys");
+        if (!settings.CatchUp)
+        {
+            Preload(cluster, settings, cancellationToken);
+            return;
+        }
+
+        var elapsed = await cluster.MeasureCatchUpAsync(
+            () => Preload(cluster, settings, cancellationToken), cancellationToken);
+        console.WriteLine($"{cluster.Name}: a restarted follower caught up in {elapsed.TotalSeconds:0.0} s");
+    }
+
+    private void RunBenchmark(List<LocalCluster> clusters, BenchSettings settings, CancellationToken cancellationToken)
+    {
+        var targets = clusters
+            .SelectMany(cluster =>
+                settings.Reads ? CreateReadTargets(cluster) : CreateWriteTargets(cluster, settings.ValueBytes))
+            .ToList();
+        var healthyResults = MeasureAll(targets, settings, cancellationToken);
+        if (settings.Plot is not null)
+        {
+            clusters.ForEach(cluster => cluster.KillLastFollower());
+            var degradedResults = MeasureAll(targets, settings, cancellationToken);
+            BenchPlot.Save(healthyResults, degradedResults, settings);
+            console.WriteLine($"Saved {settings.Plot}");
+        }
+    }
+
+    // Prints one table per connection count, and returns the results indexed by connection count and then by target.
+    private List<List<BenchResult>> MeasureAll(
+        List<BenchTarget> targets, BenchSettings settings, CancellationToken cancellationToken)
+    {
+        RunRound(round: 0, settings.Connections.Max()); // Warms up the JIT compiler. The results are discarded.
+
+        var title = $"{(settings.Reads ? "Reads" : "Writes")} of {settings.ValueBytes:N0} bytes; "
+            + $"followers: {targets[0].Cluster.Nodes.Count - 1}; rounds: {Rounds} of {settings.Seconds} s";
+        var allResults = new List<List<BenchResult>>();
+        foreach (var connections in settings.Connections)
+        {
+            var rounds = Enumerable.Range(1, Rounds).Select(round => RunRound(round, connections)).ToList();
+            var results = targets
+                .Select((target, index) => new BenchResult(target.Name, rounds.ConvertAll(round => round[index])))
+                .ToList();
+            BenchTables.Write(console, $"{title}; connections: {connections}", results);
+            allResults.Add(results);
+        }
+
+        return allResults;
+
+        // The round number is the seed, so all targets receive the same sequence of keys.
+        List<Measurement> RunRound(int round, int connections) => targets.ConvertAll(target => Measurement.Run(
+            target,
+            connections,
+            GenerateRandomKeys(round, settings.Keys),
+            TimeSpan.FromSeconds(settings.Seconds),
+            cancellationToken));
     }
 }

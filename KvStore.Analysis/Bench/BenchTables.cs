@@ -3,49 +3,49 @@ using Spectre.Console;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>Rounds on the console.</summary>
+/// <summary>Prints benchmark results as console tables.</summary>
 internal static class BenchTables
 {
-    private static readonly (string Name, string Format, Func<Measurement, double> Of)[] Columns =
+    private static readonly (string Header, string Format, Func<Measurement, double> GetValue)[] Columns =
     [
-        ("per second", "N0", turn => turn.PerSecond),
-        ("median ms", "0.00", turn => turn.MedianMs),
-        ("p99 ms", "0.00", turn => turn.P99Ms),
-        ("errors", "N0", turn => turn.Errors),
-        ("leader", "0.0", turn => turn.LeaderUs),
-        ("followers", "0.0", turn => turn.FollowersUs),
-        ("client", "0.0", turn => turn.ClientUs),
+        ("ops/s", "N0", round => round.Throughput),
+        ("median ms", "0.00", round => round.MedianMs),
+        ("p99 ms", "0.00", round => round.P99Ms),
+        ("errors", "N0", round => round.Errors),
+        ("leader", "0.0", round => round.LeaderCpuUs),
+        ("followers", "0.0", round => round.FollowersCpuUs),
+        ("client", "0.0", round => round.ClientCpuUs),
     ];
 
-    /// <summary>
-    /// Writes a table of each contender's medians, with its throughput as a multiple of the first one's.
-    /// </summary>
+    /// <summary>Prints each target's medians over all rounds, and its throughput relative to the first.</summary>
     public static void Write(IAnsiConsole console, string title, IReadOnlyList<BenchResult> results)
     {
+        var baseline = results[0];
         var table = new Table()
             .Border(TableBorder.Rounded)
             .Title(title)
-            .Caption("leader, followers, client: µs of CPU for an operation");
+            .Caption("leader, followers, client: CPU time per operation, in µs");
         table.AddColumn("");
-        table.AddColumns([.. Columns.Select(column => new TableColumn(column.Name).RightAligned().NoWrap())]);
-        table.AddColumn(new TableColumn($"times {results[0].Name}").RightAligned().NoWrap());
+        table.AddColumns([.. Columns.Select(column => CreateNumericColumn(column.Header))]);
+        table.AddColumn(CreateNumericColumn($"vs. {baseline.Name}"));
         foreach (var result in results)
         {
-            var ratio = SampleStatistics.Of(
-                result.Rounds.Zip(results[0].Rounds, (one, first) => one.PerSecond / first.PerSecond));
-            table.AddRow([
-                result.Name,
-                .. Columns.Select(column =>
-                    result.Median(column.Of).ToString(column.Format, CultureInfo.InvariantCulture)),
-                $"{ratio.Median:0.00} ({ratio.Min:0.00} to {ratio.Max:0.00})",
-            ]);
+            var medians = Columns.Select(
+                column => result.Median(column.GetValue).ToString(column.Format, CultureInfo.InvariantCulture));
+            var ratios = result.Rounds.Zip(baseline.Rounds, (round, first) => round.Throughput / first.Throughput);
+            var ratio = SampleStatistics.Compute(ratios);
+            table.AddRow([result.Name, .. medians, $"{ratio.Median:0.00} ({ratio.Min:0.00} to {ratio.Max:0.00})"]);
         }
 
         console.Write(table);
-        foreach (var result in results.Where(result => result.Rounds.Exists(turn => turn.Errors > 0)))
+        foreach (var result in results)
         {
-            console.WriteLine(
-                $"{result.Name}'s first error: {result.Rounds.First(turn => turn.Errors > 0).FirstError}");
+            if (result.Rounds.Find(round => round.Errors > 0) is { } failedRound)
+            {
+                console.WriteLine($"First error from {result.Name}: {failedRound.FirstError}");
+            }
         }
     }
+
+    private static TableColumn CreateNumericColumn(string header) => new TableColumn(header).RightAligned().NoWrap();
 }

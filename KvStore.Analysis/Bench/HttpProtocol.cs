@@ -2,55 +2,71 @@ using System.Buffers.Text;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>JSON over HTTP/1.1 with keep-alive: that of KvStore, and that of etcd's gateway.</summary>
-/// <param name="field">What a good answer has in it.</param>
-internal sealed class HttpProtocol(string request, string field) : Protocol(request)
+/// <summary>JSON over HTTP/1.1 with keep-alive, for KvStore's HTTP API and for etcd's gRPC gateway.</summary>
+/// <param name="requestTemplate">The request, with placeholders for the key and the value.</param>
+/// <param name="expectedField">A JSON property that every successful response contains.</param>
+internal sealed class HttpProtocol(string requestTemplate, string expectedField) : Protocol(requestTemplate)
 {
-    private const string Host = " HTTP/1.1\r\nHost: localhost\r\n";
+    private const string VersionAndHost = " HTTP/1.1\r\nHost: localhost\r\n";
 
-    // In base64, as the gateway wants it, a key is a whole number of groups of four.
-    private const string EtcdKey = Key + "000";
+    // etcd's gateway decodes keys as base64, so their length must be a multiple of four.
+    private const string EtcdKeyPlaceholder = KeyPlaceholder + "000";
 
-    private readonly byte[] _field = Encoding.ASCII.GetBytes($"\"{field}\":");
+    private readonly byte[] _expectedField = Encoding.ASCII.GetBytes($"\"{expectedField}\":");
 
-    /// <summary><c>GET /keys/{key}</c>.</summary>
-    public static HttpProtocol Reads() => new($"GET /keys/{Key}{Host}\r\n", "value");
+    /// <summary>Creates KvStore's local read, <c>GET /keys/{key}</c>.</summary>
+    public static HttpProtocol CreateRead() => new($"GET /keys/{KeyPlaceholder}{VersionAndHost}\r\n", "value");
 
-    /// <summary><c>POST /keys</c>: answered with 200 when the write has its quorum.</summary>
-    public static HttpProtocol Writes(int valueBytes) =>
-        Post("/keys", $$"""{"key":"{{Key}}","value":"{{Value(valueBytes)}}"}""", "version");
-
-    /// <summary>A read of what this member has, as the others are asked for it.</summary>
-    public static HttpProtocol EtcdReads() =>
-        Post("/v3/kv/range", $$"""{"key":"{{EtcdKey}}","serializable":true}""", "kvs");
-
-    /// <summary>Answered when a majority of the members has the write.</summary>
-    public static HttpProtocol EtcdWrites(int valueBytes)
+    /// <summary>Creates KvStore's write, <c>POST /keys</c>, which returns 200 once it has reached its quorum.</summary>
+    public static HttpProtocol CreateWrite(int valueBytes)
     {
-        // In base64 four characters hold three bytes.
-        var value = Value(valueBytes / 3 * 4) + (valueBytes % 3) switch { 0 => "", 1 => "AA==", _ => "AAA=" };
-        return Post("/v3/kv/put", $$"""{"key":"{{EtcdKey}}","value":"{{value}}"}""", "header");
+        var body = $$"""{"key":"{{KeyPlaceholder}}","value":"{{CreateValuePlaceholder(valueBytes)}}"}""";
+        return CreatePost("/keys", body, "version");
     }
 
-    public override bool IsWhole(ReadOnlySpan<byte> received, out bool isGood)
+    /// <summary>Creates etcd's serializable read, which is served locally like the reads of the other stores.</summary>
+    public static HttpProtocol CreateEtcdRead() =>
+        CreatePost("/v3/kv/range", $$"""{"key":"{{EtcdKeyPlaceholder}}","serializable":true}""", "kvs");
+
+    /// <summary>Creates etcd's write, which returns once a majority of the members have it.</summary>
+    public static HttpProtocol CreateEtcdWrite(int valueBytes)
     {
-        isGood = received.StartsWith("HTTP/1.1 200 "u8) && received.IndexOf(_field) > 0;
-        var headBytes = received.IndexOf("\r\n\r\n"u8) + 4;
-        if (headBytes < 4)
+        // Base64 encodes three bytes in four characters. The remaining one or two bytes are a fixed, padded group.
+        var finalGroup = (valueBytes % 3) switch
+        {
+            0 => "",
+            1 => "AA==",
+            _ => "AAA=",
+        };
+        var value = CreateValuePlaceholder(valueBytes / 3 * 4) + finalGroup;
+        return CreatePost("/v3/kv/put", $$"""{"key":"{{EtcdKeyPlaceholder}}","value":"{{value}}"}""", "header");
+    }
+
+    public override bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
+    {
+        isSuccess = received.StartsWith("HTTP/1.1 200 "u8) && received.IndexOf(_expectedField) > 0;
+        var blankLine = "\r\n\r\n"u8;
+        var blankLineOffset = received.IndexOf(blankLine);
+        if (blankLineOffset < 0)
         {
             return false;
         }
 
-        var length = "\r\nContent-Length: "u8;
-        var lengthAt = received[..headBytes].IndexOf(length);
+        var headerLength = blankLineOffset + blankLine.Length;
+        var contentLengthHeader = "\r\nContent-Length: "u8;
+        var contentLengthOffset = received[..headerLength].IndexOf(contentLengthHeader);
+        if (contentLengthOffset < 0)
+        {
+            // The body is chunked. JSON escapes line breaks, so the data cannot be mistaken for the final chunk.
+            return received.EndsWith("\r\n0\r\n\r\n"u8);
+        }
 
-        // JSON escapes line ends, so only the last chunk looks like the last chunk.
-        return lengthAt < 0
-            ? received.EndsWith("\r\n0\r\n\r\n"u8)
-            : Utf8Parser.TryParse(received[(lengthAt + length.Length)..], out int bodyBytes, out _)
-                && received.Length >= headBytes + bodyBytes;
+        var contentLength = received[(contentLengthOffset + contentLengthHeader.Length)..];
+        return Utf8Parser.TryParse(contentLength, out int bodyLength, out _)
+            && received.Length >= headerLength + bodyLength;
     }
 
-    private static HttpProtocol Post(string path, string body, string field) =>
-        new($"POST {path}{Host}Content-Type: application/json\r\nContent-Length: {body.Length}\r\n\r\n{body}", field);
+    private static HttpProtocol CreatePost(string path, string body, string expectedField) => new(
+        $"POST {path}{VersionAndHost}Content-Type: application/json\r\nContent-Length: {body.Length}\r\n\r\n{body}",
+        expectedField);
 }

@@ -4,119 +4,122 @@ using System.Net.Sockets;
 namespace KvStore.Analysis.Bench;
 
 /// <summary>
-/// Connections to one server, each with one request at a time, on one thread: it shares the processors with the server,
-/// so no answer may cost it the change to another thread.
+/// A closed-loop load generator: each connection has one request in flight. One thread drives all connections, because
+/// the generator shares the CPUs with the server and cannot afford a context switch per response.
 /// </summary>
 internal sealed class LoadGenerator(Protocol protocol)
 {
-    private static readonly TimeSpan NoAnswer = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>From the first request to the last answer.</summary>
+    /// <summary>The time from the first request to the last response.</summary>
     public TimeSpan Elapsed { get; private set; }
 
-    /// <summary>Of each good answer.</summary>
-    public List<double> LatencyMs { get; } = [];
+    /// <summary>The latency of each successful request.</summary>
+    public List<double> LatenciesMs { get; } = [];
 
-    /// <summary>How many answers were not what was asked for.</summary>
+    /// <summary>The number of unsuccessful responses.</summary>
     public long Errors { get; private set; }
 
+    /// <summary>The text of the first unsuccessful response, or null if there was none.</summary>
     public string? FirstError { get; private set; }
 
-    /// <summary>
-    /// Sends the next request on a connection when it has its answer, until the time is over; then awaits the answers.
-    /// </summary>
-    /// <param name="keys">The keys, one for each request; when they end, so does the run.</param>
-    /// <exception cref="SocketException">The server takes no connection, gives one up, or answers no more.</exception>
+    /// <summary>Sends requests until the duration has elapsed, then waits for the outstanding responses.</summary>
+    /// <param name="keys">The key of each request. The run stops early if this sequence is exhausted.</param>
+    /// <exception cref="SocketException">The server refused or closed a connection, or stopped responding.</exception>
     public void Run(
         IPEndPoint server,
-        int connections,
+        int connectionCount,
         IEnumerable<int> keys,
         TimeSpan duration,
         CancellationToken cancellationToken)
     {
-        using var next = keys.GetEnumerator();
-        Connection[] all = [.. Enumerable.Range(0, connections).Select(_ => new Connection { NoDelay = true })];
+        using var remainingKeys = keys.GetEnumerator();
+        var connections = Enumerable.Range(0, connectionCount).Select(_ => new Connection { NoDelay = true }).ToList();
+        long start;
         try
         {
-            Array.ForEach(all, connection => connection.Connect(server));
-            var start = Stopwatch.GetTimestamp();
-            var waiting = all.Where(TrySend).ToList();
-            while (waiting.Count > 0)
+            connections.ForEach(connection => connection.Connect(server));
+            start = Stopwatch.GetTimestamp();
+            var inFlight = connections.FindAll(TrySendRequest);
+            while (inFlight.Count > 0)
             {
-                var ready = new List<Connection>(waiting);
-                Socket.Select(ready, null, null, NoAnswer);
-                if (ready.Count == 0)
+                foreach (var connection in WaitForReadable(inFlight))
                 {
-                    throw new SocketException((int)SocketError.TimedOut);
-                }
-
-                foreach (var connection in ready.Where(TryReceive).Where(connection => !TrySend(connection)))
-                {
-                    waiting.Remove(connection);
+                    if (TryReceiveResponse(connection) && !TrySendRequest(connection))
+                    {
+                        inFlight.Remove(connection);
+                    }
                 }
             }
 
             Elapsed = Stopwatch.GetElapsedTime(start);
-
-            bool TrySend(Connection connection)
-            {
-                // Each sends one, however late.
-                var isOver = connection.SentAt != 0 && Stopwatch.GetElapsedTime(start) >= duration;
-                if (isOver || cancellationToken.IsCancellationRequested || !next.MoveNext())
-                {
-                    return false;
-                }
-
-                connection.SentAt = Stopwatch.GetTimestamp();
-                connection.Send(protocol.Request(next.Current));
-                return true;
-            }
         }
         finally
         {
-            Array.ForEach(all, connection => connection.Dispose());
+            connections.ForEach(connection => connection.Dispose());
+        }
+
+        bool TrySendRequest(Connection connection)
+        {
+            // Every connection sends at least one request, however short the duration is.
+            var isFinished = connection.SendTimestamp != 0 && Stopwatch.GetElapsedTime(start) >= duration;
+            if (isFinished || cancellationToken.IsCancellationRequested || !remainingKeys.MoveNext())
+            {
+                return false;
+            }
+
+            connection.SendTimestamp = Stopwatch.GetTimestamp();
+            connection.Send(protocol.FormatRequest(remainingKeys.Current));
+            return true;
         }
     }
 
-    // Whether the answer is whole now.
-    private bool TryReceive(Connection connection)
+    private static List<Connection> WaitForReadable(List<Connection> connections)
     {
-        if (connection.Filled == connection.Received.Length)
+        var readable = new List<Connection>(connections);
+        Socket.Select(readable, checkWrite: null, checkError: null, ResponseTimeout);
+        return readable.Count > 0 ? readable : throw new SocketException((int)SocketError.TimedOut);
+    }
+
+    // Reads the available bytes. If they complete the response, records it and returns true.
+    private bool TryReceiveResponse(Connection connection)
+    {
+        if (connection.BytesReceived == connection.Buffer.Length)
         {
-            Array.Resize(ref connection.Received, 2 * connection.Filled);
+            Array.Resize(ref connection.Buffer, 2 * connection.BytesReceived);
         }
 
-        var count = connection.Receive(connection.Received.AsSpan(connection.Filled));
+        var count = connection.Receive(connection.Buffer.AsSpan(connection.BytesReceived));
         if (count == 0)
         {
             throw new SocketException((int)SocketError.ConnectionReset);
         }
 
-        connection.Filled += count;
-        var answer = connection.Received.AsSpan(0, connection.Filled);
-        if (!protocol.IsWhole(answer, out var isGood))
+        connection.BytesReceived += count;
+        var response = connection.Buffer.AsSpan(0, connection.BytesReceived);
+        if (!protocol.TryParseResponse(response, out var isSuccess))
         {
             return false;
         }
 
-        if (isGood)
+        if (isSuccess)
         {
-            LatencyMs.Add(Stopwatch.GetElapsedTime(connection.SentAt).TotalMilliseconds);
+            LatenciesMs.Add(Stopwatch.GetElapsedTime(connection.SendTimestamp).TotalMilliseconds);
         }
         else
         {
             Errors++;
-            FirstError ??= Encoding.UTF8.GetString(answer);
+            FirstError ??= Encoding.UTF8.GetString(response);
         }
 
-        connection.Filled = 0;
+        connection.BytesReceived = 0;
         return true;
     }
 
     private sealed class Connection() : Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
     {
-        public byte[] Received = new byte[16 << 10];
-        public int Filled;
-        public long SentAt;
+        public byte[] Buffer = new byte[16 << 10];
+        public int BytesReceived;
+        public long SendTimestamp;
     }
 }

@@ -1,65 +1,62 @@
-using System.Net;
 using System.Net.Sockets;
 using KvStore.Analysis.Common;
 
 namespace KvStore.Analysis.Bench;
 
-/// <summary>A way to a store, which is measured in turn with the others.</summary>
-/// <param name="Server">Where its leader takes requests of this protocol.</param>
-internal sealed record BenchTarget(string Name, LocalCluster Store, IPEndPoint Server, Protocol Protocol);
-
-/// <summary>What a contender did in one round. CPU is in microseconds for each good answer.</summary>
+/// <summary>The performance of one target in one round. CPU times are microseconds per successful request.</summary>
+/// <param name="Throughput">Successful requests per second.</param>
+/// <param name="FollowersCpuUs">The total for all followers.</param>
 internal sealed record Measurement(
-    double PerSecond,
+    double Throughput,
     double MedianMs,
     double P99Ms,
     long Errors,
     string? FirstError,
-    double LeaderUs,
-    double FollowersUs,
-    double ClientUs)
+    double LeaderCpuUs,
+    double FollowersCpuUs,
+    double ClientCpuUs)
 {
-    /// <summary>Puts load on a contender, and sees what everybody used meanwhile. It waits in system calls.</summary>
-    /// <exception cref="AnalysisException">The server gives up, or nothing succeeds.</exception>
-    public static Measurement Take(
-        BenchTarget contender,
+    /// <summary>Puts a target under load and measures it. Blocks the calling thread for the whole run.</summary>
+    /// <exception cref="AnalysisException">A connection failed, or no request succeeded.</exception>
+    public static Measurement Run(
+        BenchTarget target,
         int connections,
         IEnumerable<int> keys,
         TimeSpan duration,
         CancellationToken cancellationToken)
     {
-        var load = new LoadGenerator(contender.Protocol);
-        var before = CpuUs(contender.Store);
+        var load = new LoadGenerator(target.Protocol);
+        var cpuBefore = GetCpuTimesUs(target.Cluster);
         try
         {
-            load.Run(contender.Server, connections, keys, duration, cancellationToken);
+            load.Run(target.Server, connections, keys, duration, cancellationToken);
         }
         catch (SocketException e)
         {
-            throw new AnalysisException($"{contender.Name} gives up at {contender.Server}: {e.Message}", e);
+            throw new AnalysisException($"The connection to {target.Name} at {target.Server} failed: {e.Message}", e);
         }
 
         cancellationToken.ThrowIfCancellationRequested();
-        if (load.LatencyMs.Count == 0)
+        if (load.LatenciesMs.Count == 0)
         {
-            throw new AnalysisException($"{contender.Name} answers nothing but errors, the first: {load.FirstError}");
+            throw new AnalysisException($"Every request to {target.Name} failed. First error: {load.FirstError}");
         }
 
-        var latency = SampleStatistics.Of(load.LatencyMs);
-        double[] used = [.. CpuUs(contender.Store).Zip(before, (after, start) => (after - start) / latency.Count)];
-        return new(
-            latency.Count / load.Elapsed.TotalSeconds, latency.Median, latency.P99, load.Errors, load.FirstError,
-            LeaderUs: used[1], FollowersUs: used[2..].Sum(), ClientUs: used[0]);
+        var latency = SampleStatistics.Compute(load.LatenciesMs);
+        var cpuAfter = GetCpuTimesUs(target.Cluster);
+        return new Measurement(
+            Throughput: latency.Count / load.Elapsed.TotalSeconds,
+            latency.Median,
+            latency.P99,
+            load.Errors,
+            load.FirstError,
+            LeaderCpuUs: (cpuAfter.Leader - cpuBefore.Leader) / latency.Count,
+            FollowersCpuUs: (cpuAfter.Followers - cpuBefore.Followers) / latency.Count,
+            ClientCpuUs: (cpuAfter.Client - cpuBefore.Client) / latency.Count);
     }
 
-    // This process first, then the leader.
-    private static double[] CpuUs(LocalCluster store) =>
-        [Environment.CpuUsage.TotalTime.TotalMicroseconds, .. store.Processes.Select(process => process.CpuUs)];
-}
-
-/// <summary>What a contender did with a number of connections, in all rounds.</summary>
-internal sealed record BenchResult(string Name, List<Measurement> Rounds)
-{
-    /// <summary>The median of the rounds.</summary>
-    public double Median(Func<Measurement, double> of) => SampleStatistics.Of(Rounds.Select(of)).Median;
+    private static (double Client, double Leader, double Followers) GetCpuTimesUs(LocalCluster cluster) => (
+        Environment.CpuUsage.TotalTime.TotalMicroseconds,
+        cluster.Processes[0].GetCpuTimeUs(),
+        cluster.Processes.Skip(1).Sum(process => process.GetCpuTimeUs()));
 }

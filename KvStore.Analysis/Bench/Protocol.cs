@@ -1,45 +1,49 @@
 namespace KvStore.Analysis.Bench;
 
 /// <summary>
-/// What a client says and hears on a connection, in bytes, without any I/O. Every request is the same text with another
-/// key and value in it, so that one costs two short copies.
+/// Formats one kind of request and recognizes its responses, without doing any I/O. Every request reuses one buffer, in
+/// which only the key and the value are overwritten.
 /// </summary>
-/// <param name="request">A request about <see cref="Key"/>; a write has a <see cref="Value"/> in it.</param>
-internal abstract class Protocol(string request)
+/// <param name="requestTemplate">
+/// The request. It contains <see cref="KeyPlaceholder"/> and, for a write, a <see cref="CreateValuePlaceholder"/>.
+/// </param>
+internal abstract class Protocol(string requestTemplate)
 {
-    /// <summary>The first key.</summary>
-    protected const string Key = "key0000000000";
+    /// <summary>Marks the key in a template. Each request replaces the digits with its key's number.</summary>
+    protected const string KeyPlaceholder = KeyPrefix + "0000000000";
 
-    private const char Unwritten = '~';
+    private const string KeyPrefix = "key";
+    private const char ValueMarker = '~';
 
-    // Who compresses finds no pattern, and neither JSON nor base64 needs an escape. A value is a piece of it.
-    private static readonly byte[] Noise = new Random(1).GetItems(
+    // Each value is a slice of this text. It is random to defeat compression, and valid in both JSON and base64.
+    private static readonly byte[] RandomText = new Random(1).GetItems(
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/"u8, 8 << 20);
 
     private readonly Random _random = new(1);
-    private readonly byte[] _request = Encoding.ASCII.GetBytes(request);
-    private readonly int _numberAt = request.IndexOf(Key, StringComparison.Ordinal) + 3;
-    private readonly int _valueAt = request.IndexOf(Unwritten);
-    private readonly int _valueLength = request.Count(character => character == Unwritten);
+    private readonly byte[] _request = Encoding.ASCII.GetBytes(requestTemplate);
+    private readonly int _keyOffset = requestTemplate.IndexOf(KeyPlaceholder, StringComparison.Ordinal);
+    private readonly int _valueOffset = requestTemplate.IndexOf(ValueMarker);
+    private readonly int _valueLength = requestTemplate.Count(character => character == ValueMarker);
 
-    /// <summary>The request about a key, with a value of its own; valid until the next.</summary>
-    public ReadOnlySpan<byte> Request(int key)
+    /// <summary>Formats the request for a key, with a random value. It is valid until the next call.</summary>
+    public ReadOnlySpan<byte> FormatRequest(int key)
     {
-        key.TryFormat(_request.AsSpan(_numberAt), out _, "D10");
-        if (_valueAt >= 0)
+        key.TryFormat(_request.AsSpan(_keyOffset + KeyPrefix.Length), out _, "D10");
+        if (_valueOffset >= 0)
         {
-            Noise.AsSpan(_random.Next(Noise.Length - _valueLength), _valueLength).CopyTo(_request.AsSpan(_valueAt));
+            var value = RandomText.AsSpan(_random.Next(RandomText.Length - _valueLength), _valueLength);
+            value.CopyTo(_request.AsSpan(_valueOffset));
         }
 
         return _request;
     }
 
-    /// <summary>Looks at all that came since the request.</summary>
-    /// <param name="received">At least one byte.</param>
-    /// <param name="isGood">Whether a whole answer is what was asked for.</param>
-    /// <returns>Whether the answer is whole.</returns>
-    public abstract bool IsWhole(ReadOnlySpan<byte> received, out bool isGood);
+    /// <summary>Determines whether the response to a request has fully arrived.</summary>
+    /// <param name="received">All bytes received since the request was sent. Must not be empty.</param>
+    /// <param name="isSuccess">Whether the request succeeded. Meaningful only if the response is complete.</param>
+    /// <returns>True if the response is complete.</returns>
+    public abstract bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess);
 
-    /// <summary>What stands for a value of so many characters.</summary>
-    protected static string Value(int length) => new(Unwritten, length);
+    /// <summary>Returns the text that marks a value of <paramref name="length"/> bytes in a template.</summary>
+    protected static string CreateValuePlaceholder(int length) => new(ValueMarker, length);
 }

@@ -1,31 +1,38 @@
 namespace KvStore.Analysis.Bench;
 
-/// <summary>Redis's protocol, RESP.</summary>
-/// <param name="replicas">How many replicas must have a write; 0 when the store sees to that itself.</param>
-internal sealed class RedisProtocol(string request, int replicas) : Protocol(request)
+/// <summary>The Redis protocol, RESP.</summary>
+/// <param name="requestTemplate">The request, with placeholders for the key and the value.</param>
+/// <param name="waitReplicas">The replica count of the request's <c>WAIT</c>, or 0 if it has no <c>WAIT</c>.</param>
+internal sealed class RedisProtocol(string requestTemplate, int waitReplicas) : Protocol(requestTemplate)
 {
-    private const int WaitMs = 5000; // As long as a write to KvStore waits for its quorum.
+    // Matches KvStore's default write timeout.
+    private const int WaitTimeoutMs = 5000;
 
-    /// <summary><c>GET</c>.</summary>
-    public static RedisProtocol Reads() => new(Command("GET", Key), replicas: 0);
+    /// <summary>Creates a <c>GET</c>.</summary>
+    public static RedisProtocol CreateRead() => new(FormatCommand("GET", KeyPlaceholder), waitReplicas: 0);
 
-    /// <summary>
-    /// <c>SET</c>, and <c>WAIT</c> in the same packet for a store that answers before its replicas have the write.
-    /// </summary>
-    public static RedisProtocol Writes(int replicas, int valueBytes) =>
-        new(
-            Command("SET", Key, Value(valueBytes)) + (replicas == 0 ? "" : Command("WAIT", $"{replicas}", $"{WaitMs}")),
-            replicas);
-
-    public override bool IsWhole(ReadOnlySpan<byte> received, out bool isGood)
+    /// <summary>Creates a <c>SET</c>, pipelined with a <c>WAIT</c> unless <paramref name="replicas"/> is 0.</summary>
+    public static RedisProtocol CreateWrite(int replicas, int valueBytes)
     {
-        // No value of the benchmark has a line end in it.
-        var isValue = received[0] == '$' && !received.StartsWith("$-"u8);
-        var isEnough = replicas == 0 || (received is [.., (byte)':', var count, _, _] && count - '0' >= replicas);
-        isGood = isValue || (received.StartsWith("+OK\r\n"u8) && isEnough);
-        return received.EndsWith("\r\n"u8) && received.Count("\r\n"u8) >= (isValue || replicas > 0 ? 2 : 1);
+        var set = FormatCommand("SET", KeyPlaceholder, CreateValuePlaceholder(valueBytes));
+        var wait = replicas == 0 ? "" : FormatCommand("WAIT", $"{replicas}", $"{WaitTimeoutMs}");
+        return new RedisProtocol(set + wait, replicas);
     }
 
-    private static string Command(params string[] words) =>
-        $"*{words.Length}\r\n{string.Concat(words.Select(word => $"${word.Length}\r\n{word}\r\n"))}";
+    public override bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
+    {
+        var isBulkString = received[0] == '$' && !received.StartsWith("$-"u8);
+
+        // There are at most eight replicas, so WAIT replies with a single digit.
+        var hasEnoughReplicas = waitReplicas == 0
+            || (received is [.., (byte)':', var digit, _, _] && digit - '0' >= waitReplicas);
+        isSuccess = isBulkString || (received.StartsWith("+OK\r\n"u8) && hasEnoughReplicas);
+
+        // Counting lines is enough, because the benchmark's values contain no line breaks.
+        var expectedLines = isBulkString || waitReplicas > 0 ? 2 : 1;
+        return received.EndsWith("\r\n"u8) && received.Count("\r\n"u8) >= expectedLines;
+    }
+
+    private static string FormatCommand(params string[] arguments) =>
+        $"*{arguments.Length}\r\n" + string.Concat(arguments.Select(value => $"${value.Length}\r\n{value}\r\n"));
 }

@@ -1,5 +1,5 @@
 namespace KvStore.Analysis.Common;
 
-/// <summary>A run cannot go on.</summary>
-/// <param name="message">One line for the user: what was wrong, and what to do.</param>
+/// <summary>An expected failure that aborts a run. It is reported to the user without a stack trace.</summary>
+/// <param name="message">One line that describes the failure and, where possible, how to fix it.</param>
 internal sealed class AnalysisException(string message, Exception? inner = null) : Exception(message, inner);

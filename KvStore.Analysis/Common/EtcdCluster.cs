@@ -3,46 +3,61 @@ using System.Text.Json;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>etcd, whose members fsync a write before they confirm it.</summary>
+/// <summary>An etcd cluster. Its members fsync each write before acknowledging it.</summary>
 internal sealed class EtcdCluster(string name, int followers) : LocalCluster(name, followers)
 {
-    private readonly IPEndPoint[] _peers = TakePorts(followers + 1);
+    private readonly IPEndPoint[] _peerEndPoints = AllocateEndPoints(followers + 1);
 
-    protected override ServerProcess StartNode(int number, string folder) => new(
-        folder,
-        [
-            "etcd", "--name", $"{number}", "--data-dir", "data",
-            "--listen-client-urls", $"http://{Nodes[number]}", "--advertise-client-urls", $"http://{Nodes[number]}",
-            "--listen-peer-urls",
-            $"http://{_peers[number]}",
-            "--initial-advertise-peer-urls",
-            $"http://{_peers[number]}",
-            "--initial-cluster", string.Join(',', _peers.Select((peer, i) => $"{i}=http://{peer}")),
-            // Under full load it neither elects anew, nor stops at 2 GB.
-            "--heartbeat-interval", "500", "--election-timeout", "5000", "--quota-backend-bytes", "-1",
-        ]);
-
-    protected override async Task<bool> IsInStepAsync(CancellationToken cancellationToken)
+    protected override ServerProcess StartNode(int index, string directory)
     {
-        var states = await Task.WhenAll(Nodes.Select(node => AskAsync(node, "status", new { }, cancellationToken)));
-        var ids = states.Select(state => $"{state.GetProperty("header").GetProperty("member_id")}").ToList();
-        var leaders = states
-            .Select(state => state.TryGetProperty("leader", out var leader) ? $"{leader}" : "")
-            .Distinct()
-            .ToList();
-        if (leaders.Count == 1 && ids.IndexOf(leaders[0]) is > 0 and var elected)
-        {
-            await AskAsync(Nodes[elected], "transfer-leadership", new { targetID = ids[0] }, cancellationToken);
-        }
+        var clientUrl = $"http://{Nodes[index]}";
+        var peerUrl = $"http://{_peerEndPoints[index]}";
+        string[] command =
+        [
+            "etcd",
+            "--name", $"{index}",
+            "--data-dir", "data",
+            "--listen-client-urls", clientUrl,
+            "--advertise-client-urls", clientUrl,
+            "--listen-peer-urls", peerUrl,
+            "--initial-advertise-peer-urls", peerUrl,
+            "--initial-cluster", string.Join(',', _peerEndPoints.Select((peer, i) => $"{i}=http://{peer}")),
 
-        var applied = states.Select(state => $"{state.GetProperty("raftAppliedIndex")}");
-        return leaders.Count == 1 && leaders[0] == ids[0] && applied.Distinct().Count() == 1;
+            // These keep etcd from holding spurious elections under full load, and from stopping at its 2 GB quota.
+            "--heartbeat-interval", "500",
+            "--election-timeout", "5000",
+            "--quota-backend-bytes", "-1",
+        ];
+        return new ServerProcess(directory, command);
     }
 
-    protected override async Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        $"hash {(await AskAsync(node, "hash", new { }, cancellationToken)).GetProperty("hash")}";
+    // The benchmark sends its load to the first node. If etcd elected another member, this transfers leadership.
+    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
+    {
+        var statuses = await Task.WhenAll(Nodes.Select(node => CallAsync(node, "status", new { }, cancellationToken)));
+        var memberIds = statuses.Select(status => $"{status.GetProperty("header").GetProperty("member_id")}").ToList();
+        var leaderIds = statuses
+            .Select(status => status.TryGetProperty("leader", out var leader) ? $"{leader}" : "")
+            .Distinct()
+            .ToList();
+        var leaderIndex = leaderIds.Count == 1 ? memberIds.IndexOf(leaderIds[0]) : -1;
+        if (leaderIndex > 0)
+        {
+            var transfer = new { targetID = memberIds[0] };
+            await CallAsync(Nodes[leaderIndex], "transfer-leadership", transfer, cancellationToken);
+        }
 
-    private static Task<JsonElement> AskAsync(
-        IPEndPoint node, string what, object body, CancellationToken cancellationToken) =>
-        NodeApi.AskAsync($"http://{node}/v3/maintenance/{what}", body, cancellationToken);
+        var appliedIndexes = statuses.Select(status => $"{status.GetProperty("raftAppliedIndex")}");
+        return leaderIndex == 0 && appliedIndexes.Distinct().Count() == 1;
+    }
+
+    protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken)
+    {
+        var response = await CallAsync(node, "hash", new { }, cancellationToken);
+        return $"hash {response.GetProperty("hash")}";
+    }
+
+    private static Task<JsonElement> CallAsync(
+        IPEndPoint node, string method, object body, CancellationToken cancellationToken) =>
+        NodeApi.PostAsync($"http://{node}/v3/maintenance/{method}", body, cancellationToken);
 }

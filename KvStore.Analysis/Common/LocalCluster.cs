@@ -5,132 +5,135 @@ using System.Net.Sockets;
 namespace KvStore.Analysis.Common;
 
 /// <summary>
-/// A store on this machine, started for one run, with data in a temporary folder that goes with it: a leader and its
-/// followers, which fsync a write before they confirm it.
+/// A replicated store that runs on this machine for one run: a leader and followers that fsync each write before
+/// acknowledging it. Disposing the cluster kills its processes and deletes their data.
 /// </summary>
 internal abstract class LocalCluster(string name, int followers) : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromSeconds(120);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
-    // Below those that systems give to outgoing connections.
+    // Starts below the ephemeral range that the operating system uses for outgoing connections.
     private static int _nextPort = Random.Shared.Next(20_000, 30_000);
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-analysis-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kvstore-analysis-");
     private readonly List<ServerProcess> _processes = [];
-    private readonly List<IPEndPoint> _nodes = [.. TakePorts(followers + 1)];
+    private readonly List<IPEndPoint> _nodes = [.. AllocateEndPoints(followers + 1)];
 
+    /// <summary>The store's name in the results.</summary>
     public string Name => name;
 
-    /// <summary>
-    /// How many followers confirm a write before it is answered. With the leader they are a majority.
-    /// </summary>
+    /// <summary>How many followers must acknowledge a write. Together with the leader they form a majority.</summary>
     public int WriteQuorum => (followers + 1) / 2;
 
-    /// <summary>Where its nodes listen, the leader first.</summary>
+    /// <summary>The client endpoint of each live node, leader first.</summary>
     public IReadOnlyList<IPEndPoint> Nodes => _nodes;
 
+    /// <summary>The process of each live node, leader first.</summary>
     public IReadOnlyList<ServerProcess> Processes => _processes;
 
-    /// <summary>Starts the nodes, and returns when every follower is in step.</summary>
+    /// <summary>Starts the nodes and waits until every follower has caught up.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        for (var i = 0; i < Nodes.Count; i++)
+        for (var index = 0; index < Nodes.Count; index++)
         {
-            _processes.Add(StartNode(i, FolderOf(i)));
+            _processes.Add(StartNode(index, GetNodeDirectory(index)));
         }
 
-        await UntilAsync(() => IsInStepAsync(cancellationToken), "does not start", cancellationToken);
+        await WaitUntilAsync(IsSynchronizedAsync, "the cluster did not start", cancellationToken);
     }
 
-    /// <summary>Kills the last follower, and starts it again when others have written.</summary>
-    /// <returns>How long after its start it has everything.</returns>
-    public async Task<TimeSpan> CatchUpAsync(Action write, CancellationToken cancellationToken)
+    /// <summary>Kills the last follower, runs <paramref name="write"/>, and restarts the follower.</summary>
+    /// <returns>The time from the restart until the follower has caught up.</returns>
+    public async Task<TimeSpan> MeasureCatchUpAsync(Action write, CancellationToken cancellationToken)
     {
-        var number = _nodes.Count - 1;
-        var node = _nodes[^1];
-        KillFollower();
+        var index = _nodes.Count - 1;
+        var endPoint = _nodes[index];
+        KillLastFollower();
         write();
-        _nodes.Add(node);
+
+        _nodes.Add(endPoint);
         var start = Stopwatch.GetTimestamp();
-        _processes.Add(StartNode(number, FolderOf(number)));
-        await UntilAsync(
-            () => IsInStepAsync(cancellationToken), "has a follower that does not catch up", cancellationToken);
+        _processes.Add(StartNode(index, GetNodeDirectory(index)));
+        await WaitUntilAsync(IsSynchronizedAsync, "the follower did not catch up", cancellationToken);
         return Stopwatch.GetElapsedTime(start);
     }
 
-    /// <summary>Kills the last follower, which counts no more.</summary>
-    public void KillFollower()
+    /// <summary>Kills the last follower and removes it from <see cref="Nodes"/> and <see cref="Processes"/>.</summary>
+    public void KillLastFollower()
     {
         _processes[^1].Dispose();
         _processes.RemoveAt(_processes.Count - 1);
         _nodes.RemoveAt(_nodes.Count - 1);
     }
 
-    /// <summary>Waits until all nodes hold the same.</summary>
-    /// <returns>What they hold, in a few words.</returns>
-    public async Task<string> CompareAsync(CancellationToken cancellationToken)
+    /// <summary>Waits until all live nodes hold identical data.</summary>
+    /// <returns>The digest of that data.</returns>
+    public async Task<string> WaitForConvergenceAsync(CancellationToken cancellationToken)
     {
         string[] digests = [];
-        await UntilAsync(
-            async () =>
-                (digests = await Task.WhenAll(Nodes.Select(node => DigestAsync(node, cancellationToken))))
-                    .Distinct()
-                    .Count() == 1,
-            "has nodes that differ",
-            cancellationToken);
+        await WaitUntilAsync(HasConvergedAsync, "the nodes did not converge", cancellationToken);
         return digests[0];
+
+        async Task<bool> HasConvergedAsync(CancellationToken token)
+        {
+            digests = await Task.WhenAll(Nodes.Select(node => GetDigestAsync(node, token)));
+            return digests.Distinct().Count() == 1;
+        }
     }
 
     public void Dispose()
     {
         _processes.ForEach(process => process.Dispose());
-        _folder.Delete(recursive: true);
+        _directory.Delete(recursive: true);
     }
 
-    protected abstract ServerProcess StartNode(int number, string folder);
-
-    /// <summary>Whether the leader leads and every follower has what it has.</summary>
-    protected abstract Task<bool> IsInStepAsync(CancellationToken cancellationToken);
-
-    /// <summary>What a node holds: equal texts mean equal data.</summary>
-    protected abstract Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken);
-
-    /// <summary>Ports where nobody listens, each given once.</summary>
-    protected static IPEndPoint[] TakePorts(int count)
+    /// <summary>Returns loopback endpoints whose ports are free. No port is returned twice.</summary>
+    protected static IPEndPoint[] AllocateEndPoints(int count)
     {
-        var used = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Select(listener => listener.Port);
-        int[] ports = [.. Enumerable.Range(_nextPort, 1000).Except(used).Take(count)];
+        var listeners = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners();
+        var usedPorts = listeners.Select(listener => listener.Port);
+        int[] ports = [.. Enumerable.Range(_nextPort, 1000).Except(usedPorts).Take(count)];
         _nextPort = ports[^1] + 1;
         return [.. ports.Select(port => new IPEndPoint(IPAddress.Loopback, port))];
     }
 
-    private string FolderOf(int number) => Path.Combine(_folder.FullName, $"{number}");
+    /// <summary>Starts the node at <paramref name="index"/> in <see cref="Nodes"/>.</summary>
+    protected abstract ServerProcess StartNode(int index, string directory);
 
-    private async Task UntilAsync(Func<Task<bool>> holds, string otherwise, CancellationToken cancellationToken)
+    /// <summary>Returns whether the first node is the leader and every follower has caught up.</summary>
+    protected abstract Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken);
+
+    /// <summary>Returns a digest of a node's data. Equal digests mean identical data.</summary>
+    protected abstract Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken);
+
+    private string GetNodeDirectory(int index) => Path.Combine(_directory.FullName, $"{index}");
+
+    private async Task WaitUntilAsync(
+        Func<CancellationToken, Task<bool>> condition, string failure, CancellationToken cancellationToken)
     {
-        using var patience = new CancellationTokenSource(Patience);
+        using var timeout = new CancellationTokenSource(WaitTimeout);
         while (true)
         {
             try
             {
-                if (await holds())
+                if (await condition(cancellationToken))
                 {
                     return;
                 }
             }
             catch (Exception e) when (e is AnalysisException or IOException or SocketException)
             {
-                // A server that does not listen yet refuses connections.
+                // A server that is still starting refuses connections.
             }
 
-            _processes.ForEach(process => process.ThrowIfEnded());
-            if (patience.IsCancellationRequested)
+            _processes.ForEach(process => process.ThrowIfExited());
+            if (timeout.IsCancellationRequested)
             {
-                throw new AnalysisException($"{Name} {otherwise} (after {Patience.TotalSeconds:0} s).");
+                throw new AnalysisException($"{Name}: {failure} within {WaitTimeout.TotalSeconds:0} s.");
             }
 
-            await Task.Delay(Pause, cancellationToken);
+            await Task.Delay(PollInterval, cancellationToken);
         }
     }
 }

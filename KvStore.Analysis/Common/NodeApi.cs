@@ -4,32 +4,43 @@ using System.Text.Json;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>Talks to nodes of KvStore over HTTP.</summary>
+/// <summary>Calls the JSON HTTP API of a KvStore node or an etcd member.</summary>
 internal static class NodeApi
 {
     private static readonly HttpClient Http =
         new(new SocketsHttpHandler { UseProxy = false, ActivityHeadersPropagator = null });
 
+    /// <summary>Sends a GET request and returns the response body.</summary>
+    /// <exception cref="AnalysisException">The node is unreachable, or returned an error.</exception>
+    public static Task<JsonElement> GetAsync(string url, CancellationToken cancellationToken) =>
+        SendAsync(url, () => Http.GetAsync(url, cancellationToken), cancellationToken);
+
     /// <summary>
-    /// Asks a node, or changes something. A write that is not confirmed is answered too, with its <c>outcome</c>.
+    /// Posts JSON and returns the response body. A failed write does not throw: its body has an <c>outcome</c> field.
     /// </summary>
-    /// <param name="body">What is posted; null for a GET.</param>
-    /// <exception cref="AnalysisException">No answer, or one that says no.</exception>
-    public static async Task<JsonElement> AskAsync(string url, object? body, CancellationToken cancellationToken)
+    /// <exception cref="AnalysisException">The node is unreachable, or returned any other error.</exception>
+    public static Task<JsonElement> PostAsync(string url, object body, CancellationToken cancellationToken) =>
+        SendAsync(url, () => Http.PostAsJsonAsync(url, body, cancellationToken), cancellationToken);
+
+    private static async Task<JsonElement> SendAsync(
+        string url, Func<Task<HttpResponseMessage>> send, CancellationToken cancellationToken)
     {
         try
         {
-            using var response = await (body is null
-                ? Http.GetAsync(url, cancellationToken) : Http.PostAsJsonAsync(url, body, cancellationToken));
-            var answer = await response.Content.ReadFromJsonAsync<JsonElement>(cancellationToken);
-            return response.IsSuccessStatusCode || answer.TryGetProperty("outcome", out _)
-                ? answer : throw new HttpRequestException($"{(int)response.StatusCode} {answer}");
+            using var response = await send();
+            var json = await response.Content.ReadFromJsonAsync<JsonElement>(cancellationToken);
+            return response.IsSuccessStatusCode || json.TryGetProperty("outcome", out _)
+                ? json
+                : throw new HttpRequestException($"{(int)response.StatusCode} {json}");
         }
-        catch (Exception e) when (
-            e is HttpRequestException or SocketException or JsonException or InvalidOperationException
-                or NotSupportedException)
+        catch (Exception e) when (IsRequestFailure(e))
         {
-            throw new AnalysisException($"{url} does not answer as a node of KvStore does: {e.Message}", e);
+            throw new AnalysisException($"The request to {url} failed: {e.Message}", e);
         }
     }
+
+    // HttpClient throws the last two for a URL that is relative or has an unsupported scheme.
+    private static bool IsRequestFailure(Exception e) =>
+        e is HttpRequestException or SocketException or JsonException
+            or InvalidOperationException or NotSupportedException;
 }

@@ -3,37 +3,51 @@ using System.Net.Sockets;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>Redis or Valkey, with an append-only file that is fsynced before anything is answered.</summary>
+/// <summary>
+/// A Redis or Valkey primary with its replicas. Each server fsyncs its append-only file (AOF) before it replies.
+/// </summary>
 internal sealed class RedisReplicationGroup(string program, string name, int followers) : LocalCluster(name, followers)
 {
-    protected override ServerProcess StartNode(int number, string folder) => new(
-        folder,
-        [
-            program, "--bind", "127.0.0.1", "--port", $"{Nodes[number].Port}",
-            "--save", "", "--appendonly", "yes", "--appendfsync", "always",
-            "--repl-diskless-sync-delay", "0", "--enable-debug-command", "local",
-            .. number == 0 ? Array.Empty<string>() : ["--replicaof", "127.0.0.1", $"{Nodes[0].Port}"],
-        ]);
-
-    protected override async Task<bool> IsInStepAsync(CancellationToken cancellationToken)
+    protected override ServerProcess StartNode(int index, string directory)
     {
-        var answers = await Task.WhenAll(Nodes.Select(node => AskAsync(node, "INFO", cancellationToken)));
-        // After its first synchronization a replica rewrites its append-only file, and fsyncs nothing until that is
-        // done.
-        return answers[0].Split("state=online").Length == Nodes.Count
-            && answers.All(answer =>
-                answer.Contains("aof_rewrite_in_progress:0") && answer.Contains("aof_rewrite_scheduled:0"));
+        string[] replicaOptions = index == 0 ? [] : ["--replicaof", "127.0.0.1", $"{Nodes[0].Port}"];
+        string[] command =
+        [
+            program,
+            "--bind", "127.0.0.1",
+            "--port", $"{Nodes[index].Port}",
+            "--save", "",
+            "--appendonly", "yes",
+            "--appendfsync", "always",
+            "--repl-diskless-sync-delay", "0",
+            "--enable-debug-command", "local",
+            .. replicaOptions,
+        ];
+        return new ServerProcess(directory, command);
     }
 
-    protected override Task<string> DigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
-        AskAsync(node, "DEBUG DIGEST", cancellationToken);
+    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
+    {
+        var infos = await Task.WhenAll(Nodes.Select(node => ExecuteAsync(node, "INFO", cancellationToken)));
+        var onlineReplicas = infos[0].AsSpan().Count("state=online");
 
-    private static async Task<string> AskAsync(IPEndPoint node, string command, CancellationToken cancellationToken)
+        // After its initial sync a replica rewrites its AOF, and it does not fsync until the rewrite has finished.
+        return onlineReplicas == Nodes.Count - 1
+            && infos.All(info => info.Contains("aof_rewrite_in_progress:0"))
+            && infos.All(info => info.Contains("aof_rewrite_scheduled:0"));
+    }
+
+    protected override Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        ExecuteAsync(node, "DEBUG DIGEST", cancellationToken);
+
+    // Runs an inline command on a new connection. QUIT makes the server close the connection after the reply.
+    private static async Task<string> ExecuteAsync(IPEndPoint node, string command, CancellationToken cancellationToken)
     {
         using var client = new TcpClient();
         await client.ConnectAsync(node, cancellationToken);
         await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{command}\r\nQUIT\r\n"), cancellationToken);
         using var reader = new StreamReader(client.GetStream(), Encoding.ASCII);
-        return (await reader.ReadToEndAsync(cancellationToken)).Replace("+OK\r\n", "").Trim().TrimStart('+');
+        var replies = await reader.ReadToEndAsync(cancellationToken);
+        return replies.Replace("+OK\r\n", "").Trim().TrimStart('+');
     }
 }

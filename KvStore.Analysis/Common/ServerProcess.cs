@@ -3,46 +3,52 @@ using System.Text.RegularExpressions;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>A server that runs as long as this process does, and no longer.</summary>
+/// <summary>A server child process. On Unix it never outlives this process, even if this process is killed.</summary>
 internal sealed class ServerProcess : IDisposable
 {
-    private const int LinesShown = 5;
+    private const int LogLinesInError = 5;
 
-    // The shell becomes the server. What it leaves behind reads a pipe from this process, which closes when this
-    // process is gone, killed or not.
-    private const string EndingWithThisProcess =
+    // The script redirects output to the file $0, forks a watchdog, and replaces the shell with the server. The
+    // watchdog reads a pipe from this process, and kills the server when the pipe closes.
+    private const string WatchdogScript =
         """exec 3<&0 </dev/null >"$0" 2>&1; (read -r _ <&3; kill -9 $$) & exec "$@" 3<&-""";
 
     private readonly Process _process;
-    private readonly string _log;
+    private readonly string _logPath;
 
-    /// <param name="folder">Its working folder, where its output goes too.</param>
-    public ServerProcess(string folder, string[] command, params IEnumerable<(string Name, string Value)> variables)
+    /// <summary>Starts the server.</summary>
+    /// <param name="directory">The working directory, which also receives the server's output.</param>
+    /// <param name="command">The program, followed by its arguments.</param>
+    /// <param name="environment">Additional environment variables.</param>
+    public ServerProcess(
+        string directory, string[] command, params IEnumerable<(string Name, string Value)> environment)
     {
-        _log = Path.Combine(Directory.CreateDirectory(folder).FullName, "output.log");
-        File.WriteAllText(_log, "");
-        var start = OperatingSystem.IsWindows()
+        _logPath = Path.Combine(Directory.CreateDirectory(directory).FullName, "output.log");
+        File.WriteAllText(_logPath, "");
+        var startInfo = OperatingSystem.IsWindows()
             ? new ProcessStartInfo(command[0], command[1..])
-            : new ProcessStartInfo("sh", ["-c", EndingWithThisProcess, _log, .. command]);
-        start.RedirectStandardInput = true;
-        start.WorkingDirectory = folder;
-        foreach (var (name, value) in variables)
+            : new ProcessStartInfo("sh", ["-c", WatchdogScript, _logPath, .. command]);
+        startInfo.RedirectStandardInput = true;
+        startInfo.WorkingDirectory = directory;
+        foreach (var (name, value) in environment)
         {
-            start.Environment[name] = value;
+            startInfo.Environment[name] = value;
         }
 
-        _process = Process.Start(start)!;
+        _process = Process.Start(startInfo)!;
     }
 
-    /// <summary>A program's name and version, as it says them; null when it is not on the PATH.</summary>
-    public static string? Identify(string program)
+    /// <summary>Returns a program's name and version, such as "Redis 8.8.0", or null if it is not found.</summary>
+    public static string? GetNameAndVersion(string program)
     {
         try
         {
-            using var process =
-                Process.Start(new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true })!;
-            var says = process.StandardOutput.ReadToEnd(); // "Redis server v=7.0.15 sha=…", "etcd Version: 3.4.16…"
-            return Regex.Replace(says, @"^(\w+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
+            var startInfo = new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true };
+            using var process = Process.Start(startInfo)!;
+
+            // The output looks like "Redis server v=7.0.15 sha=…" or "etcd Version: 3.4.16…".
+            var output = process.StandardOutput.ReadToEnd();
+            return Regex.Replace(output, @"^(\w+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
         }
         catch (Win32Exception)
         {
@@ -50,27 +56,25 @@ internal sealed class ServerProcess : IDisposable
         }
     }
 
-    /// <summary>The CPU time that it has used, in microseconds.</summary>
-    public double CpuUs
+    /// <summary>Returns the CPU time that the server has used so far, in microseconds.</summary>
+    public double GetCpuTimeUs()
     {
-        get
-        {
-            _process.Refresh();
-            return _process.TotalProcessorTime.TotalMicroseconds;
-        }
+        _process.Refresh();
+        return _process.TotalProcessorTime.TotalMicroseconds;
     }
 
-    /// <summary>Throws when it has ended, with what it said last.</summary>
-    public void ThrowIfEnded()
+    /// <summary>Throws if the server has exited.</summary>
+    /// <exception cref="AnalysisException">The message includes the server's last lines of output.</exception>
+    public void ThrowIfExited()
     {
         if (_process.HasExited)
         {
-            throw new AnalysisException(
-                $"A server ended: {string.Join(' ', File.ReadLines(_log).TakeLast(LinesShown))}");
+            var lastLines = File.ReadLines(_logPath).TakeLast(LogLinesInError);
+            throw new AnalysisException($"A server exited unexpectedly: {string.Join(' ', lastLines)}");
         }
     }
 
-    /// <summary>Ends it. Its data are not needed any more, so it is not asked.</summary>
+    /// <summary>Kills the server. A graceful shutdown is unnecessary, because the data is disposable.</summary>
     public void Dispose()
     {
         _process.Kill();

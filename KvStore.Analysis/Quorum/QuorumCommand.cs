@@ -5,7 +5,8 @@ using Spectre.Console.Cli;
 namespace KvStore.Analysis.Quorum;
 
 /// <summary>
-/// Measures what each write quorum costs, beside the theory, and checks that all replicas become identical.
+/// The <c>quorum</c> command. It measures the write latency of each write quorum, and exits with 1 if a mean disagrees
+/// with <see cref="DelayTheory"/> or the replicas do not converge.
 /// </summary>
 internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumSettings>
 {
@@ -14,86 +15,107 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
     public override async Task<int> ExecuteAsync(
         CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
     {
-        var files = PrepareFiles(settings.Output);
-        using var own = settings.Leader is null ? new KvStoreCluster(MaxDelayMs) : null;
-        if (own is not null)
+        var (csvPath, plotPath) = PrepareOutput(settings.Output);
+        using var localCluster = settings.Leader is null ? new KvStoreCluster(MaxDelayMs) : null;
+        if (localCluster is not null)
         {
             console.WriteLine("Starting a cluster");
-            await own.StartAsync(cancellationToken);
+            await localCluster.StartAsync(cancellationToken);
         }
 
-        var leader = settings.Leader?.TrimEnd('/') ?? $"http://{own!.Nodes[0]}";
-        var nodes = (await NodeApi.AskAsync(leader, null, cancellationToken))
-                .TryGetProperty("followers", out var followers)
-            ? followers.EnumerateArray().Select(follower => follower.GetString()!).Prepend(leader).ToList()
-            : throw new AnalysisException($"{leader} does not lead. GET / there says who does.");
-        var lag = await NodeApi.AskAsync($"{leader}/config/lag", null, cancellationToken);
+        var leaderUrl = settings.Leader?.TrimEnd('/') ?? $"http://{localCluster!.Nodes[0]}";
+        var nodeUrls = await DiscoverNodesAsync(leaderUrl, cancellationToken);
+        var lag = await NodeApi.GetAsync($"{leaderUrl}/config/lag", cancellationToken);
         var theory = new DelayTheory(
-            nodes.Count - 1, lag.GetProperty("min_delay_ms").GetDouble(), lag.GetProperty("max_delay_ms").GetDouble());
+            Followers: nodeUrls.Count - 1,
+            lag.GetProperty("min_delay_ms").GetDouble(),
+            lag.GetProperty("max_delay_ms").GetDouble());
 
         console.WriteLine("Warming up");
-        var steps = await new QuorumExperiment(nodes, settings.Writes).RunAsync(
-            step => console.WriteLine(
-                $"W={step.WriteQuorum}: mean {step.Latency.Mean:0} ms, in theory {theory.MeanMs(step.WriteQuorum):0}; "
-                + $"95 of 100 below {step.Latency.P95:0}; all nodes equal after {step.IdenticalAfterMs:0}"),
-            cancellationToken);
+        var experiment = new QuorumExperiment(nodeUrls, settings.Writes);
+        var results = await experiment.RunAsync(result => PrintResult(result, theory), cancellationToken);
 
-        var subtitle =
-            $"{settings.Writes} writes for each W, {QuorumExperiment.Concurrency} at a time, {theory.Followers} followers, "
-                + $"lag {theory.MinDelayMs} to {theory.MaxDelayMs} ms";
-        QuorumPlot.Save(steps, theory, subtitle, $"{files}.png");
-        await File.WriteAllLinesAsync($"{files}.csv", Rows(steps), cancellationToken);
+        var subtitle = $"{settings.Writes} writes per W, {QuorumExperiment.Concurrency} in flight, "
+            + $"{theory.Followers} followers, lag {theory.MinDelayMs} to {theory.MaxDelayMs} ms";
+        QuorumPlot.Save(results, theory, subtitle, plotPath);
+        await File.WriteAllLinesAsync(csvPath, FormatCsv(results), cancellationToken);
         if (settings.Explain)
         {
-            console.WriteLine(Explain(steps, theory));
+            console.WriteLine(Explain(results, theory));
         }
 
-        console.WriteLine($"Written: {files}.png, {files}.csv");
-        var faults = string.Join('\n', steps.SelectMany(step => step.Faults(theory)));
-        console.WriteLine(
-            faults.Length > 0
-                ? faults
-                : $"All {nodes.Count} replicas are identical, and every mean agrees with the theory.");
-        return faults.Length > 0 ? 1 : 0;
+        console.WriteLine($"Saved {plotPath} and {csvPath}");
+        var failures = results.SelectMany(result => result.GetFailures(theory)).ToList();
+        if (failures.Count > 0)
+        {
+            console.WriteLine(string.Join('\n', failures));
+            return 1;
+        }
+
+        console.WriteLine($"All {nodeUrls.Count} replicas are identical, and every mean agrees with the theory.");
+        return 0;
     }
 
-    // Before a run, not after it.
-    private static string PrepareFiles(string folder)
+    // Creates the CSV file up front, so that an unwritable directory fails before the run instead of after it.
+    private static (string CsvPath, string PlotPath) PrepareOutput(string directory)
     {
         try
         {
-            var files = Path.Combine(Directory.CreateDirectory(folder).FullName, "quorum_vs_latency");
-            File.WriteAllText($"{files}.csv", "");
-            return files;
+            var basePath = Path.Combine(Directory.CreateDirectory(directory).FullName, "quorum_vs_latency");
+            File.WriteAllText($"{basePath}.csv", "");
+            return ($"{basePath}.csv", $"{basePath}.png");
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new AnalysisException(
-                $"'{folder}' cannot be written: {e.Message.TrimEnd('.')}. Name another folder with --output.", e);
+                $"Cannot write to '{directory}': {e.Message.TrimEnd('.')}. Choose another directory with --output.", e);
         }
     }
 
-    // What the plot shows, in words, from this run's numbers.
-    private static string Explain(IReadOnlyList<QuorumStep> steps, DelayTheory theory)
+    // Returns the URLs of all nodes, leader first.
+    private static async Task<List<string>> DiscoverNodesAsync(string leaderUrl, CancellationToken cancellationToken)
     {
-        var first = steps[0];
-        var last = steps[^1];
-        var n = theory.Followers;
-        var growth = (theory.MaxDelayMs - theory.MinDelayMs) / (n + 1);
-        var measured =
-            string.Join(", ", steps.Zip(steps.Skip(1), (a, b) => Math.Round(b.Latency.Mean - a.Latency.Mean)));
+        var nodeInfo = await NodeApi.GetAsync(leaderUrl, cancellationToken);
+        if (!nodeInfo.TryGetProperty("followers", out var followers))
+        {
+            throw new AnalysisException($"{leaderUrl} is not the leader. Its response to GET / names the leader.");
+        }
+
+        return [leaderUrl, .. followers.EnumerateArray().Select(follower => follower.GetString()!)];
+    }
+
+    private static string Explain(IReadOnlyList<QuorumResult> results, DelayTheory theory)
+    {
+        var followers = theory.Followers;
+        var first = results[0];
+        var last = results[^1];
+        var expectedIncreaseMs = (theory.MaxDelayMs - theory.MinDelayMs) / (followers + 1);
+        var measuredIncreasesMs = results.Zip(
+            results.Skip(1), (previous, next) => Math.Round(next.Latency.Mean - previous.Latency.Mean));
         return $"""
-            The leader sends each write to all {n} followers at once, and each shows it after a lag of its own.
-            It answers at the W-th confirmation, so a write takes as long as the W-th fastest follower.
-            Waiting for one took {first.Latency.Mean:0} ms on average, waiting for {n} took {last.Latency.Mean:0} ms.
-            In theory each confirmation more takes (max − min) / (n + 1) = {growth:0} ms longer; measured were {measured} ms.
-            What a small quorum saves comes later: until all nodes were equal it took {first.IdenticalAfterMs:0} ms more with W=1,
-            and {last.IdenticalAfterMs:0} ms with W={n}. Until then a read on a follower may be stale.
+            The leader sends each write to all {followers} followers at once, and each delays it by a random lag.
+            The leader responds on the W-th acknowledgment, so a write takes as long as the W-th fastest follower.
+            The mean latency was {first.Latency.Mean:0} ms with W=1, and {last.Latency.Mean:0} ms with W={followers}.
+            In theory, each additional acknowledgment adds (max − min) / (n + 1) = {expectedIncreaseMs:0} ms.
+            The measured increases were {string.Join(", ", measuredIncreasesMs)} ms.
+            A small quorum only defers the wait: until the replicas converge, a read from a follower can be stale.
+            Convergence took {first.ConvergenceMs:0} ms with W=1, and {last.ConvergenceMs:0} ms with W={followers}.
             """;
     }
 
-    private static IEnumerable<string> Rows(IEnumerable<QuorumStep> steps) => steps
-        .SelectMany(step => step.Writes.Select(
-            write => $"{step.WriteQuorum},{write.SentAfterMs:0.000},{write.LatencyMs:0.000},{write.Outcome}"))
-        .Prepend("write_quorum,sent_after_ms,latency_ms,outcome");
+    private static IEnumerable<string> FormatCsv(IEnumerable<QuorumResult> results)
+    {
+        yield return "write_quorum,sent_after_ms,latency_ms,outcome";
+        foreach (var result in results)
+        {
+            foreach (var write in result.Writes)
+            {
+                yield return $"{result.WriteQuorum},{write.SentAfterMs:0.000},{write.LatencyMs:0.000},{write.Outcome}";
+            }
+        }
+    }
+
+    private void PrintResult(QuorumResult result, DelayTheory theory) => console.WriteLine(
+        $"W={result.WriteQuorum}: mean {result.Latency.Mean:0} ms (theory {theory.MeanMs(result.WriteQuorum):0} ms), "
+        + $"p95 {result.Latency.P95:0} ms, converged after {result.ConvergenceMs:0} ms");
 }

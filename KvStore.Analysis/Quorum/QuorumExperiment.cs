@@ -2,102 +2,121 @@ using KvStore.Analysis.Common;
 
 namespace KvStore.Analysis.Quorum;
 
-/// <summary>Writes with each write quorum in turn, and compares the replicas after each.</summary>
-/// <param name="nodes">The addresses of all nodes, the leader first. Nobody else writes to them.</param>
-internal sealed class QuorumExperiment(IReadOnlyList<string> nodes, int writes)
+/// <summary>Sends a batch of writes with each write quorum, and waits for the replicas to converge after it.</summary>
+/// <param name="nodeUrls">The URLs of all nodes, leader first. No other client may write during the experiment.</param>
+/// <param name="writesPerQuorum">The size of each batch.</param>
+internal sealed class QuorumExperiment(IReadOnlyList<string> nodeUrls, int writesPerQuorum)
 {
-    /// <summary>How many writes are in flight at a time.</summary>
+    /// <summary>The number of writes in flight.</summary>
     public const int Concurrency = 10;
 
-    private const int Keys = 10;
+    private const int KeyCount = 10;
 
-    // Uncounted writes for each that counts, before and after a comparison: code is compiled to its last form only once
-    // it has run often, that of a comparison too, and while it is compiled writes wait for the processor.
-    private const int WarmUps = 5;
+    // Tiered compilation optimizes a method only after many calls, and competes with the writes for CPU while it does.
+    // The warm-up has two passes, so that it also absorbs the compilation caused by the first convergence check.
+    private const int WarmUpPasses = 2;
+    private const int BatchesPerWarmUpPass = 5;
 
-    private static readonly TimeSpan ConvergesWithin = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(5);
+    private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Runs it, and puts the cluster's write quorum back.</summary>
-    public async Task<IReadOnlyList<QuorumStep>> RunAsync(
-        Action<QuorumStep> measured, CancellationToken cancellationToken)
+    private string LeaderUrl => nodeUrls[0];
+
+    /// <summary>Runs the experiment, then restores the cluster's original write quorum.</summary>
+    /// <param name="onResult">Called as soon as each write quorum has been measured.</param>
+    /// <param name="cancellationToken">Cancels the experiment. The write quorum is still restored.</param>
+    public async Task<IReadOnlyList<QuorumResult>> RunAsync(
+        Action<QuorumResult> onResult, CancellationToken cancellationToken)
     {
-        var before = (await NodeApi.AskAsync($"{nodes[0]}/config/quorum", null, cancellationToken))
-            .GetProperty("quorum")
-            .GetInt32();
-        var steps = new List<QuorumStep>();
+        var configuration = await NodeApi.GetAsync($"{LeaderUrl}/config/quorum", cancellationToken);
+        var originalQuorum = configuration.GetProperty("quorum").GetInt32();
         try
         {
-            await SetQuorumAsync(1, cancellationToken);
-            for (var half = 0; half < 2; half++)
-            {
-                await WriteAllAsync(WarmUps * writes, cancellationToken);
-                await CompareAsync(cancellationToken);
-            }
-
-            for (var quorum = 1; quorum < nodes.Count; quorum++)
+            await WarmUpAsync(cancellationToken);
+            var results = new List<QuorumResult>();
+            for (var quorum = 1; quorum < nodeUrls.Count; quorum++)
             {
                 await SetQuorumAsync(quorum, cancellationToken);
-                var answers = await WriteAllAsync(writes, cancellationToken);
-                steps.Add(new(quorum, answers, await CompareAsync(cancellationToken)));
-                measured(steps[^1]);
+                var writes = await SendWritesAsync(writesPerQuorum, cancellationToken);
+                var convergenceMs = await WaitForConvergenceAsync(cancellationToken);
+                var result = new QuorumResult(quorum, writes, convergenceMs);
+                results.Add(result);
+                onResult(result);
             }
 
-            return steps;
+            return results;
         }
         finally
         {
-            await SetQuorumAsync(before, CancellationToken.None);
+            await SetQuorumAsync(originalQuorum, CancellationToken.None);
+        }
+    }
+
+    private async Task WarmUpAsync(CancellationToken cancellationToken)
+    {
+        await SetQuorumAsync(1, cancellationToken);
+        for (var pass = 0; pass < WarmUpPasses; pass++)
+        {
+            await SendWritesAsync(BatchesPerWarmUpPass * writesPerQuorum, cancellationToken);
+            await WaitForConvergenceAsync(cancellationToken);
         }
     }
 
     private async Task SetQuorumAsync(int quorum, CancellationToken cancellationToken) =>
-        await NodeApi.AskAsync($"{nodes[0]}/config/quorum", new { quorum }, cancellationToken);
+        await NodeApi.PostAsync($"{LeaderUrl}/config/quorum", new { quorum }, cancellationToken);
 
-    // Always as many in flight as there may be.
-    private async Task<IReadOnlyList<MeasuredWrite>> WriteAllAsync(int count, CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<MeasuredWrite>> SendWritesAsync(int count, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var answers = new List<MeasuredWrite>();
-        var options =
-            new ParallelOptions { MaxDegreeOfParallelism = Concurrency, CancellationToken = cancellationToken };
-        await Parallel.ForAsync(0, count, options, async (number, token) =>
+        var writes = new List<MeasuredWrite>();
+        var options = new ParallelOptions
+        {
+            MaxDegreeOfParallelism = Concurrency,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel.ForAsync(0, count, options, WriteAsync);
+        return writes;
+
+        async ValueTask WriteAsync(int number, CancellationToken token)
         {
             var sentAfter = Stopwatch.GetElapsedTime(start);
-            var write = new { key = $"experiment-{number % Keys}", value = $"{number}" };
-            var answer = await NodeApi.AskAsync($"{nodes[0]}/keys", write, token);
+            var body = new { key = $"experiment-{number % KeyCount}", value = $"{number}" };
+            var response = await NodeApi.PostAsync($"{LeaderUrl}/keys", body, token);
             var latency = Stopwatch.GetElapsedTime(start) - sentAfter;
-            var outcome = answer.TryGetProperty("outcome", out var failure)
+            var outcome = response.TryGetProperty("outcome", out var failure)
                 ? failure.GetString()!
                 : MeasuredWrite.Success;
-            lock (answers)
+            lock (writes)
             {
-                answers.Add(new(sentAfter.TotalMilliseconds, latency.TotalMilliseconds, outcome));
+                writes.Add(new MeasuredWrite(sentAfter.TotalMilliseconds, latency.TotalMilliseconds, outcome));
             }
-        });
-        return answers;
+        }
     }
 
-    // Equal digests at one index mean equal stores. Gives how long it took, or null when they did not become so.
-    private async Task<double?> CompareAsync(CancellationToken cancellationToken)
+    // Waits until all nodes report the same digest, at an index that covers the leader's whole log. Returns the time
+    // that this took in milliseconds, or null on timeout.
+    private async Task<double?> WaitForConvergenceAsync(CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var last = (await NodeApi.AskAsync($"{nodes[0]}/replication", null, cancellationToken))
-            .GetProperty("last_index")
-            .GetInt64();
-        while (Stopwatch.GetElapsedTime(start) is var elapsed && elapsed < ConvergesWithin)
+        var status = await NodeApi.GetAsync($"{LeaderUrl}/replication", cancellationToken);
+        var lastIndex = status.GetProperty("last_index").GetInt64();
+        while (true)
         {
+            var elapsed = Stopwatch.GetElapsedTime(start);
+            if (elapsed >= ConvergenceTimeout)
+            {
+                return null;
+            }
+
             var digests = await Task.WhenAll(
-                nodes.Select(node => NodeApi.AskAsync($"{node}/replication/digest", null, cancellationToken)));
-            if (digests[0].GetProperty("index").GetInt64() >= last
-                && digests.DistinctBy(digest => $"{digest}").Count() == 1)
+                nodeUrls.Select(url => NodeApi.GetAsync($"{url}/replication/digest", cancellationToken)));
+            var allDigestsMatch = digests.DistinctBy(digest => digest.ToString()).Count() == 1;
+            if (allDigestsMatch && digests[0].GetProperty("index").GetInt64() >= lastIndex)
             {
                 return elapsed.TotalMilliseconds;
             }
 
-            await Task.Delay(Pause, cancellationToken);
+            await Task.Delay(PollInterval, cancellationToken);
         }
-
-        return null;
     }
 }

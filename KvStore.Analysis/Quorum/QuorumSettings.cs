@@ -4,27 +4,26 @@ using Spectre.Console.Cli;
 
 namespace KvStore.Analysis.Quorum;
 
-/// <summary>Options of the experiment.</summary>
+/// <summary>The options of the <c>quorum</c> command.</summary>
 internal sealed class QuorumSettings : CommandSettings
 {
     [CommandOption("--leader <URL>")]
-    [Description("The leader of a running cluster. Without it a cluster is started for the run.")]
+    [Description("URL of the leader of a running cluster. By default, a temporary cluster is started.")]
     public string? Leader { get; init; }
 
     [CommandOption("--writes <COUNT>")]
-    [Description("Writes with each write quorum (100).")]
+    [Description("Number of writes per write quorum. Default: 100.")]
     public int Writes { get; init; } = 100;
 
     [CommandOption("--explain")]
-    [Description("Says in a paragraph what the plot shows.")]
+    [Description("Print an explanation of the results.")]
     public bool Explain { get; init; }
 
-    [CommandOption("--output <FOLDER>")]
-    [Description("Where the plot and the list of all writes go (analysis-results).")]
+    [CommandOption("--output <DIRECTORY>")]
+    [Description("Directory for the plot and the CSV file of all writes. Default: analysis-results.")]
     public string Output { get; init; } = "analysis-results";
 
-    public override ValidationResult Validate() =>
-        Writes is >= 2 and <= 1_000_000
-            ? ValidationResult.Success()
-            : ValidationResult.Error("--writes must be from 2 to 1000000.");
+    public override ValidationResult Validate() => Writes is >= 2 and <= 1_000_000
+        ? ValidationResult.Success()
+        : ValidationResult.Error("--writes must be from 2 to 1000000.");
 }

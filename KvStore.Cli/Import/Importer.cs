@@ -1,167 +1,193 @@
+using KvStore.Cli.Infrastructure;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 
 /// <summary>
-/// One move: first all keys, then what changes, and at last a comparison. It tells the person at the console.
+/// Runs one import in up to three phases: copy all keys, forward the source's writes, and verify every key. The methods
+/// block, and an import that fails can safely be run again.
 /// </summary>
-/// <param name="stop">When the person has seen enough changes.</param>
-internal sealed class Importer(Uri target, CancellationToken stop)
+/// <param name="context">Receives progress messages on standard error.</param>
+/// <param name="cancellationToken">Aborts the import between two batches.</param>
+internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context, CancellationToken cancellationToken)
 {
-    private const int ShownMax = 20;
+    private readonly ImportTarget _target = new(targetEndpoint);
+    private readonly List<MissingData> _missing = [];
 
-    private readonly List<string> _missing = [];
-
-    /// <summary>Moves what an RDB file has.</summary>
-    /// <returns>Whether the target has everything now.</returns>
-    /// <exception cref="IOException">It broke off; the same again goes on.</exception>
-    /// <exception cref="RdbException">The file is damaged, or newer than this program.</exception>
-    public bool Run(string path)
+    /// <summary>Imports database 0 and the function libraries of an RDB file.</summary>
+    /// <exception cref="IOException">The file is unreadable, or the target is unavailable.</exception>
+    /// <exception cref="RdbException">The file is corrupt, or its format is too new.</exception>
+    public ImportReport ImportFile(string path)
     {
+        _target.CheckConnection();
         using var stream = File.OpenRead(path);
-        var file = new RdbFile(new RdbReader(stream), database: 0);
-        Put(file.ReadKeys(), () => file.EstimatedKeyCount);
-        PutFunctions(file.Functions);
+        var firstPass = new RdbFile(new RdbReader(stream), database: 0);
+        var copied = Copy(firstPass.ReadKeys(), () => firstPass.EstimatedKeyCount);
+        CopyFunctionLibraries(firstPass.Functions);
+
         stream.Position = 0;
-        var again = new RdbFile(new RdbReader(stream), database: 0);
-        Compare(again.ReadKeys(), static keys => keys, () => again.EstimatedKeyCount);
-        return TellMissing(again.OtherDatabases);
+        var secondPass = new RdbFile(new RdbReader(stream), database: 0);
+        var verified = Verify(secondPass.ReadKeys(), static keys => keys, () => secondPass.EstimatedKeyCount);
+        ReportOtherDatabases(secondPass.OtherDatabases);
+        return new ImportReport(copied, verified, _missing, ExtraKeys: []);
     }
 
-    /// <summary>The same for a running server.</summary>
-    /// <inheritdoc cref="Run(string)"/>
-    public bool Run(Uri server)
+    /// <summary>Imports one database and the function libraries of a running server.</summary>
+    /// <param name="stopStreaming">Ends the second phase. If it is already canceled, that phase is skipped.</param>
+    /// <exception cref="IOException">The source or the target is unavailable, or denies access.</exception>
+    /// <exception cref="RdbException">The source's RDB format is too new.</exception>
+    public ImportReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)
     {
-        var (count, others) = Describe(server);
-        using var replica = BecomeReplica(server);
-        Put(replica?.File.ReadKeys() ?? KeyReader.All(server), () => count);
-        if (replica is not null)
-        {
-            replica.Follow(target);
-            using (var asked = new RespClient(server))
-            {
-                replica.CatchUp(asked);
-            }
+        _target.CheckConnection();
 
-            if (!stop.IsCancellationRequested)
+        // Everything except the keys is read first, so that a missing permission is reported before the long copy.
+        long keyCount;
+        Dictionary<int, long> otherDatabases;
+        using (var client = new RespClient(source))
+        {
+            CopyFunctionLibraries(KeyReader.ReadFunctionLibraries(client));
+            keyCount = client.ExecuteOrThrow("DBSIZE").Number;
+            otherDatabases = ReadDatabaseSizes(client);
+            otherDatabases.Remove(source.Database);
+        }
+
+        using var replication = TryStartReplication(source);
+        var copied = Copy(replication?.Snapshot.ReadKeys() ?? KeyReader.ReadAll(source), () => keyCount);
+        if (replication is not null)
+        {
+            StreamWrites(replication, source, stopStreaming);
+        }
+
+        var verified = Verify(KeyReader.ReadAll(source), keys => Reread(source, replication, keys), () => keyCount);
+        ReportOtherDatabases(otherDatabases);
+        return new ImportReport(copied, verified, _missing, FindExtraKeys(source));
+    }
+
+    /// <summary>Returns the key count of each database, from lines such as <c>db0:keys=17,expires=0</c>.</summary>
+    private static Dictionary<int, long> ReadDatabaseSizes(RespClient client)
+    {
+        var sizes = new Dictionary<int, long>();
+        foreach (var line in client.ExecuteOrThrow("INFO", "keyspace").ToText().Split("\r\n"))
+        {
+            if (line.Split(["db", ":keys=", ","], StringSplitOptions.None) is ["", var database, var keys, _, ..])
             {
-                Console.WriteLine(
-                    "The target has all keys, and gets every change. Ctrl+C ends that, and compares the two.");
-                Task.WaitAny([replica.Following, Task.Delay(Timeout.Infinite, stop)], CancellationToken.None);
+                var number = int.Parse(database, CultureInfo.InvariantCulture);
+                sizes[number] = long.Parse(keys, CultureInfo.InvariantCulture);
             }
         }
 
-        Compare(KeyReader.All(server), LookAgain, () => count);
-        using var last = new RespClient(server); // Some services end a connection that was silent for so long.
-        TellOthers(last);
-        return TellMissing(others);
-
-        IReadOnlyList<RdbKey?> LookAgain(IReadOnlyList<RdbKey> keys)
-        {
-            using var client = new RespClient(server);
-            replica?.CatchUp(client);
-            return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
-        }
+        return sizes;
     }
 
-    // All that is asked of it beside its keys, so that a user without the rights hears of that at once.
-    private (long Count, Dictionary<int, long> Others) Describe(Uri server)
+    // Each step opens its own connection to the source, because managed services close idle connections.
+    private static RdbKey?[] Reread(RedisEndpoint source, ReplicationClient? replication, IReadOnlyList<RdbKey> keys)
     {
-        using var client = new RespClient(server);
-        PutFunctions(KeyReader.Functions(client));
-        return (client.AskOrFail("DBSIZE").Number, DatabasesOf(client, RespClient.DatabaseOf(server)));
+        using var client = new RespClient(source);
+        replication?.WaitForCatchUp(client);
+        return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
     }
 
-    private static ReplicationClient? BecomeReplica(Uri server)
+    private ReplicationClient? TryStartReplication(RedisEndpoint source)
     {
         try
         {
-            return new ReplicationClient(server);
+            return new ReplicationClient(source);
         }
         catch (ReplicationRefusedException e)
         {
-            Console.WriteLine(e.Message);
+            context.Error.WriteLine($"{e.Message} Copying keys with SCAN and DUMP; later writes are not streamed.");
             return null;
         }
     }
 
-    private static Dictionary<int, long> DatabasesOf(RespClient client, int moved) =>
-        client.AskOrFail("INFO", "keyspace").ToText().Split("\r\n") // Lines such as db0:keys=17,expires=0
-            .Select(line => line.Split(["db", ":keys=", ","], StringSplitOptions.None))
-            .Where(parts => parts.Length > 3 && parts[1] != $"{moved}")
-            .ToDictionary(
-                parts => int.Parse(parts[1], CultureInfo.InvariantCulture),
-                parts => long.Parse(parts[2], CultureInfo.InvariantCulture));
-
-    private void Put(IEnumerable<RdbKey> keys, Func<long> count)
+    /// <summary>
+    /// Starts forwarding the source's writes, and returns when asked to stop or when forwarding fails. Forwarding
+    /// continues in the background during verification.
+    /// </summary>
+    private void StreamWrites(ReplicationClient replication, RedisEndpoint source, CancellationToken stopStreaming)
     {
-        using var progress = new ProgressReporter("moved", count);
-        new KeyCopier(target, progress.Add).Put(keys);
-    }
-
-    private void PutFunctions(IEnumerable<ReadOnlyMemory<byte>> libraries)
-    {
-        using var connection = new TargetConnection(target);
-        _missing.AddRange(libraries.Select(library =>
-            connection.Send(1, client => client.Add("FUNCTION LOAD REPLACE", library))[0])
-            .Where(reply => reply.Kind == ReplyKind.Error)
-            .Select(reply => $"a library of functions: {reply.ToText()}"));
-    }
-
-    private void Compare(
-        IEnumerable<RdbKey> keys, Func<IReadOnlyList<RdbKey>, IReadOnlyList<RdbKey?>> lookAgain, Func<long> count)
-    {
-        using var progress = new ProgressReporter("compared", count);
-        var (missing, changing) = new KeyCopier(target, progress.Add).Compare(keys, lookAgain);
-        _missing.AddRange(missing.Select(key => $"'{key.Key}': {key.Why}"));
-        if (changing > 0)
+        replication.StartForwarding(_target, cancellationToken);
+        using (var client = new RespClient(source))
         {
-            _missing.Add(
-                $"{changing} keys changed whenever they were looked at: do this again when nobody writes to the source");
+            replication.WaitForCatchUp(client);
+        }
+
+        if (!stopStreaming.IsCancellationRequested)
+        {
+            context.Error.WriteLine("The target has caught up. Streaming writes; press Ctrl+C to verify and finish.");
+            Task.WaitAny([replication.Forwarding, Task.Delay(Timeout.Infinite, stopStreaming)], cancellationToken);
+        }
+
+        if (replication.Forwarding.Exception is { } failure)
+        {
+            context.Error.WriteLine($"Streaming has stopped. {failure.InnerException!.Message}");
         }
     }
 
-    // Such as keys that the source has deleted since this was last tried.
-    private void TellOthers(RespClient source)
+    /// <returns>The number of keys sent.</returns>
+    private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
     {
-        using var leader = new TargetConnection(target);
-        using var connection = leader.FindLeader();
-        if (connection.AskOrFail("DBSIZE").Number <= source.AskOrFail("DBSIZE").Number)
+        using var progress = new ProgressReporter(context, "copied", getTotal);
+        new KeyCopier(_target, progress.Add, cancellationToken).Copy(keys);
+        return progress.KeyCount;
+    }
+
+    /// <returns>The number of keys compared.</returns>
+    private long Verify(IEnumerable<RdbKey> keys, KeyCopier.Reread reread, Func<long> getTotal)
+    {
+        using var progress = new ProgressReporter(context, "verified", getTotal);
+        _missing.AddRange(new KeyCopier(_target, progress.Add, cancellationToken).Verify(keys, reread));
+        return progress.KeyCount;
+    }
+
+    private void CopyFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> libraries)
+    {
+        using var connection = new TargetConnection(_target, cancellationToken);
+        foreach (var library in libraries)
         {
-            return;
+            var reply = connection.Send(1, client => client.Enqueue("FUNCTION LOAD REPLACE", library))[0];
+            if (reply.Kind == ReplyKind.Error)
+            {
+                _missing.Add(new MissingData(Key: null, $"a function library: {reply.ToText()}"));
+            }
+        }
+    }
+
+    private void ReportOtherDatabases(IReadOnlyDictionary<int, long> keyCounts)
+    {
+        foreach (var (database, keyCount) in keyCounts)
+        {
+            var reason = $"database {database} (keys: {keyCount}): a cluster has only one database, "
+                + "so import it into a separate cluster";
+            _missing.Add(new MissingData(Key: null, reason));
+        }
+    }
+
+    /// <summary>Finds keys that only the target has, such as those deleted from the source between two runs.</summary>
+    private List<string> FindExtraKeys(RedisEndpoint sourceEndpoint)
+    {
+        using var source = new RespClient(sourceEndpoint);
+        using var target = _target.ConnectToLeader();
+        var extraKeys = new List<string>();
+        if (target.ExecuteOrThrow("DBSIZE").Number <= source.ExecuteOrThrow("DBSIZE").Number)
+        {
+            return extraKeys;
         }
 
-        var others = new List<string>();
-        foreach (var names in KeyReader.Names(connection))
+        foreach (var names in KeyReader.ScanNames(target))
         {
-            Array.ForEach(names, name => source.Add("EXISTS", name));
+            Array.ForEach(names, name => source.Enqueue("EXISTS", name));
             source.Flush();
-            others.AddRange(
-                names.Where(_ => source.Read().Number == 0).Select(name => Encoding.UTF8.GetString(name.Span)));
+            foreach (var name in names)
+            {
+                if (source.ReadReply().Number == 0)
+                {
+                    extraKeys.Add(Encoding.UTF8.GetString(name.Span));
+                }
+            }
         }
 
-        Console.WriteLine(
-            $"Only the target has these, and they stay there ({others.Count}): {string.Join(", ", others.Take(ShownMax))}");
-    }
-
-    private bool TellMissing(IReadOnlyDictionary<int, long> others)
-    {
-        _missing.AddRange(others.Select(other =>
-            $"what is in database {other.Key} (keys: {other.Value}): a cluster has one database, so give it a cluster of its own"));
-        if (_missing.Count == 0)
-        {
-            Console.WriteLine("The target has everything that the source has.");
-            return true;
-        }
-
-        Console.WriteLine($"The target lacks:");
-        _missing.Take(ShownMax).ToList().ForEach(Console.WriteLine);
-        if (_missing.Count > ShownMax)
-        {
-            Console.WriteLine($"and {_missing.Count - ShownMax} more.");
-        }
-
-        return false;
+        return extraKeys;
     }
 }

@@ -3,84 +3,107 @@ using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>Reads the keys of a running server one by one.</summary>
+/// <summary>Reads the keys of a running server with <c>SCAN</c> and <c>DUMP</c>.</summary>
 internal static class KeyReader
 {
-    private const int AtOnce = 500;
+    /// <summary>How many commands <see cref="EnqueueReads"/> adds for each key.</summary>
+    public const int CommandsPerKey = 3;
 
-    /// <summary>All that it has, which are read as they are asked for. What changes meanwhile may come twice.</summary>
-    public static IEnumerable<RdbKey> All(Uri server)
+    private const int ScanCount = 500;
+
+    /// <summary>Lazily reads all keys. As with any <c>SCAN</c>, a key may be returned more than once.</summary>
+    public static IEnumerable<RdbKey> ReadAll(RedisEndpoint server)
     {
         using var client = new RespClient(server);
-        foreach (var key in Names(client).SelectMany(names => Read(client, names)).OfType<RdbKey>())
+        foreach (var key in ScanNames(client).SelectMany(names => Read(client, names)).OfType<RdbKey>())
         {
             yield return key;
         }
     }
 
-    /// <summary>The names of all keys, a few hundred at a time.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>[]> Names(RespClient client)
+    /// <summary>Returns the names of all keys, one <c>SCAN</c> page at a time.</summary>
+    public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(RespClient client)
     {
         var cursor = "0";
         do
         {
-            var page = client.AskOrFail("SCAN", cursor, "COUNT", $"{AtOnce}").Items!;
+            var page = client.ExecuteOrThrow("SCAN", cursor, "COUNT", $"{ScanCount}").Items!;
             cursor = page[0].ToText();
             yield return Array.ConvertAll(page[1].Items!, name => name.Text);
         }
         while (cursor != "0");
     }
 
-    /// <summary>What keys hold now; null for those that hold nothing.</summary>
-    /// <exception cref="IOException">The client may not read them.</exception>
+    /// <summary>Reads the named keys in one pipeline. The result has null for each key that does not exist.</summary>
+    /// <exception cref="IOException">The user lacks permission to read a key.</exception>
     public static RdbKey?[] Read(RespClient client, ReadOnlyMemory<byte>[] names)
     {
-        Add(client, names);
+        EnqueueReads(client, names);
         client.Flush();
-        return [.. names.Select(name => KeyOf(name, ReadAllowed(client), client.Read(), client.Read()))];
+
+        var keys = new RdbKey?[names.Length];
+        for (var i = 0; i < names.Length; i++)
+        {
+            var dump = ReadAuthorizedReply(client);
+            var ttl = client.ReadReply();
+            var expireTime = client.ReadReply();
+            keys[i] = ParseKey(names[i], dump, ttl, expireTime);
+        }
+
+        return keys;
     }
 
-    /// <summary>The source of each library of functions.</summary>
-    /// <exception cref="IOException">The client may not read them.</exception>
-    public static IEnumerable<ReadOnlyMemory<byte>> Functions(RespClient client)
+    /// <summary>Returns the source code of every function library.</summary>
+    /// <exception cref="IOException">The user lacks permission to list functions.</exception>
+    public static IEnumerable<ReadOnlyMemory<byte>> ReadFunctionLibraries(RespClient client)
     {
-        client.Add("FUNCTION LIST", "WITHCODE"u8.ToArray());
+        client.Enqueue("FUNCTION LIST", "WITHCODE"u8.ToArray());
         client.Flush();
-        // A server before Redis 7 has none.
-        return (ReadAllowed(client).Items ?? []).Select(library => library.Items![^1].Text);
+
+        // Before Redis 7 the reply is an error, which has no items.
+        var libraries = ReadAuthorizedReply(client).Items ?? [];
+        return libraries.Select(library => library.Items![^1].Text);
     }
 
-    /// <summary>Adds the commands for <see cref="KeyOf"/>, three for each key.</summary>
-    public static void Add(RespClient client, IEnumerable<ReadOnlyMemory<byte>> names)
+    /// <summary>Enqueues the commands whose replies <see cref="ParseKey"/> takes.</summary>
+    public static void EnqueueReads(RespClient client, IEnumerable<ReadOnlyMemory<byte>> names)
     {
         foreach (var name in names)
         {
-            client.Add("DUMP", name);
-            client.Add("PTTL", name);
-            client.Add("PEXPIRETIME", name);
+            client.Enqueue("DUMP", name);
+            client.Enqueue("PTTL", name);
+            client.Enqueue("PEXPIRETIME", name);
         }
     }
 
-    /// <param name="endsAt">An error before Redis 7.</param>
-    public static RdbKey? KeyOf(ReadOnlyMemory<byte> name, Reply payload, Reply ttl, Reply endsAt)
+    /// <summary>Builds a key from its three replies. Returns null if the key is missing or about to expire.</summary>
+    public static RdbKey? ParseKey(ReadOnlyMemory<byte> name, Reply dump, Reply ttl, Reply expireTime)
     {
-        if (payload.Kind != ReplyKind.Bulk || ttl.Number == 0)
+        if (dump.Kind != ReplyKind.Bulk || ttl.Number == 0)
         {
             return null;
         }
 
-        var endsAtMs = ttl.Number < 0 ? 0
-            : endsAt.Kind == ReplyKind.Integer ? endsAt.Number
+        if (ttl.Number < 0)
+        {
+            return RdbKey.FromPayload(name, dump.Text, expiresAtMs: 0);
+        }
+
+        // PEXPIRETIME is exact, but needs Redis 7. For an older server, the time is estimated from the TTL.
+        var expiresAtMs = expireTime.Kind == ReplyKind.Integer
+            ? expireTime.Number
             : DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() + ttl.Number;
-        return RdbKey.FromPayload(name, payload.Text, endsAtMs);
+        return RdbKey.FromPayload(name, dump.Text, expiresAtMs);
     }
 
-    private static Reply ReadAllowed(RespClient client)
+    private static Reply ReadAuthorizedReply(RespClient client)
     {
-        var reply = client.Read();
-        return reply.Kind == ReplyKind.Error
-                && reply.ToText() is var fault
-                && fault.StartsWith("NOPERM", StringComparison.Ordinal)
-            ? throw new IOException($"The source needs a user that may read everything: {fault}.") : reply;
+        var reply = client.ReadReply();
+        if (reply.Kind == ReplyKind.Error && reply.ToText().StartsWith("NOPERM", StringComparison.Ordinal))
+        {
+            throw new IOException($"The source user needs permission to read all keys and functions: {reply.ToText()}");
+        }
+
+        return reply;
     }
 }

@@ -1,54 +1,77 @@
+using KvStore.Cli.Infrastructure;
+
 namespace KvStore.Cli.Import;
 
-/// <summary>Shows how far something is: a bar on a terminal, and lines elsewhere.</summary>
-/// <param name="done">What the keys are that are done, such as <c>moved</c>.</param>
-/// <param name="total">How many there will be, more or less; 0 while that is not known.</param>
+/// <summary>Reports the progress of a phase on standard error: a bar on a terminal, or periodic lines.</summary>
 internal sealed class ProgressReporter : IDisposable
 {
     private const int BarWidth = 30;
 
-    private readonly string _done;
-    private readonly Func<long> _total;
-    private readonly long _since = Stopwatch.GetTimestamp();
-    private readonly Timer _timer;
-    private long _keys;
+    private static readonly TimeSpan BarInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan LineInterval = TimeSpan.FromSeconds(5);
 
-    public ProgressReporter(string done, Func<long> total)
+    private readonly CliContext _context;
+    private readonly string _verb;
+    private readonly Func<long> _getTotal;
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
+    private readonly Lock _lock = new();
+    private readonly Timer _timer;
+    private long _keyCount;
+    private bool _isDisposed;
+
+    /// <param name="verb">What has happened to the counted keys, such as <c>copied</c>.</param>
+    /// <param name="getTotal">Returns the estimated number of keys, or 0 while it is unknown.</param>
+    public ProgressReporter(CliContext context, string verb, Func<long> getTotal)
     {
-        _done = done;
-        _total = total;
-        var pause = TimeSpan.FromSeconds(Console.IsOutputRedirected ? 5 : 0.2);
-        _timer = new Timer(_ => Show(), null, pause, pause);
+        _context = context;
+        _verb = verb;
+        _getTotal = getTotal;
+        var interval = context.IsErrorTerminal ? BarInterval : LineInterval;
+        _timer = new Timer(_ => Write(isFinal: false), null, interval, interval);
     }
 
-    /// <summary>Adds keys that are done; any thread.</summary>
-    public void Add(int keys) => Interlocked.Add(ref _keys, keys);
+    public long KeyCount => Interlocked.Read(ref _keyCount);
 
+    /// <summary>Counts finished keys. Thread-safe.</summary>
+    public void Add(int keyCount) => Interlocked.Add(ref _keyCount, keyCount);
+
+    /// <summary>Writes the final count.</summary>
     public void Dispose()
     {
-        using var shown = new ManualResetEvent(false);
-        if (_timer.Dispose(shown))
+        _timer.Dispose();
+        Write(isFinal: true);
+    }
+
+    private void Write(bool isFinal)
+    {
+        lock (_lock)
         {
-            shown.WaitOne();
-            Show();
-            Console.Write(Console.IsOutputRedirected ? "" : Environment.NewLine);
+            // A timer callback can still run after the timer is disposed.
+            if (_isDisposed)
+            {
+                return;
+            }
+
+            _isDisposed = isFinal;
+            var keyCount = KeyCount;
+            var seconds = Stopwatch.GetElapsedTime(_startedAt).TotalSeconds;
+            var text = string.Create(CultureInfo.InvariantCulture, $"{keyCount:N0} keys {_verb} in {seconds:N0} s");
+            var line = _context.IsErrorTerminal ? $"\r{FormatBar(keyCount)}{text} " : text;
+            var endsLine = isFinal || !_context.IsErrorTerminal;
+            _context.Error.Write(endsLine ? line + Environment.NewLine : line);
         }
     }
 
-    private void Show()
+    private string FormatBar(long keyCount)
     {
-        var keys = Interlocked.Read(ref _keys);
-        var total = _total();
-        var seconds = Stopwatch.GetElapsedTime(_since).TotalSeconds;
-        var text = string.Create(CultureInfo.InvariantCulture, $"{keys:N0} keys {_done} in {seconds:N0} s");
-        if (Console.IsOutputRedirected)
+        var total = _getTotal();
+        if (total == 0)
         {
-            Console.WriteLine(text);
-            return;
+            return "";
         }
 
-        var share = total == 0 ? 0 : Math.Min(1, keys / (double)total);
-        var bar = new string('█', (int)(share * BarWidth)).PadRight(BarWidth, '░');
-        Console.Write($"\r{(total == 0 ? "" : $"{bar} {share:P0}  ")}{text} ");
+        var ratio = Math.Min(1, keyCount / (double)total);
+        var bar = new string('█', (int)(ratio * BarWidth)).PadRight(BarWidth, '░');
+        return $"{bar} {ratio:P0}  ";
     }
 }

@@ -4,76 +4,69 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>Makes a value that is too long for one <c>RESTORE</c> by many commands.</summary>
+/// <summary>
+/// Generates ordinary commands (<c>RPUSH</c>, <c>HSET</c>, ...) that rebuild a value. The importer uses them when the
+/// value is too large for one <c>RESTORE</c>, or when the target does not know its RDB version.
+/// </summary>
 internal static class RebuildCommands
 {
-    private const int PartsMax = 1_000;
-    private const int BytesMax = 4 << 20;
+    private const int MaxArguments = 1_000;
 
-    /// <summary>What is wrong with a key that <see cref="IsTooLong"/>.</summary>
-    public static string Refusal { get; } = $"it has a text or an element of more than {BytesMax} bytes";
+    // Half of a node's request limit. It is both the largest element and the size at which a new command starts.
+    private const int MaxBytes = 4 << 20;
 
-    /// <summary>Whether not even a part of it fits into a request.</summary>
-    public static bool IsTooLong(RdbKey key) => key is { Payload: null, Value: var value }
-        && value?.Elements.Exists(element => Math.Max(element.Name.Length, element.Value.Length) > BytesMax) != false;
+    /// <summary>The reason reported for a key that <see cref="IsTooLarge"/>.</summary>
+    public static string TooLargeReason { get; } = $"the value or one of its elements exceeds {MaxBytes} bytes";
 
-    /// <summary>The commands, each of which a node takes, if no element is too long.</summary>
-    public static IEnumerable<ReadOnlyMemory<byte>[]> CommandsFor(ReadOnlyMemory<byte> key, RdbValue value)
+    /// <summary>Whether the key can be neither restored from its payload nor rebuilt element by element.</summary>
+    public static bool IsTooLarge(RdbKey key) =>
+        key.Payload is null && (key.Value is null || key.Value.Elements.Exists(IsTooLarge));
+
+    /// <summary>Returns commands that replace the key with the value. They do not set the key's own expiry.</summary>
+    public static IEnumerable<ReadOnlyMemory<byte>[]> Create(ReadOnlyMemory<byte> key, RdbValue value)
     {
-        yield return [Word("DEL"), key];
-        if (value.Stream is { } stream)
-        {
-            foreach (var command in CommandsFor(key, stream))
-            {
-                yield return command;
-            }
+        var commands = value.Stream is { } stream ? CreateForStream(key, stream) : CreateForElements(key, value);
+        return commands.Prepend([Encode("DEL"), key]);
+    }
 
-            yield break;
-        }
+    private static bool IsTooLarge(RdbElement element) =>
+        element.Name.Length > MaxBytes || element.Value.Length > MaxBytes;
 
-        var name = Word(NameOf(value.Type));
-        var parts = new List<ReadOnlyMemory<byte>>();
+    private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForElements(ReadOnlyMemory<byte> key, RdbValue value)
+    {
+        var command = Encode(GetAddCommand(value.Type));
+        var arguments = new List<ReadOnlyMemory<byte>>();
         var bytes = 0L;
         foreach (var element in value.Elements)
         {
-            parts.AddRange(value.Type switch
+            arguments.AddRange(value.Type switch
             {
                 DataType.Hash => [element.Name, element.Value],
-                DataType.SortedSet => [Word(Score.Format(element.Score)), element.Name],
+                DataType.SortedSet => [Encode(Score.Format(element.Score)), element.Name],
                 _ => [element.Name],
             });
             bytes += element.Name.Length + element.Value.Length;
-            if (parts.Count >= PartsMax || bytes > BytesMax)
+            if (arguments.Count >= MaxArguments || bytes > MaxBytes)
             {
-                yield return [name, key, .. parts];
-                parts = [];
+                yield return [command, key, .. arguments];
+                arguments.Clear();
                 bytes = 0;
             }
         }
 
-        if (parts.Count > 0)
+        if (arguments.Count > 0)
         {
-            yield return [name, key, .. parts];
+            yield return [command, key, .. arguments];
         }
 
         foreach (var field in value.Elements.Where(field => field.ExpiresAtMs > 0))
         {
-            yield return [Word("HPEXPIREAT"), key, Word(field.ExpiresAtMs), Word("FIELDS"), Word(1), field.Name];
+            var expiresAtMs = Encode(field.ExpiresAtMs);
+            yield return [Encode("HPEXPIREAT"), key, expiresAtMs, Encode("FIELDS"), Encode(1), field.Name];
         }
     }
 
-    /// <summary>The command that tells how many elements a value has.</summary>
-    public static string CounterOf(DataType kind) => kind switch
-    {
-        DataType.List => "LLEN",
-        DataType.Set => "SCARD",
-        DataType.SortedSet => "ZCARD",
-        DataType.Hash => "HLEN",
-        DataType.Stream => "XLEN",
-        _ => "STRLEN",
-    };
-
-    private static string NameOf(DataType kind) => kind switch
+    private static string GetAddCommand(DataType type) => type switch
     {
         DataType.List => "RPUSH",
         DataType.Set => "SADD",
@@ -82,40 +75,42 @@ internal static class RebuildCommands
         _ => "SET",
     };
 
-    private static IEnumerable<ReadOnlyMemory<byte>[]> CommandsFor(ReadOnlyMemory<byte> key, RdbStream stream)
+    private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForStream(ReadOnlyMemory<byte> key, RdbStream stream)
     {
         foreach (var (id, entry) in stream.Entries)
         {
-            yield return [Word("XADD"), key, Word(id), .. entry.FieldsAndValues.Select(part => part.Memory)];
+            yield return [Encode("XADD"), key, Encode(id), .. entry.FieldsAndValues.Select(item => item.Memory)];
         }
 
         foreach (var group in stream.Groups)
         {
-            var lastId = StreamId.Read(group.State.LastDeliveredId.Span);
+            var lastDeliveredId = StreamId.Read(group.State.LastDeliveredId.Span);
             yield return
             [
-                Word("XGROUP"), Word("CREATE"), key, group.Name, Word(lastId), Word("MKSTREAM"),
-                Word("ENTRIESREAD"), Word(group.State.EntriesRead),
+                Encode("XGROUP"), Encode("CREATE"), key, group.Name, Encode(lastDeliveredId),
+                Encode("MKSTREAM"), Encode("ENTRIESREAD"), Encode(group.State.EntriesRead),
             ];
+
             foreach (var (consumer, _) in group.Consumers)
             {
-                yield return [Word("XGROUP"), Word("CREATECONSUMER"), key, group.Name, consumer];
+                yield return [Encode("XGROUP"), Encode("CREATECONSUMER"), key, group.Name, consumer];
             }
 
-            foreach (var (id, given) in group.PendingEntries)
+            foreach (var (id, pending) in group.PendingEntries)
             {
                 yield return
                 [
-                    Word("XCLAIM"), key, group.Name, given.Consumer.Memory, Word(0), Word(id), Word("TIME"),
-                    Word(given.DeliveryTimeMs),
-                    Word("RETRYCOUNT"), Word(given.DeliveryCount), Word("FORCE"), Word("JUSTID"),
+                    Encode("XCLAIM"), key, group.Name, pending.Consumer.Memory, Encode(0), Encode(id),
+                    Encode("TIME"), Encode(pending.DeliveryTimeMs),
+                    Encode("RETRYCOUNT"), Encode(pending.DeliveryCount),
+                    Encode("FORCE"), Encode("JUSTID"),
                 ];
             }
         }
 
-        yield return [Word("XSETID"), key, Word(stream.LastId)];
+        yield return [Encode("XSETID"), key, Encode(stream.LastId)];
     }
 
-    private static ReadOnlyMemory<byte> Word(object word) =>
-        Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{word}"));
+    private static ReadOnlyMemory<byte> Encode(object argument) =>
+        Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{argument}"));
 }

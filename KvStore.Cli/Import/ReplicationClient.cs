@@ -2,48 +2,55 @@ using KvStore.Resp.Rdb;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>A server has no replicas, or not this one.</summary>
-internal sealed class ReplicationRefusedException(string answer)
-    : Exception(
-        $"The source does not let itself be copied as its replicas do ({answer}), so its keys are read one by one.");
-
-/// <summary>Hears what a server has and what it writes, as a replica of it does.</summary>
+/// <summary>
+/// Connects to a Redis server as a replica: receives its RDB snapshot, then forwards its write stream to the target.
+/// </summary>
 internal sealed class ReplicationClient : IDisposable
 {
-    private const int CommandsMax = 1_000; // Sent at once.
-    private const int BytesMax = 1 << 20;
+    private const int MaxBatchCommands = 1_000;
+    private const int MaxBatchBytes = 1 << 20;
 
-    private static readonly TimeSpan LookPause = TimeSpan.FromMilliseconds(50);
-    // The server drops replicas that are silent for long.
-    private static readonly TimeSpan ReportPause = TimeSpan.FromSeconds(1);
+    // A node rejects larger requests, so they are skipped. Verification then finds the affected key.
+    private const int MaxCommandBytes = 7 << 20;
+
+    private const string EofMarkerPrefix = "$EOF:";
+
+    private static readonly TimeSpan CatchUpPollInterval = TimeSpan.FromMilliseconds(50);
+
+    // Redis disconnects a replica that stops sending acknowledgments.
+    private static readonly TimeSpan AckInterval = TimeSpan.FromSeconds(1);
 
     private readonly RespClient _client;
     private readonly int _database;
-    private readonly string? _endMark;
-    private readonly Timer _reports;
-    private readonly long _offset; // Of the server's writes, where its file stops.
-    private long _followedFrom;
-    private long _applied;
+    private readonly int _eofMarkerLength;
+    private readonly long _snapshotOffset; // The source's replication offset at the time of the snapshot.
+    private readonly Timer _ackTimer;
+    private long _appliedOffset;
 
-    /// <exception cref="ReplicationRefusedException">The server has no replicas, or not this one.</exception>
-    public ReplicationClient(Uri server)
+    /// <summary>Requests a full resynchronization and waits until the snapshot starts to arrive.</summary>
+    /// <exception cref="ReplicationRefusedException">The server does not accept this client as a replica.</exception>
+    public ReplicationClient(RedisEndpoint source)
     {
-        _client = new RespClient(server, isSpooled: true);
-        _database = RespClient.DatabaseOf(server);
+        _client = new RespClient(source, spoolInput: true);
+        _database = source.Database;
         try
         {
-            _client.Ask("REPLCONF", "capa", "eof", "capa", "psync2");
-            _client.Add("PSYNC ?", "-1"u8.ToArray());
+            _client.Execute("REPLCONF", "capa", "eof", "capa", "psync2");
+            _client.Enqueue("PSYNC ?", "-1"u8.ToArray());
             _client.Flush();
-            var answer = NextLine();
-            if (answer.Split(' ') is not ["+FULLRESYNC", _, var offset])
+            var reply = ReadNonEmptyLine();
+            if (reply.Split(' ') is not ["+FULLRESYNC", _, var offset])
             {
-                throw new ReplicationRefusedException(answer);
+                throw new ReplicationRefusedException(reply);
             }
 
-            _applied = _offset = long.Parse(offset, CultureInfo.InvariantCulture);
-            var head = NextLine(); // $ and the length, or $EOF: and a mark that stands behind the file.
-            _endMark = head.StartsWith("$EOF:", StringComparison.Ordinal) ? head["$EOF:".Length..] : null;
+            _snapshotOffset = long.Parse(offset, CultureInfo.InvariantCulture);
+            _appliedOffset = _snapshotOffset;
+
+            // The header is "$<length>", or "$EOF:<marker>" for a diskless transfer, which ends with that marker.
+            var header = ReadNonEmptyLine();
+            var isDiskless = header.StartsWith(EofMarkerPrefix, StringComparison.Ordinal);
+            _eofMarkerLength = isDiskless ? header.Length - EofMarkerPrefix.Length : 0;
         }
         catch
         {
@@ -51,117 +58,138 @@ internal sealed class ReplicationClient : IDisposable
             throw;
         }
 
-        File = new RdbFile(_client.Input, _database);
-        _reports = new Timer(_ => Report(), null, ReportPause, ReportPause);
+        Snapshot = new RdbFile(_client.Input, _database);
+        _ackTimer = new Timer(_ => SendAck(), null, AckInterval, AckInterval);
     }
 
-    /// <summary>What the server had when this began. It is read first.</summary>
-    public RdbFile File { get; }
+    /// <summary>The source's data at the start. Read it to the end before <see cref="StartForwarding"/>.</summary>
+    public RdbFile Snapshot { get; }
 
-    /// <summary>Ends when the server is gone, or the target.</summary>
-    public Task Following { get; private set; } = Task.CompletedTask;
+    /// <summary>The forwarding loop. Once started, it ends only by faulting, when either side is lost.</summary>
+    public Task Forwarding { get; private set; } = Task.CompletedTask;
 
-    // Up to where the target has what the server has written.
-    private long Applied => Interlocked.Read(ref _applied);
+    /// <summary>The replication offset up to which the source's writes have been sent to the target.</summary>
+    private long AppliedOffset => Interlocked.Read(ref _appliedOffset);
 
-    /// <summary>Waits until the target has done all that the server has done by now; any thread.</summary>
-    /// <param name="server">Another connection to it.</param>
-    public void CatchUp(RespClient server)
+    /// <summary>Starts forwarding the source's writes on a dedicated thread.</summary>
+    public void StartForwarding(ImportTarget target, CancellationToken cancellationToken)
     {
-        const string Name = "master_repl_offset:";
-        var line = server.AskOrFail("INFO", "replication").ToText().Split("\r\n")
-            .First(line => line.StartsWith(Name, StringComparison.Ordinal));
-        while (Applied < long.Parse(line.AsSpan(Name.Length), CultureInfo.InvariantCulture))
+        Forwarding = Task.Factory.StartNew(
+            () => Forward(target, cancellationToken),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
+    }
+
+    /// <summary>Waits until the target has every write that the source has executed so far. Thread-safe.</summary>
+    /// <param name="source">A separate connection to the source, used to read its current offset.</param>
+    /// <exception cref="AggregateException"><see cref="Forwarding"/> has failed.</exception>
+    public void WaitForCatchUp(RespClient source)
+    {
+        const string Field = "master_repl_offset:";
+        var line = source.ExecuteOrThrow("INFO", "replication").ToText().Split("\r\n")
+            .First(line => line.StartsWith(Field, StringComparison.Ordinal));
+        var sourceOffset = long.Parse(line.AsSpan(Field.Length), CultureInfo.InvariantCulture);
+        while (AppliedOffset < sourceOffset)
         {
-            Following.Wait(LookPause);
+            Forwarding.Wait(CatchUpPollInterval);
         }
     }
 
-    /// <summary>Has a target do what the server does, once the file is read.</summary>
-    public void Follow(Uri target) => Following = Task.Factory.StartNew(
-        () =>
-        {
-            using var connection = new TargetConnection(target);
-            Follow(connection);
-        },
-        TaskCreationOptions.LongRunning);
-
     public void Dispose()
     {
-        _reports.Dispose();
+        _ackTimer.Dispose();
         _client.Dispose();
     }
 
-    private void Follow(TargetConnection target)
+    private void Forward(ImportTarget target, CancellationToken cancellationToken)
     {
+        using var connection = new TargetConnection(target, cancellationToken);
         var input = _client.Input;
-        input.Read(_endMark?.Length ?? 0);
-        _followedFrom = input.Position;
-        var current = 0;
-        var commands = new ArrayBufferWriter<byte>();
-        var count = 0;
+        input.Read(_eofMarkerLength);
+
+        var streamStart = input.Position;
+        var selectedDatabase = 0;
+        var batch = new ArrayBufferWriter<byte>();
+        var batchCount = 0;
         while (true)
         {
             input.BeginCapture();
-            var words = ReadCommand();
-            var command = input.EndCapture(BytesMax * 7);
-            switch (words is [var name, ..] ? Encoding.ASCII.GetString(name.Span).ToUpperInvariant() : "")
+            var arguments = ReadCommand();
+            var encodedCommand = input.EndCapture(MaxCommandBytes);
+            var name = arguments.Length > 0 ? Encoding.ASCII.GetString(arguments[0].Span).ToUpperInvariant() : "";
+            switch (name)
             {
                 case "SELECT":
-                    current = int.Parse(words[1].Span, CultureInfo.InvariantCulture);
+                    selectedDatabase = int.Parse(arguments[1].Span, CultureInfo.InvariantCulture);
                     break;
                 case "" or "PING" or "REPLCONF" or "MULTI" or "EXEC":
                     break;
                 default:
-                    if (current == _database && command is { } raw) // What is longer, no node takes.
+                    if (selectedDatabase == _database && encodedCommand is { } command)
                     {
-                        commands.Write(raw.Span);
-                        count++;
+                        batch.Write(command.Span);
+                        batchCount++;
                     }
 
                     break;
             }
 
-            if (!input.HasBufferedData || count >= CommandsMax || commands.WrittenCount > BytesMax)
+            if (!input.HasBufferedData || batchCount >= MaxBatchCommands || batch.WrittenCount > MaxBatchBytes)
             {
-                target.Send(count, client => client.AddRaw(commands.WrittenSpan));
-                (count, _) = (0, Interlocked.Exchange(ref _applied, _offset + input.Position - _followedFrom));
-                commands.ResetWrittenCount();
+                connection.Send(batchCount, client => client.EnqueueRaw(batch.WrittenSpan));
+                Interlocked.Exchange(ref _appliedOffset, _snapshotOffset + input.Position - streamStart);
+                batch.ResetWrittenCount();
+                batchCount = 0;
             }
         }
     }
 
-    // The server sends empty lines while it prepares the file.
-    private string NextLine() => _client.Input.ReadLine() is { Length: > 0 } line ? line : NextLine();
+    // Redis sends empty lines as keepalives while it prepares the snapshot.
+    private string ReadNonEmptyLine()
+    {
+        string line;
+        do
+        {
+            line = _client.Input.ReadLine();
+        }
+        while (line.Length == 0);
 
+        return line;
+    }
+
+    /// <summary>Reads one RESP array of bulk strings. Returns an empty array for a keepalive line.</summary>
     private ReadOnlyMemory<byte>[] ReadCommand()
     {
-        var line = _client.Input.ReadLine();
-        if (line.Length == 0)
+        var input = _client.Input;
+        var header = input.ReadLine();
+        if (header.Length == 0)
         {
             return [];
         }
 
-        var words = new ReadOnlyMemory<byte>[int.Parse(line.AsSpan(1), CultureInfo.InvariantCulture)];
-        for (var i = 0; i < words.Length; i++)
+        var arguments = new ReadOnlyMemory<byte>[ParseLength(header)];
+        for (var i = 0; i < arguments.Length; i++)
         {
-            words[i] = _client.Input.Read(int.Parse(_client.Input.ReadLine().AsSpan(1), CultureInfo.InvariantCulture));
-            _client.Input.Read("\r\n".Length);
+            arguments[i] = input.Read(ParseLength(input.ReadLine()));
+            input.Read("\r\n".Length);
         }
 
-        return words;
+        return arguments;
+
+        static int ParseLength(string line) => int.Parse(line.AsSpan(1), CultureInfo.InvariantCulture);
     }
 
-    private void Report()
+    private void SendAck()
     {
         try
         {
-            _client.Add("REPLCONF ACK", RdbReader.FormatInteger(Applied));
+            _client.Enqueue("REPLCONF ACK", RdbReader.FormatInteger(AppliedOffset));
             _client.Flush();
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
-            // Whoever reads is told.
+            // The thread that reads from this connection sees the same failure and reports it.
         }
     }
 }

@@ -1,6 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
 using KvStore.ServiceDefaults.Configuration;
@@ -8,178 +9,214 @@ using KvStore.ServiceDefaults.Configuration;
 namespace KvStore.Cli.Import;
 
 /// <summary>
-/// A client of Redis, of Valkey or of a node. It sends many commands at once, and can speak as a replica does, which
-/// libraries cannot. Of one thread, which waits for the server.
+/// A blocking RESP2 client with explicit pipelining. Unlike client libraries, it exposes the raw input stream, which
+/// the replication protocol needs. Not thread-safe.
 /// </summary>
 internal sealed class RespClient : IDisposable
 {
-    private const int DefaultPort = 6379;
-    private const int PatienceMs = 60_000;
+    private const int SocketTimeoutMs = 60_000;
 
-    private readonly TcpClient _client;
+    private readonly RedisEndpoint _endpoint;
     private readonly Stream _stream;
-    private readonly ArrayBufferWriter<byte> _unsent = new();
+    private readonly SpoolStream? _spool;
+    private readonly ArrayBufferWriter<byte> _pipeline = new();
 
-    /// <summary>Connects, shows the password, and selects the database, as the address says.</summary>
-    /// <param name="server">Such as <c>redis://user:password@host:6379/0</c>, or with <c>rediss</c> for TLS.</param>
-    /// <param name="isSpooled">Whether more will come than can be used at once; see <see cref="SpoolStream"/>.</param>
-    /// <exception cref="IOException">The server cannot be reached, or does not want this client.</exception>
-    public RespClient(Uri server, bool isSpooled = false)
+    /// <summary>Connects, authenticates and selects the database, as the endpoint specifies.</summary>
+    /// <param name="spoolInput">Whether to buffer incoming data on disk; see <see cref="SpoolStream"/>.</param>
+    /// <exception cref="IOException">The server is unreachable or rejects the client.</exception>
+    public RespClient(RedisEndpoint endpoint, bool spoolInput = false)
     {
-        var port = server.Port > 0 ? server.Port : DefaultPort;
+        _endpoint = endpoint;
+        _stream = Connect(endpoint);
         try
         {
-            _client = new TcpClient(server.Host, port)
+            _spool = spoolInput ? new SpoolStream(_stream) : null;
+            Input = new RdbReader(_spool ?? _stream);
+            if (endpoint.Credentials is { Length: > 0 } credentials)
             {
-                NoDelay = true,
-                ReceiveTimeout = PatienceMs,
-                SendTimeout = PatienceMs
-            };
-        }
-        catch (SocketException e)
-        {
-            throw new IOException($"{server.Host}:{port} cannot be reached: {e.Message}.", e);
-        }
+                ExecuteOrThrow(["AUTH", .. credentials]);
+            }
 
-        _stream = _client.GetStream();
-        if (server.Scheme == "rediss")
-        {
-            var secured = new SslStream(_stream);
-            _stream = secured;
-            Authenticate(secured, server.Host);
+            if (endpoint.Database > 0)
+            {
+                ExecuteOrThrow("SELECT", $"{endpoint.Database}");
+            }
         }
-
-        Input = new RdbReader(isSpooled ? new SpoolStream(_stream) : _stream);
-        if (server.UserInfo.Length > 0)
+        catch
         {
-            AskOrFail(
-                [
-                    "AUTH",
-                    .. server.UserInfo.Split(':', 2).Where(part => part.Length > 0).Select(Uri.UnescapeDataString)
-                ]);
-        }
-
-        if (DatabaseOf(server) is > 0 and var database)
-        {
-            AskOrFail("SELECT", $"{database}");
+            Dispose();
+            throw;
         }
     }
 
-    /// <summary>What the server sends.</summary>
+    /// <summary>The bytes received from the server.</summary>
     public RdbReader Input { get; }
 
-    public static int DatabaseOf(Uri server) =>
-        int.TryParse(server.AbsolutePath.TrimStart('/'), CultureInfo.InvariantCulture, out var database) ? database : 0;
-
-    /// <summary>Adds a command to those that <see cref="Flush"/> sends.</summary>
-    public void Add(params ReadOnlySpan<ReadOnlyMemory<byte>> words)
+    /// <summary>Appends a command to the pipeline that <see cref="Flush"/> sends.</summary>
+    public void Enqueue(params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        WriteHead('*', words.Length);
-        foreach (var word in words)
+        WriteHeader('*', arguments.Length);
+        foreach (var argument in arguments)
         {
-            WriteHead('$', word.Length);
-            _unsent.Write(word.Span);
-            _unsent.Write("\r\n"u8);
+            WriteHeader('$', argument.Length);
+            _pipeline.Write(argument.Span);
+            _pipeline.Write("\r\n"u8);
         }
     }
 
-    /// <summary>The same for some words, with spaces between them, and another one.</summary>
-    public void Add(string words, ReadOnlyMemory<byte> last) =>
-        Add([.. words.Split(' ').Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word)), last]);
+    /// <summary>Appends a command that consists of space-separated words and one final binary argument.</summary>
+    public void Enqueue(string words, ReadOnlyMemory<byte> lastArgument) =>
+        Enqueue([.. words.Split(' ').Select(Encode), lastArgument]);
 
-    /// <summary>Adds a command as another server has sent it.</summary>
-    public void AddRaw(ReadOnlySpan<byte> command) => _unsent.Write(command);
+    /// <summary>Appends commands that are already encoded as RESP.</summary>
+    public void EnqueueRaw(ReadOnlySpan<byte> commands) => _pipeline.Write(commands);
 
     public void Flush()
     {
-        _stream.Write(_unsent.WrittenSpan);
-        _unsent.ResetWrittenCount();
+        _stream.Write(_pipeline.WrittenSpan);
+        _pipeline.ResetWrittenCount();
     }
 
-    public Reply Ask(params IEnumerable<string> words)
+    /// <summary>Sends one command and returns its reply, which may be an error.</summary>
+    public Reply Execute(params IEnumerable<string> arguments)
     {
-        Add([.. words.Select(word => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(word))]);
+        Enqueue([.. arguments.Select(Encode)]);
         Flush();
-        return Read();
+        return ReadReply();
     }
 
+    /// <summary>Sends one command and returns its reply.</summary>
     /// <exception cref="IOException">The reply is an error.</exception>
-    public Reply AskOrFail(params IEnumerable<string> words)
+    public Reply ExecuteOrThrow(params IEnumerable<string> arguments)
     {
-        var reply = Ask(words);
-        return reply.Kind != ReplyKind.Error ? reply
-            : throw new IOException($"{_client.Client.RemoteEndPoint} answers {words.First()} with: {reply.ToText()}");
+        var reply = Execute(arguments);
+        if (reply.Kind == ReplyKind.Error)
+        {
+            throw new IOException($"{_endpoint} rejected {arguments.First()}: {reply.ToText()}");
+        }
+
+        return reply;
     }
 
-    /// <summary>Reads the next reply.</summary>
-    public Reply Read()
+    /// <exception cref="IOException">The connection failed, or the server does not speak RESP.</exception>
+    public Reply ReadReply()
     {
-        var line = Input.ReadLine();
-        var (kind, text) = line.Length > 0
-            ? ((ReplyKind)line[0], line[1..])
-            : throw new RdbException($"The server does not speak RESP");
-        switch (kind)
+        var line = ReadLine();
+        var text = line.Length > 0 ? line[1..] : "";
+        return (ReplyKind)line.FirstOrDefault() switch
         {
-            case ReplyKind.Status:
-                return Reply.Status(text);
-            case ReplyKind.Error:
-                return Reply.Error(text);
-            case ReplyKind.Integer:
-                return long.Parse(text, CultureInfo.InvariantCulture);
-            case ReplyKind.Bulk when text != "-1":
-                var bytes = Input.Read(long.Parse(text, CultureInfo.InvariantCulture));
-                Input.Read("\r\n".Length);
-                return bytes;
-            case ReplyKind.Array when text != "-1":
-                var items = new Reply[int.Parse(text, CultureInfo.InvariantCulture)];
-                for (var i = 0; i < items.Length; i++)
-                {
-                    items[i] = Read();
-                }
-
-                return items;
-            default:
-                return Reply.Null;
-        }
+            ReplyKind.Status => Reply.Status(text),
+            ReplyKind.Error => Reply.Error(text),
+            ReplyKind.Integer => long.Parse(text, CultureInfo.InvariantCulture),
+            ReplyKind.Bulk or ReplyKind.Array when text == "-1" => Reply.Null,
+            ReplyKind.Bulk => ReadBulkString(long.Parse(text, CultureInfo.InvariantCulture)),
+            ReplyKind.Array => ReadArray(int.Parse(text, CultureInfo.InvariantCulture)),
+            _ => throw new IOException($"{_endpoint} does not speak the Redis protocol. Check the port."),
+        };
     }
 
     public void Dispose()
     {
         _stream.Dispose();
-        _client.Dispose();
+        _spool?.Dispose();
     }
 
-    // Whom the system trusts, or TLS_CA_CERT_FILE: one of the two servers may have a public certificate, and the other
-    // one its own.
-    private static void Authenticate(SslStream stream, string host)
+    private static Stream Connect(RedisEndpoint endpoint)
     {
-        var variables = new SettingsReader(new ConfigurationBuilder().AddEnvironmentVariables().Build());
-        var certificates = Certificates.FromEnvironment(variables, TimeProvider.System);
-        string? fault = null;
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         try
         {
-            stream.AuthenticateAsClient(new SslClientAuthenticationOptions
+            socket.Connect(endpoint.Host, endpoint.Port);
+            socket.NoDelay = true;
+            socket.ReceiveTimeout = SocketTimeoutMs;
+            socket.SendTimeout = SocketTimeoutMs;
+        }
+        catch (SocketException e)
+        {
+            socket.Dispose();
+            var reason = new SocketException((int)e.SocketErrorCode).Message; // Without the address that .NET appends.
+            throw new IOException($"Cannot connect to {endpoint}: {reason}.", e);
+        }
+
+        var stream = new NetworkStream(socket, ownsSocket: true);
+        return endpoint.UsesTls ? StartTls(stream, endpoint) : stream;
+    }
+
+    // Both the system's authorities and TLS_CA_CERT_FILE are trusted, because one side of an import may have a public
+    // certificate and the other a private one.
+    private static SslStream StartTls(Stream stream, RedisEndpoint endpoint)
+    {
+        var host = endpoint.Host;
+        string? validationError = null;
+        var tls = new SslStream(stream);
+        try
+        {
+            tls.AuthenticateAsClient(new SslClientAuthenticationOptions
             {
                 TargetHost = host,
-                RemoteCertificateValidationCallback = (_, shown, chain, errors) => errors == SslPolicyErrors.None
-                    || (certificates is not null
-                        && (fault =
-                            certificates.GetValidationError(RemoteCertificate.From(shown, chain), host, host)) is null),
+                RemoteCertificateValidationCallback = IsTrusted,
             });
+            return tls;
         }
-        catch (AuthenticationException e)
+        catch (Exception e) when (e is AuthenticationException or IOException)
         {
-            throw new IOException(
-                fault ?? $"{host} is not trusted: name its authority in TLS_CA_CERT_FILE. {e.Message}", e);
+            tls.Dispose();
+            var message = validationError ?? $"The TLS handshake with {endpoint} failed. For a private certificate "
+                + $"authority, set TLS_CA_CERT_FILE. {e.Message}";
+            throw new IOException(message, e);
+        }
+
+        bool IsTrusted(object sender, X509Certificate? certificate, X509Chain? chain, SslPolicyErrors errors)
+        {
+            if (errors == SslPolicyErrors.None || endpoint.Certificates is null)
+            {
+                return errors == SslPolicyErrors.None;
+            }
+
+            var presented = RemoteCertificate.From(certificate, chain);
+            validationError = endpoint.Certificates.GetValidationError(presented, host, host);
+            return validationError is null;
         }
     }
 
-    private void WriteHead(char kind, int number)
+    private static ReadOnlyMemory<byte> Encode(string text) => Encoding.UTF8.GetBytes(text);
+
+    private string ReadLine()
     {
-        Span<byte> head = stackalloc byte[16];
-        head[0] = (byte)kind;
-        number.TryFormat(head[1..], out var digits, provider: CultureInfo.InvariantCulture);
-        _unsent.Write(head[..(1 + digits)]);
-        _unsent.Write("\r\n"u8);
+        try
+        {
+            return Input.ReadLine();
+        }
+        catch (EndOfStreamException e)
+        {
+            throw new IOException($"{_endpoint} closed the connection.", e);
+        }
+    }
+
+    private Reply ReadBulkString(long length)
+    {
+        var bytes = Input.Read(length);
+        Input.Read("\r\n".Length);
+        return bytes;
+    }
+
+    private Reply ReadArray(int count)
+    {
+        var items = new Reply[count];
+        for (var i = 0; i < items.Length; i++)
+        {
+            items[i] = ReadReply();
+        }
+
+        return items;
+    }
+
+    private void WriteHeader(char prefix, int length)
+    {
+        Span<byte> header = stackalloc byte[16];
+        header[0] = (byte)prefix;
+        length.TryFormat(header[1..], out var digits, provider: CultureInfo.InvariantCulture);
+        _pipeline.Write(header[..(1 + digits)]);
+        _pipeline.Write("\r\n"u8);
     }
 }

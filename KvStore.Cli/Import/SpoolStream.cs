@@ -1,28 +1,29 @@
 namespace KvStore.Cli.Import;
 
 /// <summary>
-/// Takes from another stream whatever comes, at once, and keeps on disk what nobody has read yet. So a server that
-/// sends its data need not wait until a cluster has written them: it would give up, or run out of memory.
+/// A read-only stream that drains its source as fast as data arrives and buffers the unread part in a temporary file.
 /// </summary>
+/// <remarks>
+/// Redis sends its data faster than a cluster can write it. Without the spool, the backlog would grow in the source's
+/// output buffer until the source dropped the replica or ran out of memory.
+/// </remarks>
 internal sealed class SpoolStream : Stream
 {
-    private const int ChunkBytes = 256 << 10;
+    private const int BufferBytes = 256 << 10;
 
     private readonly Lock _lock = new();
-    private readonly SemaphoreSlim _more = new(0);
-    private readonly FileStream _file = new(
-        Path.Combine(Path.GetTempPath(), Path.GetRandomFileName()),
-        FileMode.CreateNew,
-        FileAccess.ReadWrite,
-        FileShare.None,
-        bufferSize: 1,
-        FileOptions.DeleteOnClose);
+    private readonly SemaphoreSlim _stateChanged = new(0);
+    private readonly FileStream _file = CreateTemporaryFile();
 
-    private long _read;
-    private long _written;
-    private Exception? _end;
+    private long _readOffset;
+    private long _writeOffset;
+    private Exception? _sourceError;
 
-    public SpoolStream(Stream source) => _ = Task.Factory.StartNew(() => Fill(source), TaskCreationOptions.LongRunning);
+    /// <param name="source">Drained on a dedicated thread, which exits when the caller disposes this source.</param>
+    public SpoolStream(Stream source)
+    {
+        _ = Task.Factory.StartNew(() => Drain(source), TaskCreationOptions.LongRunning);
+    }
 
     public override bool CanRead => true;
 
@@ -40,29 +41,26 @@ internal sealed class SpoolStream : Stream
 
     public override int Read(byte[] buffer, int offset, int count) => Read(buffer.AsSpan(offset, count));
 
+    /// <summary>Blocks until data is available. Never returns 0, because a replication stream has no end.</summary>
+    /// <exception cref="IOException">The source has failed or closed, and all spooled data has been read.</exception>
     public override int Read(Span<byte> buffer)
     {
         while (true)
         {
             lock (_lock)
             {
-                if (_read < _written)
+                if (_readOffset < _writeOffset)
                 {
-                    var count = RandomAccess.Read(
-                        _file.SafeFileHandle, buffer[..(int)Math.Min(buffer.Length, _written - _read)], _read);
-                    _read += count;
-                    // What comes next takes the same place.
-                    (_read, _written) = _read == _written ? (0, 0) : (_read, _written);
-                    return count;
+                    return ReadSpooled(buffer);
                 }
 
-                if (_end is not null)
+                if (_sourceError is not null)
                 {
-                    throw new IOException($"The source has ended the connection: {_end.Message}", _end);
+                    throw new IOException($"Lost the connection to the source: {_sourceError.Message}", _sourceError);
                 }
             }
 
-            _more.Wait();
+            _stateChanged.Wait();
         }
     }
 
@@ -82,9 +80,40 @@ internal sealed class SpoolStream : Stream
         base.Dispose(disposing);
     }
 
-    private void Fill(Stream source)
+    private static FileStream CreateTemporaryFile()
     {
-        var buffer = new byte[ChunkBytes];
+        var path = Path.Combine(Path.GetTempPath(), Path.GetRandomFileName());
+        var file = new FileStream(
+            path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 1, FileOptions.DeleteOnClose);
+
+        // On Unix, DeleteOnClose has no effect if the process is killed, which would leave the source's data on disk.
+        if (!OperatingSystem.IsWindows())
+        {
+            File.Delete(path);
+        }
+
+        return file;
+    }
+
+    private int ReadSpooled(Span<byte> buffer)
+    {
+        var length = (int)Math.Min(buffer.Length, _writeOffset - _readOffset);
+        var count = RandomAccess.Read(_file.SafeFileHandle, buffer[..length], _readOffset);
+        _readOffset += count;
+
+        // Rewinding whenever the reader catches up keeps the file from growing for as long as the import runs.
+        if (_readOffset == _writeOffset)
+        {
+            _readOffset = 0;
+            _writeOffset = 0;
+        }
+
+        return count;
+    }
+
+    private void Drain(Stream source)
+    {
+        var buffer = new byte[BufferBytes];
         try
         {
             while (true)
@@ -92,21 +121,21 @@ internal sealed class SpoolStream : Stream
                 var count = source.ReadAtLeast(buffer, 1);
                 lock (_lock)
                 {
-                    RandomAccess.Write(_file.SafeFileHandle, buffer.AsSpan(0, count), _written);
-                    _written += count;
+                    RandomAccess.Write(_file.SafeFileHandle, buffer.AsSpan(0, count), _writeOffset);
+                    _writeOffset += count;
                 }
 
-                _more.Release();
+                _stateChanged.Release();
             }
         }
         catch (Exception e) when (e is IOException or ObjectDisposedException)
         {
             lock (_lock)
             {
-                _end = e;
+                _sourceError = e;
             }
 
-            _more.Release();
+            _stateChanged.Release();
         }
     }
 }

@@ -2,104 +2,73 @@ using KvStore.Resp;
 
 namespace KvStore.Cli.Import;
 
-/// <summary>
-/// Where the keys go: the leader of a cluster, whoever that is by now, or a single server. Of one thread.
-/// </summary>
-internal sealed class TargetConnection(Uri server) : IDisposable
+/// <summary>A connection to the target's leader that retries across failovers. Not thread-safe.</summary>
+internal sealed class TargetConnection(ImportTarget target, CancellationToken cancellationToken) : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1); // An election takes seconds.
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
-    private static readonly string[] Passing = ["READONLY", "LOADING", "TRYAGAIN", "UNKNOWN", "MASTERDOWN"];
+    private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1); // An election takes seconds.
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly string[] TransientErrors = ["READONLY", "LOADING", "TRYAGAIN", "UNKNOWN", "MASTERDOWN"];
 
-    // By the address that was given: what one connection hears of the nodes, all others know when that one is gone.
-    private static readonly ConcurrentDictionary<Uri, IReadOnlyList<Uri>> Nodes = new();
-
-    private readonly ManualResetEventSlim _never = new();
     private RespClient? _leader;
 
-    /// <summary>
-    /// Sends commands, all over again when their leader was lost. So they should come to the same when made twice.
-    /// </summary>
-    /// <returns>The reply to each.</returns>
-    /// <exception cref="IOException">Nobody has taken them for a minute.</exception>
-    public Reply[] Send(int count, Action<RespClient> add)
+    /// <summary>Sends a pipeline of commands and returns one reply for each.</summary>
+    /// <remarks>
+    /// A connection failure or a transient error resends the whole pipeline, so commands may run more than once.
+    /// </remarks>
+    /// <param name="commandCount">How many commands <paramref name="enqueue"/> adds.</param>
+    /// <param name="enqueue">Adds the commands to the client. Called once for each attempt.</param>
+    /// <exception cref="IOException">Every attempt has failed for a minute.</exception>
+    public Reply[] Send(int commandCount, Action<RespClient> enqueue)
     {
-        for (var since = Stopwatch.GetTimestamp(); ; _never.Wait(Pause))
+        var startedAt = Stopwatch.GetTimestamp();
+        while (true)
         {
-            string fault;
+            cancellationToken.ThrowIfCancellationRequested();
+            string error;
             try
             {
-                _leader ??= FindLeader();
-                add(_leader);
-                _leader.Flush();
-                var replies = new Reply[count];
-                for (var i = 0; i < count; i++)
-                {
-                    replies[i] = _leader.Read();
-                }
-
-                if (!replies.Any(IsPassing))
+                var replies = SendOnce(commandCount, enqueue);
+                var failed = Array.FindIndex(replies, IsTransientError);
+                if (failed < 0)
                 {
                     return replies;
                 }
 
-                fault = replies.First(IsPassing).ToText();
+                error = replies[failed].ToText();
             }
             catch (IOException e)
             {
-                fault = e.Message;
+                error = e.Message;
             }
 
             _leader?.Dispose();
             _leader = null;
-            if (Stopwatch.GetElapsedTime(since) > Patience)
+            if (Stopwatch.GetElapsedTime(startedAt) > RetryTimeout)
             {
-                throw new IOException($"{server.Host} has taken no writes for a minute: {fault}");
+                throw new IOException($"The target {target} has not accepted writes for a minute: {error}");
             }
+
+            Thread.Sleep(RetryInterval);
         }
     }
 
-    public void Dispose()
-    {
-        _leader?.Dispose();
-        _never.Dispose();
-    }
+    public void Dispose() => _leader?.Dispose();
 
-    private static bool IsPassing(Reply reply) =>
-        reply.Kind == ReplyKind.Error && Passing.Any(word => reply.ToText().StartsWith(word, StringComparison.Ordinal));
+    private static bool IsTransientError(Reply reply) => reply.Kind == ReplyKind.Error
+        && TransientErrors.Any(code => reply.ToText().StartsWith(code, StringComparison.Ordinal));
 
-    /// <summary>
-    /// Connects to the leader. Every node of a cluster is a sentinel too, and knows who leads. A single server is none.
-    /// </summary>
-    /// <exception cref="IOException">Nobody answers.</exception>
-    public RespClient FindLeader()
+    private Reply[] SendOnce(int commandCount, Action<RespClient> enqueue)
     {
-        IOException? fault = null;
-        var nodes = Nodes.GetValueOrDefault(server, [server]);
-        foreach (var node in nodes)
+        _leader ??= target.ConnectToLeader();
+        enqueue(_leader);
+        _leader.Flush();
+
+        var replies = new Reply[commandCount];
+        for (var i = 0; i < commandCount; i++)
         {
-            try
-            {
-                using var client = new RespClient(node);
-                var others = (client.Ask("SENTINEL", "SENTINELS", "mymaster").Items ?? []).Select(other =>
-                {
-                    var words = Array.ConvertAll(other.Items!, word => word.ToText());
-                    return AddressOf(words[Array.IndexOf(words, "ip") + 1], words[Array.IndexOf(words, "port") + 1]);
-                });
-                Nodes[server] = [.. nodes.Union(others)];
-                return client.Ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster").Items is [var host, var port]
-                    ? new RespClient(AddressOf(host.ToText(), port.ToText())) : new RespClient(node);
-            }
-            catch (IOException e)
-            {
-                fault = e;
-            }
+            replies[i] = _leader.ReadReply();
         }
 
-        throw fault!;
+        return replies;
     }
-
-    // With the password that was given for the first.
-    private Uri AddressOf(string host, string port) =>
-        new UriBuilder(server) { Host = host, Port = int.Parse(port, CultureInfo.InvariantCulture) }.Uri;
 }

@@ -6,39 +6,57 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 
-/// <summary>What the people who run a cluster may do to it; every call needs the cluster secret.</summary>
+/// <summary>The operator's endpoints under <c>/admin</c>. All of them require the cluster secret.</summary>
 internal static class AdminEndpoints
 {
+    private const string SnapshotMediaType = "application/octet-stream";
     private const int MaxIsolationSeconds = 600;
+
+    // The share of time that a snapshot download spends working, so that a backup does not starve other requests.
+    private const double SnapshotDutyCycle = 0.2;
 
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromSeconds(15);
 
     public static void MapAdminEndpoints(this IEndpointRouteBuilder app)
     {
-        app.MapPost(
-            "/admin/replication/{follower}/pause",
-            (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-                PauseAsync(loop, follower, isPaused: true, logger))
+        app.MapPost("/admin/replication/{follower}/pause", PauseAsync)
+            .WithSummary("Pause replication to a follower")
             .RequireClusterSecret()
             .RequireLeader()
             .Produces<AdminInfo>();
-        app.MapPost(
-            "/admin/replication/{follower}/resume",
-            (string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
-                PauseAsync(loop, follower, isPaused: false, logger))
+        app.MapPost("/admin/replication/{follower}/resume", ResumeAsync)
+            .WithSummary("Resume replication to a follower")
             .RequireClusterSecret()
             .RequireLeader()
             .Produces<AdminInfo>();
-        app.MapPost("/admin/handover/{node}", TransferLeadershipAsync).RequireClusterSecret().Produces<AdminInfo>();
-        app.MapPost("/admin/cut/{seconds}", Isolate).RequireClusterSecret().Produces<AdminInfo>();
+        app.MapPost("/admin/handover/{node}", TransferLeadershipAsync)
+            .WithSummary("Make a node the preferred leader and transfer leadership to it")
+            .RequireClusterSecret()
+            .Produces<AdminInfo>();
+        app.MapPost("/admin/cut/{seconds}", Isolate)
+            .WithSummary("Isolate this node from its peers for some seconds")
+            .RequireClusterSecret()
+            .Produces<AdminInfo>();
         app.MapGet("/admin/snapshot", SendSnapshotAsync)
+            .WithSummary("Download a snapshot of the store")
             .RequireClusterSecret()
-            .Produces(200, contentType: "application/octet-stream");
+            .Produces(StatusCodes.Status200OK, contentType: SnapshotMediaType);
     }
 
-    private static async Task<IResult> PauseAsync(ReplicationLoop loop, string follower, bool isPaused, ILogger logger)
+    private static Task<IResult> PauseAsync(string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+        SetPausedAsync(follower, isPaused: true, loop, logger);
+
+    private static Task<IResult> ResumeAsync(string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
+        SetPausedAsync(follower, isPaused: false, loop, logger);
+
+    private static async Task<IResult> SetPausedAsync(
+        string follower, bool isPaused, ReplicationLoop loop, ILogger logger)
     {
-        ApiException.ThrowIf(loop.FindPeer(follower) is null, NoSuchFollower(loop, follower));
+        if (loop.FindPeer(follower) is null)
+        {
+            return UnknownFollower(follower, loop);
+        }
+
         await loop.InvokeAsync(replica => replica.Raft.SetReplicationPaused(follower, isPaused));
         var status = isPaused ? "paused" : "resumed";
         logger.ReplicationPaused(follower, status);
@@ -47,30 +65,37 @@ internal static class AdminEndpoints
 
     private static async Task<IResult> TransferLeadershipAsync(string node, ReplicationLoop loop, NodeOptions options)
     {
-        ApiException.ThrowIf(loop.FindPeer(node) is null && node != options.NodeId, NoSuchFollower(loop, node));
-        return await loop.TransferLeadershipAsync(node, TransferTimeout) is { } refusal
-            ? ApiProblem.Unavailable(refusal)
-            : JsonResponse.Create(new AdminInfo("leads", node));
+        if (loop.FindPeer(node) is null && node != options.NodeId)
+        {
+            return UnknownFollower(node, loop);
+        }
+
+        var error = await loop.TransferLeadershipAsync(node, TransferTimeout);
+        return error is null ? JsonResponse.Create(new AdminInfo("leads", node)) : ApiProblem.Unavailable(error);
     }
 
     private static IResult Isolate(
-        string seconds, PeerConnectionManager links, NodeOptions options, ILogger<PeerConnectionManager> logger)
+        string seconds, PeerConnectionManager peers, NodeOptions options, ILogger<PeerConnectionManager> logger)
     {
-        var time = ApiException.ParseInteger("The time in seconds", seconds, min: 1, MaxIsolationSeconds);
-        links.Isolate(TimeSpan.FromSeconds(time));
-        logger.NodeIsolated(options.NodeId, time);
+        var durationSeconds = RequestParameter.ParseInteger("seconds", seconds, min: 1, MaxIsolationSeconds);
+        peers.Isolate(TimeSpan.FromSeconds(durationSeconds));
+        logger.NodeIsolated(options.NodeId, durationSeconds);
         return JsonResponse.Create(new AdminInfo("cut off", options.NodeId));
     }
 
     private static async Task SendSnapshotAsync(HttpContext context, ReplicationLoop loop)
     {
-        context.Response.ContentType = "application/octet-stream";
+        context.Response.ContentType = SnapshotMediaType;
         using var backup = await loop.QueryAsync(static replica => replica.OpenBackup());
-        await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
-        await SnapshotFile.WriteAsync(backup, context.Response.Body, dutyCycle: 0.2, context.RequestAborted);
+        await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
+        await SnapshotFile.WriteAsync(backup, context.Response.Body, SnapshotDutyCycle, context.RequestAborted);
     }
 
-    private static ApiProblem NoSuchFollower(ReplicationLoop loop, string name) => new(
-        StatusCodes.Status404NotFound,
-        $"'{ApiProblem.Truncate(name)}' is no follower; there are: {string.Join(", ", loop.Peers.Select(peer => peer.Id))}.");
+    private static ApiProblem UnknownFollower(string nodeId, ReplicationLoop loop)
+    {
+        var followers = string.Join(", ", loop.Peers.Select(peer => peer.Id));
+        return new ApiProblem(
+            StatusCodes.Status404NotFound,
+            $"'{ApiProblem.Truncate(nodeId)}' is not a follower. Use one of: {followers}.");
+    }
 }

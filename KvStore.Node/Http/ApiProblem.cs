@@ -4,102 +4,96 @@ using Microsoft.AspNetCore.WebUtilities;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// An error, as problem details (RFC 9457): <see cref="Detail"/> is one plain sentence that says what was wrong and
-/// what to do. The further members are there where the contract names them.
+/// An error response in the problem details format (RFC 9457). The nullable properties are extension members or
+/// headers, and are omitted when null.
 /// </summary>
+/// <param name="Status">The HTTP status code.</param>
+/// <param name="Detail">A plain-text explanation of what was wrong and what the client can do about it.</param>
 internal sealed record ApiProblem(int Status, string Detail) : IResult
 {
     public const string MediaType = "application/problem+json";
 
-    private const int ShownMax = 60;
+    private const int MaxQuotedLength = 60;
 
-    /// <summary>No error has a page of its own.</summary>
+    /// <summary>Always <c>about:blank</c>: problem types have no documentation pages of their own.</summary>
     public string Type { get; } = "about:blank";
 
     public string Title => ReasonPhrases.GetReasonPhrase(Status);
 
-    /// <summary>By field, what is wrong with it.</summary>
+    /// <summary>Validation errors by field path, such as <c>writes[2].key</c>.</summary>
     public IReadOnlyDictionary<string, string[]>? Errors { get; init; }
 
-    /// <summary>Of a write: <c>rejected</c> or <c>unknown</c> (HONEST).</summary>
+    /// <summary>
+    /// The outcome of a failed write: <see cref="WriteProblems.RejectedOutcome"/> or
+    /// <see cref="WriteProblems.UnknownOutcome"/>.
+    /// </summary>
     public string? Outcome { get; init; }
 
-    /// <summary>Whose value is not as the condition wants it.</summary>
+    /// <summary>The key whose precondition failed.</summary>
     public string? Key { get; init; }
 
-    /// <summary>Of a write: the number of followers that had confirmed.</summary>
+    /// <summary>The number of followers that had acknowledged the write when it failed.</summary>
     public int? ReplicatedTo { get; init; }
 
+    /// <summary>The number of acknowledgements that the write needed.</summary>
     public int? WriteQuorum { get; init; }
 
+    /// <summary>The log index of the failed write or, if a precondition failed, of the key's current value.</summary>
     public long? Version { get; init; }
 
+    /// <summary>The term of the log entry at <see cref="Version"/>.</summary>
     public long? Term { get; init; }
 
-    /// <summary>What the client's session has seen with this answer.</summary>
+    /// <summary>The <see cref="SessionToken"/> for the client's next request. Also sent as a header.</summary>
     public string? Token { get; init; }
 
-    /// <summary>On a follower: where writes go.</summary>
+    /// <summary>The leader's public URL, when the request has to go there.</summary>
     public string? Leader { get; init; }
 
-    /// <summary>The methods that the path has, where they are other ones than routing knows.</summary>
+    /// <summary>The <c>Allow</c> header; null keeps the header that routing has set.</summary>
     [JsonIgnore]
     public string? Allow { get; init; }
 
+    /// <summary>The <c>Location</c> header of a redirect.</summary>
     [JsonIgnore]
     public string? Location { get; init; }
 
-    /// <summary>Of 401: how the client can show who it is.</summary>
+    /// <summary>The <c>WWW-Authenticate</c> header of a 401; null keeps the header that the endpoint has set.</summary>
     [JsonIgnore]
     public string? Challenge { get; init; }
 
-    /// <summary>What the client sent is wrong, and will be the next time.</summary>
+    /// <summary>Creates a 422: the request is invalid, so retrying it unchanged cannot succeed.</summary>
     public static ApiProblem Unprocessable(string detail) => new(StatusCodes.Status422UnprocessableEntity, detail);
 
-    /// <summary>A refusal that passes: the client may come back in a second.</summary>
+    /// <summary>Creates a 503 for a transient failure.</summary>
     public static ApiProblem Unavailable(string detail) => new(StatusCodes.Status503ServiceUnavailable, detail);
 
-    /// <summary>What a client sent, short enough for a <see cref="Detail"/> that says what is wrong with it.</summary>
-    public static string Truncate(string sent) =>
-        sent.Length <= ShownMax
-            ? sent
-            : $"{sent[..(char.IsHighSurrogate(sent[ShownMax - 1]) ? ShownMax - 1 : ShownMax)]}…";
+    /// <summary>Shortens client input for quoting in a <see cref="Detail"/>, keeping surrogate pairs intact.</summary>
+    public static string Truncate(string input)
+    {
+        if (input.Length <= MaxQuotedLength)
+        {
+            return input;
+        }
+
+        var length = char.IsHighSurrogate(input[MaxQuotedLength - 1]) ? MaxQuotedLength - 1 : MaxQuotedLength;
+        return $"{input[..length]}…";
+    }
 
     public Task ExecuteAsync(HttpContext httpContext)
     {
         var headers = httpContext.Response.Headers;
         headers.Location = Location;
         headers[SessionToken.HeaderName] = Token;
-        headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate; // The other nodes' endpoint has named it.
-        headers.Allow = Allow ?? headers.Allow; // Routing may have named the methods.
-        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteEndpoints.UnknownOutcome)
+        headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate;
+        headers.Allow = Allow ?? headers.Allow;
+
+        // Retrying a write whose outcome is unknown could apply it twice, so that response does not invite a retry.
+        if (Status == StatusCodes.Status503ServiceUnavailable && Outcome != WriteProblems.UnknownOutcome)
         {
-            headers.RetryAfter = "1"; // By then it has passed, as a rule.
+            headers.RetryAfter = "1";
         }
 
         return JsonResponse.Create(this, Status, MediaType).ExecuteAsync(httpContext);
     }
-}
-
-/// <summary>Ends a request with a problem, wherever that is found; <see cref="ErrorHandling"/> answers it.</summary>
-internal sealed class ApiException(ApiProblem problem) : Exception(problem.Detail)
-{
-    public ApiProblem Problem => problem;
-
-    public static void ThrowIf(bool isSo, ApiProblem problem)
-    {
-        if (isSo)
-        {
-            throw new ApiException(problem);
-        }
-    }
-
-    /// <summary>Reads a whole number out of a path, a query or a header.</summary>
-    /// <exception cref="ApiException">It is none, or out of its range.</exception>
-    public static long ParseInteger(string name, string text, long min = 0, long max = long.MaxValue) =>
-        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number)
-            && number >= min
-            && number <= max ? number
-            : throw new ApiException(ApiProblem.Unprocessable(
-                $"{name} is '{ApiProblem.Truncate(text)}': it is a whole number from {min} to {max}."));
 }

@@ -1,100 +1,139 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net.Http.Headers;
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Who calls, and what that one may do: the users are those of Redis clients, and a call needs the rights of the
-/// command that does the same. A password comes as HTTP has it (RFC 7617). While nobody has set a user, everybody may
-/// do everything.
+/// The authenticated sender of an HTTP request. HTTP clients are the same ACL users as Redis clients: they log in with
+/// Basic authentication (RFC 7617), and a request needs the permissions of the equivalent Redis command.
 /// </summary>
 internal sealed class Caller
 {
     private readonly HttpContext _context;
     private readonly UserStore _users;
-    private readonly User? _user; // Null for whoever may do everything.
+    private readonly User? _restrictedUser; // Null if the caller has every permission.
 
-    private Caller(HttpContext context)
+    private Caller(HttpContext context, UserStore users, User? restrictedUser)
     {
         _context = context;
-        _users = context.RequestServices.GetRequiredService<UserStore>();
-        if (_users.Current.HasStoredUsers && !ClusterSecret.IsPresented(context))
-        {
-            var user = Authenticate();
-            _user = user.IsRestricted ? user : null;
-        }
+        _users = users;
+        _restrictedUser = restrictedUser;
     }
 
-    /// <exception cref="ApiException">It is nobody whom the cluster knows.</exception>
-    public static Caller Authenticate(HttpContext context) => new(context);
+    /// <summary>Whether the caller lacks any permission.</summary>
+    public bool IsRestricted => _restrictedUser is not null;
 
-    /// <summary>Whether there is anything that the caller may not do.</summary>
-    public bool IsRestricted => _user is not null;
-
-    /// <summary>Ends a call that its caller may not make.</summary>
-    /// <param name="command">What does the same for Redis clients.</param>
-    /// <exception cref="ApiException">The caller may not.</exception>
-    public void Authorize(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    /// <summary>
+    /// Identifies the sender of a request. The caller is unrestricted if no ACL user has been set, or if the request
+    /// presents the cluster secret.
+    /// </summary>
+    /// <exception cref="ApiException">401: credentials are required, and are missing or wrong.</exception>
+    public static Caller Authenticate(HttpContext context)
     {
-        if (Deny(command, arguments) is { } denial)
+        var users = context.RequestServices.GetRequiredService<UserStore>();
+        if (!users.Current.HasStoredUsers || ClusterSecret.IsPresented(context))
         {
-            _users.Log.Add(denial.ReasonName, "toplevel", denial.Subject, _user!.Name, Describe());
-            throw new ApiException(new ApiProblem(
-                StatusCodes.Status403Forbidden,
-                $"{denial.Describe(_user)}. ACL SETUSER gives it more, from any Redis client."));
+            return new Caller(context, users, restrictedUser: null);
         }
+
+        var user = AuthenticateUser(context, users);
+        return new Caller(context, users, user.IsRestricted ? user : null);
     }
 
-    /// <summary>Whether the caller may see what a key holds.</summary>
-    public bool CanRead(ReadOnlyMemory<byte> key) => Deny("get", key) is null;
-
-    private AclDenial? Deny(string command, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    /// <summary>Fails the request unless the caller may run a Redis command. Denials go to <c>ACL LOG</c>.</summary>
+    /// <exception cref="ApiException">403: the ACL denies the command.</exception>
+    public void Authorize(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        if (_user is null)
+        if (CheckAcl(commandName, arguments) is not { } denial)
+        {
+            return;
+        }
+
+        var user = _restrictedUser!;
+        _users.Log.Add(denial.ReasonName, AclContext.TopLevel, denial.Subject, user.Name, DescribeClient(_context));
+        throw new ApiException(new ApiProblem(
+            StatusCodes.Status403Forbidden,
+            $"{denial.Describe(user)}. Grant them with ACL SETUSER from a Redis client."));
+    }
+
+    /// <summary>Returns whether the caller may read a key. Used to filter listings, so nothing is logged.</summary>
+    public bool CanRead(ReadOnlyMemory<byte> key) => CheckAcl("get", key) is null;
+
+    private static User AuthenticateUser(HttpContext context, UserStore users)
+    {
+        var header = context.Request.Headers.Authorization.ToString();
+        if (header.Length == 0 && users.Current.Find(User.DefaultName) is { IsPasswordless: true } defaultUser)
+        {
+            return defaultUser;
+        }
+
+        if (!TryParseBasicCredentials(header, out var name, out var password))
+        {
+            throw Unauthorized(
+                "This cluster requires a user name and password. With curl, send them with --user NAME:PASSWORD, "
+                + "and add --location-trusted to follow redirects to other nodes.");
+        }
+
+        if (users.Authenticate(name, Encoding.UTF8.GetBytes(password)) is { } user)
+        {
+            return user;
+        }
+
+        users.Log.Add("auth", AclContext.TopLevel, "http", name, DescribeClient(context));
+        throw Unauthorized(
+            "The user name or password is wrong, or the user is disabled. Check the credentials with the operator.");
+    }
+
+    // Parses a header of the form "Basic base64(name:password)".
+    private static bool TryParseBasicCredentials(
+        string header, [NotNullWhen(true)] out string? name, [NotNullWhen(true)] out string? password)
+    {
+        name = null;
+        password = null;
+        if (!AuthenticationHeaderValue.TryParse(header, out var parsed)
+            || parsed is not { Scheme: "Basic", Parameter: { } encoded })
+        {
+            return false;
+        }
+
+        var decoded = new byte[encoded.Length];
+        if (!Convert.TryFromBase64String(encoded, decoded, out var length))
+        {
+            return false;
+        }
+
+        var parts = Encoding.UTF8.GetString(decoded, 0, length).Split(':', 2);
+        if (parts.Length != 2)
+        {
+            return false;
+        }
+
+        name = parts[0];
+        password = parts[1];
+        return true;
+    }
+
+    private static ApiException Unauthorized(string detail) =>
+        new(new ApiProblem(StatusCodes.Status401Unauthorized, detail)
+        {
+            Challenge = "Basic realm=\"KvStore\", charset=\"UTF-8\"",
+        });
+
+    // Describes the client for ACL LOG, in the format of CLIENT LIST.
+    private static string DescribeClient(HttpContext context) =>
+        $"addr={context.Connection.RemoteIpAddress}:{context.Connection.RemotePort} cmd=http";
+
+    // Returns why the ACL denies the command, or null if it is allowed.
+    private AclDenial? CheckAcl(string commandName, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    {
+        if (_restrictedUser is null)
         {
             return null;
         }
 
-        var name = Encoding.UTF8.GetBytes(command);
-        return _user.Check(Command.Find(name)!, Arguments.Create([name, .. arguments]));
+        var name = Encoding.UTF8.GetBytes(commandName);
+        return _restrictedUser.Check(_users.Commands.Find(name)!, Arguments.Create([name, .. arguments]));
     }
-
-    private User Authenticate()
-    {
-        var header = _context.Request.Headers.Authorization.ToString();
-        if (header.Length == 0 && _users.Current.Find(User.DefaultName) is { IsPasswordless: true } open)
-        {
-            return open;
-        }
-
-        var isBasic = AuthenticationHeaderValue.TryParse(header, out var sent)
-            && sent is { Scheme: "Basic", Parameter: not null };
-        var shown = new byte[header.Length];
-        var length = 0;
-        var words = isBasic && Convert.TryFromBase64String(sent!.Parameter!, shown, out length)
-            ? Encoding.UTF8.GetString(shown, 0, length).Split(':', 2) : [];
-        if (words is [var name, var password])
-        {
-            if (_users.Authenticate(name, Encoding.UTF8.GetBytes(password)) is { } user)
-            {
-                return user;
-            }
-
-            _users.Log.Add("auth", "toplevel", "http", name, Describe());
-        }
-
-        throw new ApiException(new ApiProblem(
-            StatusCodes.Status401Unauthorized,
-            words.Length == 2 ? "No user has this name and this password, or the user is off: ask who runs the cluster."
-                : "This cluster has users: send a name and a password, as curl --user NAME:PASSWORD does. Where it follows to another node, "
-                    + "it needs --location-trusted too.")
-        {
-            Challenge = "Basic realm=\"KvStore\", charset=\"UTF-8\"",
-        });
-    }
-
-    private string Describe() =>
-        $"addr={_context.Connection.RemoteIpAddress}:{_context.Connection.RemotePort} cmd=http";
 }

@@ -3,28 +3,33 @@ using KvStore.Node.Replication;
 
 namespace KvStore.Node.Http;
 
-/// <summary>What a node says of itself and of the cluster.</summary>
+/// <summary>The endpoints that report a node's status, its health and its view of the cluster.</summary>
 internal static class ClusterEndpoints
 {
     public static void MapClusterEndpoints(this IEndpointRouteBuilder app)
     {
-        app.MapGet("/", DescribeNodeAsync).Produces<NodeInfo>();
-        app.MapGet("/health", CheckHealth).Produces<HealthInfo>().Produces<HealthInfo>(503);
-        app.MapGet("/replication", async (ReplicationLoop loop) =>
-                JsonResponse.Create((await loop.QueryAsync(replica => Describe(replica, loop)))()))
+        app.MapGet("/", GetNodeInfoAsync)
+            .WithSummary("Get this node's role, term and log position")
+            .Produces<NodeInfo>();
+        app.MapGet("/health", CheckHealth)
+            .WithSummary("Check whether this node is ready to serve requests")
+            .Produces<HealthInfo>()
+            .Produces<HealthInfo>(StatusCodes.Status503ServiceUnavailable);
+        app.MapGet("/replication", GetReplicationInfoAsync)
+            .WithSummary("Get the replication status of the cluster as this node sees it")
             .Produces<ReplicationInfo>();
     }
 
-    private static async Task<IResult> DescribeNodeAsync(ReplicationLoop loop)
+    private static async Task<IResult> GetNodeInfoAsync(ReplicationLoop loop)
     {
         var status = await loop.ReadStatusAsync();
         return JsonResponse.Create(new NodeInfo(
-            RoleOf(status),
+            GetRoleName(status),
             status.NodeId,
             Environment.ProcessId,
-            status.IsLeader ? [.. loop.Peers.Select(peer => peer.Url)] : null,
-            status.IsLeader ? status.Settings?.WriteQuorum : null,
-            status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
+            Followers: status.IsLeader ? [.. loop.Peers.Select(peer => peer.Url)] : null,
+            WriteQuorum: status.IsLeader ? status.Settings?.WriteQuorum : null,
+            Leader: status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
             status.ClusterId,
             status.StoreId,
             status.Term,
@@ -34,33 +39,61 @@ internal static class ClusterEndpoints
             status.Problem));
     }
 
-    // A follower reads as well as ever while nobody leads, unless it has no data yet. The node that should lead, which
-    // clients write to, does not do its job then.
     private static IResult CheckHealth(ReplicationLoop loop, NodeOptions options)
     {
         var status = loop.Status;
-        var isPreferred = (status.Settings?.PreferredLeader ?? options.Nodes[0]) == status.NodeId;
-        var isHealthy = !status.IsExcluded && status.LeaderId is null
-            ? !isPreferred && status.ClusterId is not null
-            : status.Problem is null;
-        var reason = status.Problem ?? (status.LeaderId is not null ? null
-            : "Nobody leads the cluster now. If it lasts, GET /replication says which nodes are missing.");
-        return JsonResponse.Create(
-            new HealthInfo(
-                isHealthy ? "healthy" : "unhealthy",
-                RoleOf(status),
-                status.IsLeader ? null : status.NodeId,
-                isHealthy ? null : reason,
-                reason is null ? null : [reason]),
-            isHealthy ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
+        var isHealthy = IsHealthy(status, options);
+        var problem = status.Problem;
+        if (problem is null && status.LeaderId is null)
+        {
+            problem = "The cluster has no leader. If this persists, GET /replication shows which nodes are missing.";
+        }
+
+        var health = new HealthInfo(
+            isHealthy ? "healthy" : "unhealthy",
+            GetRoleName(status),
+            Id: status.IsLeader ? null : status.NodeId,
+            Detail: isHealthy ? null : problem,
+            Reasons: problem is null ? null : [problem]);
+        var statusCode = isHealthy ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable;
+        return JsonResponse.Create(health, statusCode);
     }
 
-    // Called on the loop; what it returns asks the disk for the lags, on any other thread.
-    private static Func<ReplicationInfo> Describe(Replica replica, ReplicationLoop loop)
+    private static bool IsHealthy(ReplicaStatus status, NodeOptions options)
     {
-        var status = replica.RefreshStatus();
-        var lags = status.Peers.Select(replica.CreateLagReader).ToList();
-        return () => new(
+        if (status.IsExcluded || status.LeaderId is not null)
+        {
+            return status.Problem is null;
+        }
+
+        // Without a leader, a follower that has joined the cluster still serves reads. The preferred leader is
+        // unhealthy, because clients send it writes that it cannot accept.
+        var preferredLeader = status.Settings?.PreferredLeader ?? options.Nodes[0];
+        return preferredLeader != status.NodeId && status.ClusterId is not null;
+    }
+
+    private static async Task<IResult> GetReplicationInfoAsync(ReplicationLoop loop)
+    {
+        // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
+        var (status, lagReaders) = await loop.QueryAsync(static replica =>
+        {
+            var current = replica.RefreshStatus();
+            return (current, current.Peers.Select(replica.CreateLagReader).ToList());
+        });
+
+        List<FollowerInfo>? followers = null;
+        List<OtherNodeInfo>? otherNodes = null;
+        if (status.IsLeader)
+        {
+            followers = [.. status.Peers.Zip(
+                lagReaders, (follower, readLag) => DescribeFollower(follower, readLag(), status.Term, loop))];
+        }
+        else
+        {
+            otherNodes = [.. status.Peers.Select(peer => DescribeOtherNode(peer, loop))];
+        }
+
+        return JsonResponse.Create(new ReplicationInfo(
             status.Role,
             status.NodeId,
             status.LeaderId,
@@ -75,34 +108,33 @@ internal static class ClusterEndpoints
             status.Settings?.WriteQuorum,
             status.Settings?.PreferredLeader,
             status.Problem,
-            status.IsLeader
-                ? [.. status.Peers.Zip(lags, (follower, lag) => Describe(follower, lag(), status.Term, loop))]
-                : null,
-            status.IsLeader ? null : [.. status.Peers.Select(other => new OtherNodeInfo(
-                other.NodeId,
-                loop.FindPeer(other.NodeId)!.Url,
-                other.IsConnected,
-                other.IsConnected ? null : CauseOf(other, loop)))]);
+            followers,
+            otherNodes));
     }
 
-    private static FollowerInfo Describe(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) => new(
-        follower.NodeId,
-        "follower",
-        follower.IsConnected ? term : null,
-        loop.FindPeer(follower.NodeId)!.Url,
-        follower.State,
-        CauseOf(follower, loop),
-        follower.IsPaused,
-        follower.StoreId,
-        follower.MatchIndex,
-        follower.VisibleIndex,
-        follower.LagEntries,
-        Math.Round(lag.TotalSeconds, 3),
-        follower.SinceContact is { } time ? Math.Round(time.TotalSeconds, 3) : null);
+    private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) =>
+        new(
+            follower.NodeId,
+            Role: "follower",
+            Term: follower.IsConnected ? term : null,
+            loop.FindPeer(follower.NodeId)!.Url,
+            follower.State,
+            GetCause(follower, loop),
+            follower.IsPaused,
+            follower.StoreId,
+            follower.MatchIndex,
+            follower.VisibleIndex,
+            follower.LagEntries,
+            Math.Round(lag.TotalSeconds, 3),
+            follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null);
 
-    private static string? CauseOf(PeerStatus peer, ReplicationLoop loop) =>
+    private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, ReplicationLoop loop) => new(
+        peer.NodeId, loop.FindPeer(peer.NodeId)!.Url, peer.IsConnected, peer.IsConnected ? null : GetCause(peer, loop));
+
+    // For a disconnected peer, the last connection error is more specific than the replica's generic cause.
+    private static string? GetCause(PeerStatus peer, ReplicationLoop loop) =>
         peer.IsConnected ? peer.Cause : loop.FindPeer(peer.NodeId)!.ConnectionError ?? peer.Cause;
 
-    // The contract knows two roles; who stands for election does not lead.
-    private static string RoleOf(ReplicaStatus status) => status.IsLeader ? "leader" : "follower";
+    // GET / and GET /health know only two roles, so a candidate is reported as a follower.
+    private static string GetRoleName(ReplicaStatus status) => status.IsLeader ? "leader" : "follower";
 }

@@ -4,55 +4,56 @@ using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;
 
-/// <summary>What keeps everybody but a cluster's own nodes and people from administering it.</summary>
+/// <summary>Authenticates peers and operators, which present <c>CLUSTER_SECRET</c> as a bearer token.</summary>
 internal static class ClusterSecret
 {
+    /// <summary>The name of the security scheme in the OpenAPI document.</summary>
     public const string SecuritySchemeName = "cluster-secret";
 
-    private const string Scheme = "Bearer ";
+    private const string BearerPrefix = "Bearer ";
 
-    private static readonly ApiProblem Refusal = new(
+    private static readonly ApiProblem Unauthorized = new(
         StatusCodes.Status401Unauthorized,
-        "This call needs the cluster secret: send it as 'Authorization: Bearer <CLUSTER_SECRET>'.")
+        "This endpoint requires the cluster secret. Send it as 'Authorization: Bearer <CLUSTER_SECRET>'.")
     {
         Challenge = "Bearer",
     };
 
     /// <summary>
-    /// The endpoint lets only those in who have the secret. Where none is configured, everybody has it who may do
-    /// everything with keys.
+    /// Restricts an endpoint to requests that present the secret. If no secret is configured, the endpoint admits every
+    /// caller without ACL restrictions instead.
     /// </summary>
     public static RouteHandlerBuilder RequireClusterSecret(this RouteHandlerBuilder endpoint) => endpoint
         .AddEndpointFilter((context, next) =>
-            IsPresented(context.HttpContext)
-                    || (IsPresentedOrNotConfigured(context.HttpContext)
-                        && !Caller.Authenticate(context.HttpContext).IsRestricted)
-                ? next(context) : new(Refusal))
+            IsOperator(context.HttpContext) ? next(context) : new ValueTask<object?>(Unauthorized))
         .AddOpenApiOperationTransformer((operation, context, _) =>
         {
-            operation.Security =
-            [
-                new OpenApiSecurityRequirement
-                {
-                    [new OpenApiSecuritySchemeReference(SecuritySchemeName, context.Document)] = []
-                }
-            ];
+            var scheme = new OpenApiSecuritySchemeReference(SecuritySchemeName, context.Document);
+            operation.Security = [new OpenApiSecurityRequirement { [scheme] = [] }];
             return Task.CompletedTask;
         });
 
-    /// <summary>Whether a request shows the secret, or there is none.</summary>
+    /// <summary>Returns whether the request presents the secret, or no secret is configured.</summary>
     public static bool IsPresentedOrNotConfigured(HttpContext context) =>
-        SecretOf(context) is null || IsPresented(context);
+        GetSecret(context) is null || IsPresented(context);
 
-    /// <summary>Whether there is a secret, and a request shows it.</summary>
+    /// <summary>Returns whether a secret is configured and the request presents it.</summary>
     public static bool IsPresented(HttpContext context)
     {
+        var secret = GetSecret(context);
         var header = context.Request.Headers.Authorization.ToString();
-        return SecretOf(context) is { } secret && header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase)
-            && CryptographicOperations.FixedTimeEquals(
-                Encoding.UTF8.GetBytes(header[Scheme.Length..].Trim()), Encoding.UTF8.GetBytes(secret));
+        if (secret is null || !header.StartsWith(BearerPrefix, StringComparison.OrdinalIgnoreCase))
+        {
+            return false;
+        }
+
+        var token = header[BearerPrefix.Length..].Trim();
+        return CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(token), Encoding.UTF8.GetBytes(secret));
     }
 
-    private static string? SecretOf(HttpContext context) =>
+    private static bool IsOperator(HttpContext context) =>
+        GetSecret(context) is null ? !Caller.Authenticate(context).IsRestricted : IsPresented(context);
+
+    private static string? GetSecret(HttpContext context) =>
         context.RequestServices.GetRequiredService<NodeOptions>().ClusterSecret;
 }

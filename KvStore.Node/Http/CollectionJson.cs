@@ -5,50 +5,75 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Collections as JSON.</summary>
+/// <summary>
+/// Renders Redis collections as JSON. A hash becomes an object of fields, a sorted set an object of members and their
+/// scores, and a list, set or stream an array. A value that is not valid UTF-8 becomes <c>{"base64":"…"}</c>.
+/// </summary>
 internal static class CollectionJson
 {
-    private const long BytesMax = 64 << 20;
+    private const long MaxCollectionBytes = 64 << 20;
 
-    /// <summary>What a kind of value is called, as in snake case everywhere.</summary>
-    public static string GetTypeName(DataType kind) =>
-        kind == DataType.SortedSet ? "sorted_set" : kind.ToString().ToLowerInvariant();
+    /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
+    public static string GetTypeName(DataType type) =>
+        type == DataType.SortedSet ? "sorted_set" : type.ToString().ToLowerInvariant();
 
-    /// <summary>Reads what a key holds, with all its elements.</summary>
-    /// <returns>Null for a string, and for nothing.</returns>
-    /// <exception cref="ApiException">It is too much for one answer.</exception>
-    public static (ReadResult Found, JsonNode? Value) Read(Transaction keys, byte[] key)
+    /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
+    /// <returns>The read result, and the elements, which are null for a string or a missing key.</returns>
+    /// <exception cref="ApiException">422: the collection is too large for one response.</exception>
+    public static (ReadResult Result, JsonNode? Elements) Read(Transaction txn, byte[] key)
     {
-        keys.RemainingReadBytes = BytesMax;
-        var found = keys.Read(key);
-        var value = found.Value is null ? null : Of(keys, key, found.Type);
-        ApiException.ThrowIf(keys.IsTooLarge, ApiProblem.Unprocessable(
-            $"The {GetTypeName(found.Type)} has more than {BytesMax} bytes: read it in parts, with a Redis client."));
-        return (found, value);
+        txn.RemainingReadBytes = MaxCollectionBytes;
+        var result = txn.Read(key);
+        var elements = result.Value is null ? null : RenderElements(txn, key, result.Type);
+        if (txn.IsTooLarge)
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes. "
+                + "Read it incrementally with a Redis client."));
+        }
+
+        return (result, elements);
     }
 
-    private static JsonNode? Of(Transaction keys, byte[] key, DataType kind) => kind switch
+    private static JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch
     {
-        DataType.Hash => ObjectOf(
-            StoredCollection.Find(keys, key, kind)!.Elements().Select(field => (field.Element, TextOf(field.Value)))),
-        DataType.List or DataType.Set => new JsonArray([.. CollectionElements.Enumerate(keys, key).Select(TextOf)]),
-        DataType.SortedSet => ObjectOf(
-            RedisSortedSet.Find(keys, key)!
-                .Range(RedisSortedSet.All)
-                .Select(member => (member.Member, NumberOf(member.Score)))),
-        DataType.Stream => new JsonArray([.. RedisStream.Find(keys, key)!.Entries().Select(entry => new JsonObject
-        {
-            ["id"] = $"{entry.Id}",
-            ["fields"] = ObjectOf(
-                entry.Entry!.FieldsAndValues.Chunk(2).Select(field => (field[0].Memory, TextOf(field[1].Memory)))),
-        })]),
+        DataType.Hash => RenderHash(txn, key),
+        DataType.List or DataType.Set => new JsonArray([.. CollectionElements.Enumerate(txn, key).Select(RenderBytes)]),
+        DataType.SortedSet => RenderSortedSet(txn, key),
+        DataType.Stream => RenderStream(txn, key),
         _ => null,
     };
 
-    private static JsonObject ObjectOf(IEnumerable<(ReadOnlyMemory<byte> Name, JsonNode Value)> members)
+    private static JsonObject RenderHash(Transaction txn, byte[] key)
+    {
+        var fields = StoredCollection.Find(txn, key, DataType.Hash)!.Elements();
+        return CreateObject(fields.Select(field => (field.Element, RenderBytes(field.Value))));
+    }
+
+    private static JsonObject RenderSortedSet(Transaction txn, byte[] key)
+    {
+        var members = RedisSortedSet.Find(txn, key)!.Range(RedisSortedSet.All);
+        return CreateObject(members.Select(member => (member.Member, RenderScore(member.Score))));
+    }
+
+    private static JsonArray RenderStream(Transaction txn, byte[] key)
+    {
+        var entries = new List<JsonNode>();
+        foreach (var entry in RedisStream.Find(txn, key)!.Entries())
+        {
+            var fields = entry.Entry!.FieldsAndValues
+                .Chunk(2)
+                .Select(pair => (pair[0].Memory, RenderBytes(pair[1].Memory)));
+            entries.Add(new JsonObject { ["id"] = $"{entry.Id}", ["fields"] = CreateObject(fields) });
+        }
+
+        return new JsonArray([.. entries]);
+    }
+
+    private static JsonObject CreateObject(IEnumerable<(ReadOnlyMemory<byte> Name, JsonNode Value)> properties)
     {
         var json = new JsonObject();
-        foreach (var (name, value) in members)
+        foreach (var (name, value) in properties)
         {
             json[Encoding.UTF8.GetString(name.Span)] = value;
         }
@@ -56,11 +81,12 @@ internal static class CollectionJson
         return json;
     }
 
-    // JSON has no infinities.
-    private static JsonNode NumberOf(double score) => double.IsFinite(score) ? score : Score.Format(score);
+    // JSON numbers cannot be infinite, so infinite scores become the strings "inf" and "-inf".
+    private static JsonNode RenderScore(double score) => double.IsFinite(score) ? score : Score.Format(score);
 
-    private static JsonNode TextOf(ReadOnlyMemory<byte> bytes) =>
-        ApiJson.ToTextOrBase64(bytes.Span) is { Text: { } text }
-            ? text
-            : new JsonObject { ["base64"] = Convert.ToBase64String(bytes.Span) };
+    private static JsonNode RenderBytes(ReadOnlyMemory<byte> bytes)
+    {
+        var (text, base64) = ApiJson.ToTextOrBase64(bytes.Span);
+        return text is not null ? text : new JsonObject { ["base64"] = base64 };
+    }
 }

@@ -4,60 +4,82 @@ using KvStore.Node.Replication;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// What can be changed while the cluster runs. It stands in the log, so it outlives restarts and failovers.
+/// The endpoints under <c>/config</c>, which read and change cluster settings at run time. A change is replicated as a
+/// configuration entry, so it survives restarts and failovers.
 /// </summary>
 internal static class ConfigEndpoints
 {
     public static void MapConfigEndpoints(this IEndpointRouteBuilder app)
     {
-        app.MapGet("/config/quorum", async (ReplicationLoop loop, NodeOptions options) =>
-            JsonResponse.Create(
-                new QuorumInfo((await loop.ReadStatusAsync()).Settings!.WriteQuorum, options.FollowerCount)))
-            .RequireLeader().Produces<QuorumInfo>();
-        app.MapPost("/config/quorum", ChangeQuorumAsync)
+        app.MapGet("/config/quorum", GetQuorumAsync)
+            .WithSummary("Get the write quorum")
+            .RequireLeader()
+            .Produces<QuorumInfo>();
+        app.MapPost("/config/quorum", SetQuorumAsync)
+            .WithSummary("Set the write quorum for subsequent writes")
             .RequireLeader()
             .WithJsonBody<QuorumBody>()
             .Produces<QuorumChange>();
-        app.MapGet("/config/lag", async (ReplicationLoop loop) =>
-        {
-            var settings = (await loop.ReadStatusAsync()).Settings!;
-            return JsonResponse.Create(new LagInfo(settings.MinDelayMs, settings.MaxDelayMs));
-        }).RequireLeader().Produces<LagInfo>();
-        app.MapPost("/config/lag", ChangeLagAsync)
+        app.MapGet("/config/lag", GetLagAsync)
+            .WithSummary("Get the range of the simulated replication lag")
+            .RequireLeader()
+            .Produces<LagInfo>();
+        app.MapPost("/config/lag", SetLagAsync)
+            .WithSummary("Set the range of the simulated replication lag")
             .RequireClusterSecret()
             .RequireLeader()
             .WithJsonBody<LagInfo>()
             .Produces<LagInfo>();
     }
 
-    private static async Task<IResult> ChangeQuorumAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> GetQuorumAsync(ReplicationLoop loop, NodeOptions options)
     {
-        Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
-        // The same sentence for a wrong number and for no number.
-        var rule = $"Quorum must be between 1 and {options.FollowerCount}";
-        var quorum = await JsonBodyReader.ReadAsync(context, static fields => fields.ReadInteger("quorum"), rule);
-        ApiException.ThrowIf(
-            quorum < 1 || quorum > options.FollowerCount, new ApiProblem(StatusCodes.Status400BadRequest, rule));
-        var old = 0;
-        var refusal = await loop.UpdateSettingsAsync(settings =>
-        {
-            old = settings.WriteQuorum;
-            return settings with { WriteQuorum = (int)quorum };
-        });
-        return refusal is null
-            ? JsonResponse.Create(new QuorumChange("updated", old, (int)quorum, options.FollowerCount))
-            : ApiProblem.Unavailable(refusal);
+        var settings = (await loop.ReadStatusAsync()).Settings!;
+        return JsonResponse.Create(new QuorumInfo(settings.WriteQuorum, options.FollowerCount));
     }
 
-    private static async Task<IResult> ChangeLagAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> SetQuorumAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
     {
-        var (min, max) = await JsonBodyReader.ReadAsync(
-            context, static fields => (fields.ReadInteger("min_delay_ms"), fields.ReadInteger("max_delay_ms")));
-        var fault = NodeOptions.ValidateLag(min, max, options.WriteTimeout);
-        ApiException.ThrowIf(fault is not null, new ApiProblem(StatusCodes.Status400BadRequest, $"{fault}"));
-        var lag = new LagInfo((int)min, (int)max);
-        var refusal = await loop.UpdateSettingsAsync(settings =>
-            settings with { MinDelayMs = lag.MinDelayMs, MaxDelayMs = lag.MaxDelayMs });
-        return refusal is null ? JsonResponse.Create(lag) : ApiProblem.Unavailable(refusal);
+        Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
+
+        // Clients rely on this exact detail both for an out-of-range number (400) and for an invalid body (422).
+        var detail = $"Quorum must be between 1 and {options.FollowerCount}";
+        var quorum = await JsonBodyReader.ReadAsync(context, static body => body.ReadInteger("quorum"), detail);
+        if (quorum < 1 || quorum > options.FollowerCount)
+        {
+            return new ApiProblem(StatusCodes.Status400BadRequest, detail);
+        }
+
+        var oldQuorum = 0;
+        var newQuorum = (int)quorum;
+        var error = await loop.UpdateSettingsAsync(settings =>
+        {
+            oldQuorum = settings.WriteQuorum;
+            return settings with { WriteQuorum = newQuorum };
+        });
+        return error is null
+            ? JsonResponse.Create(new QuorumChange("updated", oldQuorum, newQuorum, options.FollowerCount))
+            : ApiProblem.Unavailable(error);
+    }
+
+    private static async Task<IResult> GetLagAsync(ReplicationLoop loop)
+    {
+        var settings = (await loop.ReadStatusAsync()).Settings!;
+        return JsonResponse.Create(new LagInfo(settings.MinDelayMs, settings.MaxDelayMs));
+    }
+
+    private static async Task<IResult> SetLagAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    {
+        var (minDelayMs, maxDelayMs) = await JsonBodyReader.ReadAsync(
+            context, static body => (body.ReadInteger("min_delay_ms"), body.ReadInteger("max_delay_ms")));
+        if (NodeOptions.ValidateLag(minDelayMs, maxDelayMs, options.WriteTimeout) is { } validationError)
+        {
+            return new ApiProblem(StatusCodes.Status400BadRequest, validationError);
+        }
+
+        var lag = new LagInfo((int)minDelayMs, (int)maxDelayMs);
+        var error = await loop.UpdateSettingsAsync(
+            settings => settings with { MinDelayMs = lag.MinDelayMs, MaxDelayMs = lag.MaxDelayMs });
+        return error is null ? JsonResponse.Create(lag) : ApiProblem.Unavailable(error);
     }
 }

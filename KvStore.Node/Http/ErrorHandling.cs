@@ -5,49 +5,57 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Makes problem details of whatever an endpoint did not answer itself.</summary>
+/// <summary>Ensures that every error response is an <see cref="ApiProblem"/>, with no stack trace.</summary>
 internal static class ErrorHandling
 {
-    /// <summary>Answers exceptions, unknown paths and wrong methods.</summary>
+    /// <summary>Adds middleware that turns exceptions, unknown paths and wrong methods into problem details.</summary>
     public static void UseProblemDetails(this IApplicationBuilder app)
     {
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
-            ExceptionHandler = context =>
-                FromException(context.Features.GetRequiredFeature<IExceptionHandlerFeature>().Error)
-                    .ExecuteAsync(context),
+            ExceptionHandler = HandleExceptionAsync,
             AllowStatusCode404Response = true,
-            SuppressDiagnosticsCallback = context =>
-                context.Exception is ApiException or BadHttpRequestException
-                || IsClientGone(context.Exception, context.HttpContext),
+            SuppressDiagnosticsCallback = context => IsExpected(context.Exception, context.HttpContext),
         });
-        app.UseStatusCodePages(page => FromStatus(page.HttpContext).ExecuteAsync(page.HttpContext));
+        app.UseStatusCodePages(page => FromStatusCode(page.HttpContext).ExecuteAsync(page.HttpContext));
     }
+
+    private static Task HandleExceptionAsync(HttpContext context)
+    {
+        var exception = context.Features.GetRequiredFeature<IExceptionHandlerFeature>().Error;
+        return FromException(exception).ExecuteAsync(context);
+    }
+
+    // Rejected requests and clients that disconnect are not failures of the node, so they are not logged.
+    private static bool IsExpected(Exception exception, HttpContext context) => exception switch
+    {
+        ApiException or BadHttpRequestException or ConnectionResetException => true,
+        OperationCanceledException or IOException => context.RequestAborted.IsCancellationRequested,
+        _ => false,
+    };
 
     private static ApiProblem FromException(Exception exception) => exception switch
     {
-        ApiException refused => refused.Problem,
+        ApiException apiException => apiException.Problem,
         BadHttpRequestException { StatusCode: StatusCodes.Status413PayloadTooLarge } =>
-            WriteRequest.TooLarge(length: null),
+            WriteProblems.BodyTooLarge(contentLength: null),
         BadHttpRequestException { StatusCode: StatusCodes.Status408RequestTimeout } => new ApiProblem(
             StatusCodes.Status408RequestTimeout,
-            "The request's body came too slowly to be waited for: send it again, at once."),
-        BadHttpRequestException bad => new ApiProblem(
-            bad.StatusCode,
-            $"The request is no valid HTTP ({bad.Message.TrimEnd('.')}): mend it before you send it again."),
+            "The request body arrived too slowly. Send the request again without pauses."),
+        BadHttpRequestException badRequest => new ApiProblem(
+            badRequest.StatusCode,
+            $"The request is not valid HTTP ({badRequest.Message.TrimEnd('.')}). Correct it before you retry."),
         ConnectionResetException =>
-            new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client has closed its connection."),
-        StorageException storage => ApiProblem.Unavailable(storage.Message),
-        _ => new ApiProblem(StatusCodes.Status500InternalServerError, "The node failed to answer; its log says why."),
+            new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client closed the connection."),
+        StorageException => ApiProblem.Unavailable(exception.Message),
+        _ => new ApiProblem(
+            StatusCodes.Status500InternalServerError, "An internal error occurred. See the node's log for details."),
     };
 
-    private static bool IsClientGone(Exception exception, HttpContext context) => exception is ConnectionResetException
-        || (exception is OperationCanceledException or IOException && context.RequestAborted.IsCancellationRequested);
-
-    private static ApiProblem FromStatus(HttpContext context) => context.Response.StatusCode switch
+    private static ApiProblem FromStatusCode(HttpContext context) => context.Response.StatusCode switch
     {
         StatusCodes.Status404NotFound => LeaderRouting.NotFound,
-        StatusCodes.Status405MethodNotAllowed => LeaderRouting.WrongMethod(context),
-        var status => new ApiProblem(status, $"The request could not be served ({status})."),
+        StatusCodes.Status405MethodNotAllowed => LeaderRouting.RejectMethod(context),
+        var statusCode => new ApiProblem(statusCode, $"The request failed with status {statusCode}."),
     };
 }

@@ -6,287 +6,361 @@ using Microsoft.Net.Http.Headers;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Reads the fields of a JSON body one by one and collects what is wrong with each, so that one answer names all of it.
-/// Whoever reads a wrong one gets null, 0 or nothing, and goes on: it does not come to anything.
+/// Reads and validates the fields of a JSON request body. Reading an invalid field records an error and returns a
+/// placeholder (null, zero or empty), so that one response can report every invalid field. Placeholders never reach
+/// the store, because <see cref="ReadAsync"/> throws if any error was recorded.
 /// </summary>
 internal sealed class JsonBodyReader
 {
-    private const string Json = "application/json";
-    private const string NoText = "is not valid text: it has half of a surrogate pair, or bytes that are not UTF-8.";
+    private const string JsonMediaType = "application/json";
+    private const string BodyPath = "body";
+    private const string InvalidText = "is not valid text: it contains an unpaired surrogate or invalid UTF-8.";
 
-    // A document takes time that grows with the depth of each of its parts.
-    private const int DepthMax = 64;
+    // JsonDocument's parsing time is quadratic in the nesting depth.
+    private const int MaxDepth = 64;
 
     private Dictionary<string, string[]>? _errors;
-    private JsonElement _object; // Whose fields are read now, and where it is in the body.
-    private string _place = "";
-    private bool _isTooLarge;
+    private JsonElement _currentObject;
+    private string _pathPrefix = ""; // The path of the current object, such as "writes[2]."; empty for the root.
+    private bool _isValueTooLarge;
 
-    /// <summary>Reads the body of a request.</summary>
-    /// <param name="read">Reads the fields. What it returns must not point into the body.</param>
-    /// <param name="rule">
-    /// What a client is told in place of everything that is wrong, which stands in <c>errors</c> too.
+    private static ReadOnlySpan<byte> ByteOrderMark => "\uFEFF"u8;
+
+    /// <summary>Buffers the request body, parses it as a JSON object, and reads its fields.</summary>
+    /// <param name="readFields">Builds the result, which must not reference the body's buffer.</param>
+    /// <param name="detail">
+    /// The problem's <c>detail</c> if the body is invalid; null to join the messages of all field errors.
     /// </param>
-    /// <exception cref="ApiException">Something is wrong with the body.</exception>
+    /// <exception cref="ApiException">422 for an invalid body, or 413 for a value that is too large.</exception>
     public static async ValueTask<T> ReadAsync<T>(
-        HttpContext context, Func<JsonBodyReader, T> read, string? rule = null)
+        HttpContext context, Func<JsonBodyReader, T> readFields, string? detail = null)
     {
-        var fields = new JsonBodyReader();
+        var reader = new JsonBodyReader();
         var result = default(T);
-        if (FaultInHeaders(context.Request) is { } fault)
+        if (ValidateHeaders(context.Request) is { } headerError)
         {
-            fields.Refuse("body", fault);
+            reader.AddError(BodyPath, headerError);
         }
         else
         {
-            var body = await ReceiveAsync(context);
+            var body = await BufferBodyAsync(context.Request);
             if (SocketThreads.ExceedsInlineLimit(body.Length))
             {
-                await Task.Yield(); // The other sockets of this thread do not wait for it; see SocketThreads.
+                await Task.Yield(); // Parse a large body on the thread pool, not on a socket thread.
             }
 
-            result = fields.Read(body, read);
+            result = reader.Parse(body, readFields);
             context.Request.BodyReader.AdvanceTo(body.End);
         }
 
-        return fields._errors is not { } errors ? result! : throw new ApiException(
-            new ApiProblem(
-                fields._isTooLarge ? StatusCodes.Status413PayloadTooLarge : StatusCodes.Status422UnprocessableEntity,
-                rule ?? string.Join(' ', errors.SelectMany(error => error.Value)))
-            { Errors = errors });
+        reader.ThrowIfInvalid(detail);
+        return result!;
     }
 
-    /// <summary>Whether a field is there that may be left out.</summary>
-    public bool Has(string name) => _object.TryGetProperty(name, out _);
+    /// <summary>Returns whether the current object has a field, even one whose value is null.</summary>
+    public bool Has(string name) => _currentObject.TryGetProperty(name, out _);
 
+    /// <summary>Reads a required string; null if the field is invalid.</summary>
     public string? ReadString(string name) =>
-        Get(name, "a JSON string", static field => field.GetString(), JsonValueKind.String);
+        ReadField(name, "a JSON string", static field => field.GetString(), JsonValueKind.String);
 
-    public bool? ReadBoolean(string name) =>
-        Get<bool?>(name, "true or false", static field => field.GetBoolean(), JsonValueKind.True, JsonValueKind.False);
+    /// <summary>Reads a required boolean; null if the field is invalid.</summary>
+    public bool? ReadBoolean(string name) => ReadField<bool?>(
+        name, "true or false", static field => field.GetBoolean(), JsonValueKind.True, JsonValueKind.False);
 
-    /// <summary>A key: 1 to 1,024 bytes of UTF-8, without U+0000.</summary>
+    /// <summary>Reads a key: 1 to <see cref="Limits.MaxKeyBytes"/> bytes of UTF-8 without U+0000.</summary>
     public byte[] ReadKey(string name)
     {
         var key = Encoding.UTF8.GetBytes(ReadString(name) ?? "");
-        if (key.Length is 0 or > Limits.MaxKeyBytes || key.Contains((byte)0))
+        if (key.Length is 0 or > Limits.MaxKeyBytes)
         {
-            AddFieldError(
-                name, $"has {key.Length} bytes of UTF-8: a key has 1 to {Limits.MaxKeyBytes}, and no U+0000.");
+            AddFieldError(name, $"must be 1 to {Limits.MaxKeyBytes} bytes of UTF-8, but is {key.Length} bytes.");
+        }
+        else if (key.Contains((byte)0))
+        {
+            AddFieldError(name, "must not contain U+0000.");
         }
 
         return key;
     }
 
-    /// <summary>A value of at most 1 MiB: text, or any bytes in base64 under the other name.</summary>
-    public byte[] ReadValue(string name, string base64Name)
+    /// <summary>
+    /// Reads a value of at most <see cref="Limits.MaxValueBytes"/> bytes from either a text field or a base64 field.
+    /// </summary>
+    public byte[] ReadValue(string textName, string base64Name)
     {
-        var isText = !Has(base64Name);
-        if (!isText && Has(name))
+        var isBase64 = Has(base64Name);
+        if (isBase64 && Has(textName))
         {
-            AddFieldError(name, $"is there and '{base64Name}' too: send one of them.");
+            AddFieldError(textName, $"cannot be combined with '{base64Name}'. Send only one of them.");
         }
 
-        name = isText ? name : base64Name;
-        var value = isText ? Encoding.UTF8.GetBytes(ReadString(name) ?? "")
-            : Get(
-                name,
-                "a JSON string",
-                static field => field.TryGetBytesFromBase64(out var bytes) ? bytes : null,
-                JsonValueKind.String);
-        if (value is null || value.Length > Limits.MaxValueBytes)
+        var value = isBase64 ? ReadBase64(base64Name) : Encoding.UTF8.GetBytes(ReadString(textName) ?? "");
+        if (value.Length > Limits.MaxValueBytes)
         {
-            _isTooLarge = value is not null;
-            AddFieldError(name, value is null
-                ? "is not base64 as RFC 4648 has it, with + and / and the = at its end."
-                : $"has {value.Length} bytes: a value has at most {Limits.MaxValueBytes} (1 MiB).");
+            _isValueTooLarge = true;
+            AddFieldError(
+                isBase64 ? base64Name : textName,
+                $"must be at most {Limits.MaxValueBytes} bytes (1 MiB), but is {value.Length} bytes.");
         }
 
-        return value ?? [];
+        return value;
     }
 
-    /// <summary>A number of seconds above 0, in milliseconds.</summary>
-    public long ReadSecondsAsMilliseconds(string name, long secondsMax)
+    /// <summary>Reads a positive number of seconds and rounds it up to whole milliseconds.</summary>
+    public long ReadSecondsAsMilliseconds(string name, long maxSeconds)
     {
-        var seconds = Number(name)?.GetDouble() ?? 0;
-        if (!(seconds > 0 && seconds <= secondsMax))
+        var seconds = ReadNumber(name)?.GetDouble() ?? 0;
+        if (seconds <= 0 || seconds > maxSeconds)
         {
-            AddFieldError(name, $"is {seconds}: give a number of seconds above 0 and up to {secondsMax}.");
+            AddFieldError(name, $"must be greater than 0 and at most {maxSeconds}, but is {seconds}.");
         }
 
         return (long)Math.Ceiling(seconds * 1000);
     }
 
-    /// <summary>A number without a fraction, such as 3, 3.0 or 1e30.</summary>
-    /// <returns>
-    /// One that is too large for the type as its greatest, so that the caller finds it out of its range.
-    /// </returns>
+    /// <summary>Reads a number that has no fractional part, such as 3, 3.0 or 1e30.</summary>
+    /// <returns>The number, saturated to the range of <see cref="long"/> so that range checks still fail.</returns>
     public long ReadInteger(string name)
     {
-        var number = Number(name);
-        if (number?.TryGetDecimal(out var exact) == true && exact != decimal.Truncate(exact))
+        if (ReadNumber(name) is not { } number)
         {
-            AddFieldError(name, $"must be a whole number, and is {exact}.");
+            return 0;
         }
 
-        return (long)(number?.GetDouble() ?? 0);
+        if (number.TryGetDecimal(out var exact) && exact != decimal.Truncate(exact))
+        {
+            AddFieldError(name, $"must be an integer, but is {exact}.");
+        }
+
+        return (long)number.GetDouble();
     }
 
-    /// <summary>A list of objects, each of which is read in turn, up to the first with a fault.</summary>
-    public IReadOnlyList<T> ReadObjectArray<T>(string name, int countMax, Func<JsonBodyReader, T> read)
+    /// <summary>
+    /// Reads a non-empty array of objects, stopping after the first invalid one. Each item becomes the current object,
+    /// so read the enclosing object's other fields first.
+    /// </summary>
+    public IReadOnlyList<T> ReadObjectArray<T>(string name, int maxCount, Func<JsonBodyReader, T> readItem)
     {
         var items = new List<T>();
-        var array = Get<JsonElement?>(name, "a JSON array", static field => field, JsonValueKind.Array);
-        if (array?.GetArrayLength() is var count && (count is 0 || count > countMax))
+        if (ReadField<JsonElement?>(name, "a JSON array", static field => field, JsonValueKind.Array) is not { } array)
         {
-            AddFieldError(name, $"has {count} items: give 1 to {countMax}.");
+            return items;
         }
 
-        foreach (var item in (array?.EnumerateArray() ?? default).TakeWhile(_ => _errors is null))
+        var count = array.GetArrayLength();
+        if (count == 0 || count > maxCount)
         {
-            var place = $"{name}[{items.Count}]";
-            if (TryEnter(item, place, $"The item '{place}'"))
+            AddFieldError(name, $"must have 1 to {maxCount} items, but has {count}.");
+        }
+
+        foreach (var element in array.EnumerateArray())
+        {
+            if (_errors is not null)
             {
-                _place = $"{place}.";
-                items.Add(read(this));
+                break;
+            }
+
+            var path = $"{name}[{items.Count}]";
+            if (TryEnterObject(element, path, $"The item '{path}'"))
+            {
+                _pathPrefix = $"{path}.";
+                items.Add(readItem(this));
             }
         }
 
         return items;
     }
 
-    /// <summary>Something is wrong with a field.</summary>
-    /// <param name="what">Goes on where the name of the field ends.</param>
-    public void AddFieldError(string name, string what) => Refuse(_place + name, $"The field '{_place}{name}' {what}");
+    /// <summary>Records an error for a field of the current object, unless that field already has one.</summary>
+    /// <param name="message">The rest of a sentence that starts with "The field 'name'".</param>
+    public void AddFieldError(string name, string message) =>
+        AddError(_pathPrefix + name, $"The field '{_pathPrefix}{name}' {message}");
 
-    // What is found first counts.
-    private void Refuse(string place, string fault) => (_errors ??= []).TryAdd(place, [fault]);
-
-    /// <summary>
-    /// What the headers say of the body that it must not be; null when it is JSON in UTF-8, or nothing says what it is.
-    /// </summary>
-    private static string? FaultInHeaders(HttpRequest request) => request.ContentType switch
+    // Returns an error message if the headers declare a body that is not uncompressed JSON in UTF-8, otherwise null.
+    private static string? ValidateHeaders(HttpRequest request)
     {
-        _ when request.Headers.ContentEncoding.Any(encoding => encoding is not (null or "" or "identity")) =>
-            "The body is compressed, or encoded in another way: send it without Content-Encoding.",
-        Json => null,
+        if (request.Headers.ContentEncoding.Any(encoding => encoding is not (null or "" or "identity")))
+        {
+            return "Compressed or otherwise encoded bodies are not supported. Send the body without Content-Encoding.";
+        }
 
-        // A page of any site may send such a request from the browser of somebody who can reach this node.
-        null => request.Headers.Origin.Count > 0 ? $"The content type is missing: send {Json}." : null,
-        var type when !request.HasJsonContentType() =>
-            $"The content type is '{ApiProblem.Truncate(type)}': send {Json}.",
-        var type when $"{HeaderUtilities.RemoveQuotes(MediaTypeHeaderValue.Parse(type).Charset)}".ToUpperInvariant()
-            is ['U', 'T', 'F', '-', '1' or '3', ..] =>
-            $"The content type is '{ApiProblem.Truncate(type)}': JSON is sent in UTF-8.",
-        _ => null,
-    };
+        var contentType = request.ContentType;
+        if (contentType == JsonMediaType)
+        {
+            return null;
+        }
 
-    // Waits until all of the body is there.
-    private static async ValueTask<ReadOnlySequence<byte>> ReceiveAsync(HttpContext context)
+        if (contentType is null)
+        {
+            // Browsers send a cross-site request without a content type and with no CORS preflight, so accepting one
+            // would allow CSRF. Such a request has an Origin header; other clients may omit the content type.
+            return request.Headers.Origin.Count > 0 ? $"The content type is missing. Send {JsonMediaType}." : null;
+        }
+
+        if (!request.HasJsonContentType())
+        {
+            return $"The content type must be {JsonMediaType}, but is '{ApiProblem.Truncate(contentType)}'.";
+        }
+
+        // UTF-16 and UTF-32 are rejected. A body with any other charset is read as UTF-8.
+        var charset = HeaderUtilities.RemoveQuotes(MediaTypeHeaderValue.Parse(contentType).Charset);
+        var isWideCharset = charset.StartsWith("utf-1", StringComparison.OrdinalIgnoreCase)
+            || charset.StartsWith("utf-3", StringComparison.OrdinalIgnoreCase);
+        return isWideCharset
+            ? $"The body must be encoded in UTF-8, but the content type is '{ApiProblem.Truncate(contentType)}'."
+            : null;
+    }
+
+    // Waits until the whole body has arrived, without consuming it.
+    private static async ValueTask<ReadOnlySequence<byte>> BufferBodyAsync(HttpRequest request)
     {
-        var pipe = context.Request.BodyReader;
-        var part = ReadOnlySequence<byte>.Empty;
+        var pipe = request.BodyReader;
+        var buffer = ReadOnlySequence<byte>.Empty;
         try
         {
             while (true)
             {
-                var received = await pipe.ReadAsync(CancellationToken.None); // It ends with the connection.
-                part = received.Buffer;
-                if (received.IsCompleted)
+                var read = await pipe.ReadAsync(CancellationToken.None); // Closing the connection ends the read.
+                buffer = read.Buffer;
+                if (read.IsCompleted)
                 {
-                    return part;
+                    return buffer;
                 }
 
-                pipe.AdvanceTo(part.Start, part.End);
+                pipe.AdvanceTo(buffer.Start, buffer.End);
             }
         }
-        catch (BadHttpRequestException e)
-            when (e.StatusCode == StatusCodes.Status400BadRequest
-                && !part.IsEmpty
-                && context.Request.ContentLength is not null)
+        catch (BadHttpRequestException e) when (
+            e.StatusCode == StatusCodes.Status400BadRequest && !buffer.IsEmpty && request.ContentLength is not null)
         {
-            // The client is gone in the middle of the body. The server takes what is there of it for being read still,
-            // would look for the next request all the same, and log that it cannot.
-            pipe.AdvanceTo(part.Start, part.End);
+            // The client disconnected in the middle of the body. Kestrel still considers the read to be in progress,
+            // and unless it is completed here, Kestrel logs an error when it tries to read the next request.
+            pipe.AdvanceTo(buffer.Start, buffer.End);
             throw;
         }
     }
 
-    private T? Read<T>(ReadOnlySequence<byte> body, Func<JsonBodyReader, T> read)
+    private static string Describe(JsonValueKind kind) => kind switch
     {
+        JsonValueKind.Object => "an object",
+        JsonValueKind.Array => "an array",
+        JsonValueKind.String => "a string",
+        JsonValueKind.Number => "a number",
+        JsonValueKind.True or JsonValueKind.False => "a boolean",
+        _ => "null",
+    };
+
+    private T? Parse<T>(ReadOnlySequence<byte> body, Func<JsonBodyReader, T> readFields)
+    {
+        if (body.FirstSpan.StartsWith(ByteOrderMark))
+        {
+            body = body.Slice(ByteOrderMark.Length);
+        }
+
         try
         {
-            body = body.Slice(body.FirstSpan.StartsWith("\uFEFF"u8) ? 3 : 0);
-            using var document = JsonDocument.Parse(body, new JsonDocumentOptions { MaxDepth = DepthMax });
-            return TryEnter(document.RootElement, "body", "The body") ? read(this) : default;
+            using var document = JsonDocument.Parse(body, new JsonDocumentOptions { MaxDepth = MaxDepth });
+            return TryEnterObject(document.RootElement, BodyPath, "The body") ? readFields(this) : default;
         }
         catch (JsonException e)
         {
-            Refuse("body", e.BytePositionInLine == 0 && e.LineNumber == 0
-                ? "The body must be a JSON object and is empty or is not JSON."
-                : $"The body is not JSON, or more than {DepthMax} deep: see byte {e.BytePositionInLine + 1} of line {e.LineNumber + 1}.");
+            var message = e is { LineNumber: 0, BytePositionInLine: 0 }
+                ? "The body must be a JSON object, but is empty or not JSON."
+                : $"The body is not valid JSON or is nested more than {MaxDepth} levels deep "
+                    + $"(line {e.LineNumber + 1}, byte {e.BytePositionInLine + 1}).";
+            AddError(BodyPath, message);
             return default;
         }
     }
 
-    // Turns to the fields of an object, if it is one.
-    private bool TryEnter(JsonElement item, string place, string what)
+    // Makes the element the current object, or records an error whose message starts with the subject.
+    private bool TryEnterObject(JsonElement element, string path, string subject)
     {
-        if (item.ValueKind != JsonValueKind.Object)
+        if (element.ValueKind != JsonValueKind.Object)
         {
-            Refuse(place, $"{what} must be a JSON object, and is {Describe(item.ValueKind)}.");
+            AddError(path, $"{subject} must be a JSON object, but is {Describe(element.ValueKind)}.");
             return false;
         }
 
         try
         {
-            // The search for a field compares names, and would fail at one that cannot be unescaped.
-            foreach (var member in item.EnumerateObject())
+            // Decode every name now. Otherwise TryGetProperty would throw later on a name that cannot be unescaped.
+            foreach (var property in element.EnumerateObject())
             {
-                _ = member.Name;
+                _ = property.Name;
             }
-
-            _object = item;
-            return true;
         }
         catch (InvalidOperationException)
         {
-            Refuse(place, $"{what} has a member whose name {NoText}");
+            AddError(path, $"{subject} has a field whose name {InvalidText}");
             return false;
         }
+
+        _currentObject = element;
+        return true;
     }
 
-    private JsonElement? Number(string name) =>
-        Get<JsonElement?>(name, "a JSON number", static field => field, JsonValueKind.Number);
+    private byte[] ReadBase64(string name)
+    {
+        var bytes = ReadField(
+            name,
+            "a JSON string",
+            static field => field.TryGetBytesFromBase64(out var decoded) ? decoded : null,
+            JsonValueKind.String);
+        if (bytes is null)
+        {
+            AddFieldError(name, "is not valid base64. Use the standard alphabet of RFC 4648 (+ and /) with = padding.");
+        }
 
-    private T? Get<T>(string name, string what, Func<JsonElement, T> get, params ReadOnlySpan<JsonValueKind> kinds)
+        return bytes ?? [];
+    }
+
+    private JsonElement? ReadNumber(string name) =>
+        ReadField<JsonElement?>(name, "a JSON number", static field => field, JsonValueKind.Number);
+
+    private T? ReadField<T>(
+        string name, string expected, Func<JsonElement, T> convert, params ReadOnlySpan<JsonValueKind> allowedKinds)
     {
         try
         {
-            if (_object.TryGetProperty(name, out var field) && kinds.Contains(field.ValueKind))
+            if (!_currentObject.TryGetProperty(name, out var field))
             {
-                return get(field);
+                AddFieldError(name, $"is missing. Send it as {expected}.");
             }
-
-            AddFieldError(name, field.ValueKind switch
+            else if (!allowedKinds.Contains(field.ValueKind))
             {
-                JsonValueKind.Undefined => $"is missing: send it as {what}.",
-                JsonValueKind.Null => $"is null: send it as {what}.",
-                var kind => $"must be {what}, and is {Describe(kind)}.",
-            });
+                AddFieldError(name, $"must be {expected}, but is {Describe(field.ValueKind)}.");
+            }
+            else
+            {
+                return convert(field);
+            }
         }
         catch (InvalidOperationException)
         {
-            AddFieldError(name, NoText);
+            AddFieldError(name, InvalidText);
         }
 
         return default;
     }
 
-    private static string Describe(JsonValueKind kind) => kind switch
+    // Keeps only the first error for each path: later ones are side effects of the placeholder value.
+    private void AddError(string path, string message)
     {
-        JsonValueKind.True or JsonValueKind.False => "a boolean",
-        JsonValueKind.Array or JsonValueKind.Object => $"an {kind}".ToLowerInvariant(),
-        _ => $"a {kind}".ToLowerInvariant(),
-    };
+        _errors ??= [];
+        _errors.TryAdd(path, [message]);
+    }
+
+    private void ThrowIfInvalid(string? detail)
+    {
+        if (_errors is null)
+        {
+            return;
+        }
+
+        var status = _isValueTooLarge ? StatusCodes.Status413PayloadTooLarge : StatusCodes.Status422UnprocessableEntity;
+        detail ??= string.Join(' ', _errors.SelectMany(error => error.Value));
+        throw new ApiException(new ApiProblem(status, detail) { Errors = _errors });
+    }
 }

@@ -1,24 +1,24 @@
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Answers in JSON, as a whole and with their length: the server sends head and body together when the request ends.
-/// The framework's own are sent in chunks, with two system calls each, which took half of a read's time.
+/// Creates buffered JSON responses with a <c>Content-Length</c>, whose headers and body Kestrel sends together. The
+/// framework's JSON results are chunked and need two system calls each, which costs about half the time of a read.
 /// </summary>
 internal static class JsonResponse
 {
-    /// <summary>An answer for an endpoint to return.</summary>
+    /// <summary>Creates an endpoint result that serializes <paramref name="value"/> when it is executed.</summary>
     public static IResult Create<T>(
-        T value, int status = StatusCodes.Status200OK, string mediaType = "application/json; charset=utf-8") =>
-        new Answer<T>(value, status, mediaType);
+        T value, int statusCode = StatusCodes.Status200OK, string contentType = ApiJson.ContentType) =>
+        new BufferedResult<T>(value, statusCode, contentType);
 
-    private sealed class Answer<T>(T value, int status, string mediaType) : IResult
+    private sealed class BufferedResult<T>(T value, int statusCode, string contentType) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)
         {
-            var response = httpContext.Response;
             var body = ApiJson.Serialize(value);
-            response.StatusCode = status;
-            response.ContentType = mediaType;
+            var response = httpContext.Response;
+            response.StatusCode = statusCode;
+            response.ContentType = contentType;
             response.ContentLength = body.Length;
             response.BodyWriter.Write(body);
             return Task.CompletedTask;

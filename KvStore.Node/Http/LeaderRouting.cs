@@ -3,21 +3,27 @@ using KvStore.Node.Replication;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Any node may lead, so each request finds out whether this one does.</summary>
+/// <summary>
+/// Builds a follower's responses to requests that only the leader serves. Any node can become the leader, so every node
+/// maps every route and checks its role per request.
+/// </summary>
 internal static class LeaderRouting
 {
-    private const string NobodyLeads =
-        "Nobody leads the cluster now: try again in a moment, and see GET /replication if it lasts.";
+    private const string NoLeader =
+        "The cluster has no leader. Retry in a moment, and check GET /replication if this persists.";
 
-    private static readonly string[] OfTheLeader = ["/config", "/writes", "/replication/writes"];
+    private static readonly string[] LeaderOnlyPaths = ["/config", "/writes", "/replication/writes"];
 
     private static readonly ApiProblem MethodNotAllowed =
         new(StatusCodes.Status405MethodNotAllowed, "Method Not Allowed");
 
-    /// <summary>What an unknown path says.</summary>
+    /// <summary>The response for an unknown path.</summary>
     public static ApiProblem NotFound { get; } = new(StatusCodes.Status404NotFound, "Not Found");
 
-    /// <summary>The endpoint is there on the leader alone.</summary>
+    /// <summary>
+    /// Restricts an endpoint to the leader. Other nodes respond with 404 and the leader's URL, or with 503 while there
+    /// is no leader.
+    /// </summary>
     public static RouteHandlerBuilder RequireLeader(this RouteHandlerBuilder endpoint) =>
         endpoint.AddEndpointFilter((context, next) =>
         {
@@ -25,52 +31,76 @@ internal static class LeaderRouting
             return loop.Status switch
             {
                 { IsLeader: true } => next(context),
-                { LeaderId: { } leader } => new(NotFound with { Leader = loop.FindPeer(leader)?.Url }),
-                _ => new(ApiProblem.Unavailable(NobodyLeads)),
+                { LeaderId: { } leaderId } => new(NotFound with { Leader = loop.FindPeer(leaderId)?.Url }),
+                _ => new(ApiProblem.Unavailable(NoLeader)),
             };
         });
 
     /// <summary>
-    /// What a path says that has not this method. Routing does not know what is there on the leader alone.
+    /// Builds the response for a method that a path does not support. Routing is unaware of roles, so on a follower
+    /// this hides the leader's paths and methods.
     /// </summary>
-    public static ApiProblem WrongMethod(HttpContext context)
+    public static ApiProblem RejectMethod(HttpContext context)
     {
-        var isLeader = context.RequestServices.GetRequiredService<ReplicationLoop>().Status.IsLeader;
-        return isLeader ? MethodNotAllowed
-            : OfTheLeader.Any(path => context.Request.Path.StartsWithSegments(path)) ? NotFound
-            : MethodNotAllowed with { Allow = AllowedHere(context) };
+        if (context.RequestServices.GetRequiredService<ReplicationLoop>().Status.IsLeader)
+        {
+            return MethodNotAllowed;
+        }
+
+        var path = context.Request.Path;
+        return LeaderOnlyPaths.Any(prefix => path.StartsWithSegments(prefix))
+            ? NotFound
+            : MethodNotAllowed with { Allow = GetFollowerMethods(path) };
     }
 
-    /// <summary>What a write is told that came to a node which does not lead.</summary>
-    /// <param name="leaderId">Who leads; null while nobody does.</param>
+    /// <summary>Builds the response to a write that reached a node other than the leader.</summary>
+    /// <param name="leaderId">The current leader; null if there is none.</param>
     public static ApiProblem RejectWrite(HttpContext context, ReplicationLoop loop, string? leaderId)
     {
         context.RequestServices.GetRequiredService<ClientConnections>().OnWriteRedirected(context);
-        return leaderId is null
-            ? WriteEndpoints.Refused(NobodyLeads)
-            : MethodNotAllowed with { Allow = AllowedHere(context), Leader = loop.FindPeer(leaderId)?.Url };
+        if (leaderId is null)
+        {
+            return WriteProblems.Unavailable(NoLeader);
+        }
+
+        return MethodNotAllowed with
+        {
+            Allow = GetFollowerMethods(context.Request.Path),
+            Leader = loop.FindPeer(leaderId)?.Url,
+        };
     }
 
-    /// <summary>
-    /// What a *latest* read is told here. Unlike a write, which must not be sent twice by accident, every client
-    /// follows it to the leader by itself; a node that fetched the answer for it would hide from it who leads, and the
-    /// way there.
-    /// </summary>
+    /// <summary>Redirects a linearizable read (<c>?latest=true</c>) to the leader with a 307.</summary>
+    /// <remarks>
+    /// Unlike a write, a read is safe for clients to resend automatically. Proxying the read instead would hide from
+    /// the client which node is the leader and how to reach it.
+    /// </remarks>
     public static ApiProblem RedirectToLeader(HttpContext context, ReplicationLoop loop)
     {
-        _ = RequestRewriting.TryFindKey(context, out var key);
-        return loop.FindPeer(loop.Status.LeaderId)?.Url is not { } leader ? ApiProblem.Unavailable(NobodyLeads)
-            : new ApiProblem(
-                StatusCodes.Status307TemporaryRedirect, $"The leader knows the latest value: ask {leader}.")
-            {
-                Leader = leader,
-                Location = $"{leader}/keys/{key}{context.Request.QueryString}",
-            };
+        var leaderUrl = loop.FindPeer(loop.Status.LeaderId)?.Url;
+        if (leaderUrl is null)
+        {
+            return ApiProblem.Unavailable(NoLeader);
+        }
+
+        _ = RequestRewriting.TryGetEncodedKey(context, out var encodedKey);
+        return new ApiProblem(
+            StatusCodes.Status307TemporaryRedirect,
+            $"Only the leader serves reads with latest=true. Send the request to {leaderUrl}.")
+        {
+            Leader = leaderUrl,
+            Location = $"{leaderUrl}/keys/{encodedKey}{context.Request.QueryString}",
+        };
     }
 
-    // Where writes go on the leader. Null for what routing knows.
-    private static string? AllowedHere(HttpContext context) =>
-        context.Request.Path.StartsWithSegments("/keys") ? HttpMethods.Get
-        : context.Request.Path.StartsWithSegments("/batch") ? ""
-        : null;
+    // Returns a follower's Allow header for a path that accepts writes on the leader, or null for any other path.
+    private static string? GetFollowerMethods(PathString path)
+    {
+        if (path.StartsWithSegments("/keys"))
+        {
+            return HttpMethods.Get;
+        }
+
+        return path.StartsWithSegments("/batch") ? "" : null;
+    }
 }

@@ -1,101 +1,122 @@
 using Microsoft.AspNetCore.Mvc;
+using Microsoft.AspNetCore.OpenApi;
 using Microsoft.Net.Http.Headers;
 using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// What the OpenAPI document cannot see by itself, because the node reads it by itself: the key in a path, JSON bodies.
-/// (<c>Accepts</c> would do for a body, but routing acts on it too, and answers 415 where the contract says 422.)
+/// Configures the OpenAPI document. Endpoints parse keys, headers and JSON bodies themselves instead of using parameter
+/// binding, so the generator cannot infer those inputs and they are declared with these methods.
 /// </summary>
 internal static class OpenApiExtensions
 {
-    /// <summary>Adds the document at <c>/openapi/v1.json</c>.</summary>
+    /// <summary>Registers the services that generate <c>/openapi/v1.json</c>.</summary>
     public static void AddOpenApiDocument(this IServiceCollection services) => services.AddOpenApi(options => options
-        .AddDocumentTransformer((document, _, _) =>
-        {
-            document.Info.Title = "KvStore";
-            document.Info.Description =
-                "A node of a replicated key-value store. Errors are problem details (RFC 9457) with one sentence in `detail`.";
-            const string Secret = "CLUSTER_SECRET; a node without one lets everybody in.";
-            document.AddComponent(
-                ClusterSecret.SecuritySchemeName,
-                new OpenApiSecurityScheme { Type = SecuritySchemeType.Http, Scheme = "bearer", Description = Secret });
-            return Task.CompletedTask;
-        })
-        .AddOperationTransformer(async (operation, context, stopping) =>
-        {
-            var schema = await context.GetOrCreateSchemaAsync(typeof(ApiProblem), cancellationToken: stopping);
-            (operation.Responses ??= [])["default"] =
-                new OpenApiResponse { Description = "Any error.", Content = Content(ApiProblem.MediaType, schema) };
-        })
-        .AddSchemaTransformer((schema, context, _) =>
-        {
-            // A member without a value is left out of an answer.
-            var members = context.JsonTypeInfo.Properties.Where(member => member.IsGetNullable);
-            schema.Required?.ExceptWith(members.Select(member => member.Name));
-            return Task.CompletedTask;
-        }));
+        .AddDocumentTransformer(DescribeApiAsync)
+        .AddOperationTransformer(AddErrorResponseAsync)
+        .AddSchemaTransformer(MakeNullablePropertiesOptionalAsync));
 
-    /// <summary>The endpoint takes the key out of the path; see <see cref="RequestRewriting"/>.</summary>
-    public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) => endpoint
-        .WithParameter("key", ParameterLocation.Path, "The key: any text, percent-encoded once.");
+    /// <summary>Declares the key in the path, which <see cref="RequestRewriting"/> decodes.</summary>
+    public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) =>
+        endpoint.WithParameter("key", ParameterLocation.Path, "The key: any UTF-8 text, percent-encoded once.");
 
-    /// <summary>The endpoint takes conditions; see <see cref="Precondition"/>.</summary>
+    /// <summary>Declares the headers of a <see cref="Precondition"/>.</summary>
     public static RouteHandlerBuilder WithPreconditionHeaders(this RouteHandlerBuilder endpoint) => endpoint
         .WithParameter(
             HeaderNames.IfMatch,
             ParameterLocation.Header,
-            "The `ETag` that the value must have, a list, or `*` for any.")
+            "Proceed only if the key has one of these ETags. `*` requires the key to exist.")
         .WithParameter(
             HeaderNames.IfNoneMatch,
             ParameterLocation.Header,
-            "Those that it must not have; `*`: the key must have no value.");
+            "Proceed only if the key has none of these ETags. `*` requires the key not to exist.");
 
-    /// <summary>The endpoint takes the token of a session; see <see cref="SessionToken"/>.</summary>
+    /// <summary>Declares the query parameter and the header that carry a <see cref="SessionToken"/>.</summary>
     public static RouteHandlerBuilder WithSessionToken(this RouteHandlerBuilder endpoint) => endpoint
         .WithParameter(
             "after",
             ParameterLocation.Query,
-            "The `token` of an earlier answer: this one holds all that was seen with that.")
-        .WithParameter(SessionToken.HeaderName, ParameterLocation.Header, "The same, where there is no `after`.");
+            "The `token` of an earlier response. This response reflects every write that the earlier one did.")
+        .WithParameter(
+            SessionToken.HeaderName,
+            ParameterLocation.Header,
+            "The `token` of an earlier response, as an alternative to the `after` parameter.");
 
-    /// <summary>The endpoint takes an <c>Idempotency-Key</c>.</summary>
+    /// <summary>Declares the <c>Idempotency-Key</c> header.</summary>
     public static RouteHandlerBuilder WithIdempotencyKey(this RouteHandlerBuilder endpoint) => endpoint.WithParameter(
-        WriteEndpoints.IdempotencyKeyHeader, ParameterLocation.Header,
-        $"Names the write, in 1 to {WriteEndpoints.MaxIdempotencyKeyLength} characters: sent again with the same key, it is made once.");
+        WriteEndpoints.IdempotencyKeyHeader,
+        ParameterLocation.Header,
+        $"A unique ID for this write, of 1 to {WriteEndpoints.MaxIdempotencyKeyLength} visible ASCII characters. "
+        + "A write that is retried with the same ID is applied only once.");
 
-    /// <summary>
-    /// The endpoint reads a JSON object of the shape of <typeparamref name="TBody"/>; see <see cref="JsonBodyReader"/>.
-    /// </summary>
+    /// <summary>Declares a JSON body that <see cref="JsonBodyReader"/> reads, and limits its size.</summary>
+    /// <remarks>
+    /// The built-in <c>Accepts</c> is unsuitable because routing then responds to a wrong content type with 415,
+    /// whereas the API specifies 422.
+    /// </remarks>
     public static RouteHandlerBuilder WithJsonBody<TBody>(this RouteHandlerBuilder endpoint) => endpoint
         .WithMetadata(new RequestSizeLimitAttribute(WriteRequest.MaxBodyBytes))
-        .AddOpenApiOperationTransformer(async (operation, context, stopping) =>
+        .AddOpenApiOperationTransformer(async (operation, context, cancellationToken) =>
         {
-            var schema = await context.GetOrCreateSchemaAsync(typeof(TBody), cancellationToken: stopping);
-            operation.RequestBody =
-                new OpenApiRequestBody { Required = true, Content = Content("application/json", schema) };
+            var schema = await context.GetOrCreateSchemaAsync(typeof(TBody), cancellationToken: cancellationToken);
+            var content = CreateContent("application/json", schema);
+            operation.RequestBody = new OpenApiRequestBody { Required = true, Content = content };
         });
 
-    /// <summary>The endpoint reads a parameter by itself.</summary>
+    /// <summary>Declares a string parameter that the endpoint reads without parameter binding.</summary>
     public static RouteHandlerBuilder WithParameter(
-        this RouteHandlerBuilder endpoint, string name, ParameterLocation place, string description) => endpoint
-        .AddOpenApiOperationTransformer((operation, _, _) =>
+        this RouteHandlerBuilder endpoint, string name, ParameterLocation location, string description) =>
+        endpoint.AddOpenApiOperationTransformer((operation, _, _) =>
         {
-            var schema = new OpenApiSchema { Type = JsonSchemaType.String };
-            var isRequired = place == ParameterLocation.Path;
-            (operation.Parameters ??= []).Add(
-                new OpenApiParameter
-                {
-                    Name = name,
-                    In = place,
-                    Required = isRequired,
-                    Description = description,
-                    Schema = schema
-                });
+            operation.Parameters ??= [];
+            operation.Parameters.Add(new OpenApiParameter
+            {
+                Name = name,
+                In = location,
+                Required = location == ParameterLocation.Path,
+                Description = description,
+                Schema = new OpenApiSchema { Type = JsonSchemaType.String },
+            });
             return Task.CompletedTask;
         });
 
-    private static Dictionary<string, OpenApiMediaType> Content(string mediaType, OpenApiSchema schema) =>
-        new() { [mediaType] = new() { Schema = schema } };
+    private static Task DescribeApiAsync(
+        OpenApiDocument document, OpenApiDocumentTransformerContext context, CancellationToken cancellationToken)
+    {
+        document.Info.Title = "KvStore";
+        document.Info.Description = "The HTTP API of one node of a Raft-replicated key-value store. "
+            + "Errors are problem details (RFC 9457) whose `detail` explains what was wrong and what to do.";
+        document.AddComponent(ClusterSecret.SecuritySchemeName, new OpenApiSecurityScheme
+        {
+            Type = SecuritySchemeType.Http,
+            Scheme = "bearer",
+            Description = "The value of CLUSTER_SECRET. Not required if the node has no secret configured.",
+        });
+        return Task.CompletedTask;
+    }
+
+    private static async Task AddErrorResponseAsync(
+        OpenApiOperation operation, OpenApiOperationTransformerContext context, CancellationToken cancellationToken)
+    {
+        var schema = await context.GetOrCreateSchemaAsync(typeof(ApiProblem), cancellationToken: cancellationToken);
+        operation.Responses ??= [];
+        operation.Responses["default"] = new OpenApiResponse
+        {
+            Description = "An error, as problem details.",
+            Content = CreateContent(ApiProblem.MediaType, schema),
+        };
+    }
+
+    // The generator marks every constructor parameter as required, but responses omit properties that are null.
+    private static Task MakeNullablePropertiesOptionalAsync(
+        OpenApiSchema schema, OpenApiSchemaTransformerContext context, CancellationToken cancellationToken)
+    {
+        var nullableProperties = context.JsonTypeInfo.Properties.Where(property => property.IsGetNullable);
+        schema.Required?.ExceptWith(nullableProperties.Select(property => property.Name));
+        return Task.CompletedTask;
+    }
+
+    private static Dictionary<string, OpenApiMediaType> CreateContent(string mediaType, OpenApiSchema schema) =>
+        new() { [mediaType] = new OpenApiMediaType { Schema = schema } };
 }

@@ -5,83 +5,104 @@ using Microsoft.Net.Http.Headers;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// What must hold of a key for a call to be carried out: <c>If-Match</c> and <c>If-None-Match</c> (RFC 9110, section
-/// 13.1). The entity tag of a value is the place of its write in the log, which no other write ever has.
+/// The <c>If-Match</c> and <c>If-None-Match</c> conditions on one key (RFC 9110, section 13.1). A value's ETag is the
+/// log position (term and index) of its write, which is unique even across failovers.
 /// </summary>
-/// <param name="IfMatch">
-/// One of them must be the value's, or <c>*</c> be there and any value; null for no such condition.
-/// </param>
-/// <param name="IfNoneMatch">None of them may be.</param>
+/// <param name="IfMatch">ETags of which one must match; <c>*</c> matches any existing key. Null if absent.</param>
+/// <param name="IfNoneMatch">ETags of which none may match. Null if absent.</param>
 internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<EntityTagHeaderValue>? IfNoneMatch)
 {
-    /// <summary>The entity tag of what was written there.</summary>
-    public static string FormatETag(LogPosition at) => $"\"{at}\"";
+    /// <summary>Returns the quoted ETag of the value that was written at a log position.</summary>
+    public static string FormatETag(LogPosition position) => $"\"{position}\"";
 
-    /// <summary>Reads the headers of a request.</summary>
-    /// <returns>Null when they have none.</returns>
-    public static Precondition? Read(IHeaderDictionary headers) =>
-        TryParse(headers.IfMatch, out var ifMatch) && TryParse(headers.IfNoneMatch, out var ifNoneMatch)
-            ? Of(ifMatch, ifNoneMatch)
-            : throw new ApiException(ApiProblem.Unprocessable(
-                "If-Match and If-None-Match take the ETag of an earlier answer with its quotes, such as \"3-17\", a list of these, or *."));
-
-    /// <summary>Reads the fields <c>if_match</c> and <c>if_none_match</c>, where a tag needs no quotes.</summary>
-    /// <returns>Null when they are not there.</returns>
-    public static Precondition? Read(JsonBodyReader fields) =>
-        Of(ReadTags(fields, "if_match"), ReadTags(fields, "if_none_match"));
-
-    /// <summary>Whether the call may be carried out.</summary>
-    public bool IsSatisfiedBy(ReadResult found) =>
-        (IfMatch is null || Matches(IfMatch, found, isStrong: true)) && !IsNotModified(found);
-
-    /// <summary>Whether the client has the value already.</summary>
-    public bool IsNotModified(ReadResult found) =>
-        IfNoneMatch is not null && Matches(IfNoneMatch, found, isStrong: false);
-
-    /// <summary>What a client is told when it does not hold.</summary>
-    public static ApiProblem CreateFailure(byte[] key, ReadResult found)
+    /// <summary>Reads the conditional headers of a request.</summary>
+    /// <returns>Null if the request has neither header.</returns>
+    /// <exception cref="ApiException">422: a header is malformed.</exception>
+    public static Precondition? Read(IHeaderDictionary headers)
     {
-        var name = Encoding.UTF8.GetString(key);
-        var exists = found.Value is not null;
-        var now = exists ? $"has the ETag {FormatETag(found.Position)}" : "has no value";
+        if (!TryParseTags(headers.IfMatch, out var ifMatch) || !TryParseTags(headers.IfNoneMatch, out var ifNoneMatch))
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                "If-Match and If-None-Match must be a quoted ETag from an earlier response, such as \"3-17\", "
+                + "a list of such ETags, or *."));
+        }
+
+        return CreateOrNull(ifMatch, ifNoneMatch);
+    }
+
+    /// <summary>Reads the fields <c>if_match</c> and <c>if_none_match</c>, in which quotes are optional.</summary>
+    /// <returns>Null if the object has neither field.</returns>
+    public static Precondition? Read(JsonBodyReader body) =>
+        CreateOrNull(ReadTags(body, "if_match"), ReadTags(body, "if_none_match"));
+
+    /// <summary>Builds the 412 response, which reports the key's current version.</summary>
+    public static ApiProblem CreateFailure(byte[] key, ReadResult current)
+    {
+        var keyText = Encoding.UTF8.GetString(key);
+        var exists = current.Value is not null;
+        var state = exists ? $"has the ETag {FormatETag(current.Position)}" : "does not exist";
         return new ApiProblem(
             StatusCodes.Status412PreconditionFailed,
-            $"The condition does not hold: '{ApiProblem.Truncate(name)}' {now} now.")
+            $"The precondition failed: the key '{ApiProblem.Truncate(keyText)}' {state}.")
         {
-            Key = name,
-            Version = exists ? found.Position.Index : null,
-            Term = exists ? found.Position.Term : null,
+            Key = keyText,
+            Version = exists ? current.Position.Index : null,
+            Term = exists ? current.Position.Term : null,
         };
     }
 
+    /// <summary>Returns whether the key's current value meets both conditions.</summary>
+    public bool IsSatisfiedBy(ReadResult current) =>
+        (IfMatch is null || Matches(IfMatch, current, useStrongComparison: true)) && !IsNotModified(current);
+
+    /// <summary>Returns whether <c>If-None-Match</c> matches, which for a read means 304 Not Modified.</summary>
+    public bool IsNotModified(ReadResult current) =>
+        IfNoneMatch is not null && Matches(IfNoneMatch, current, useStrongComparison: false);
+
+    /// <summary>
+    /// Formats the conditions for <see cref="WriteRequest.ComputeFingerprint"/>. Fingerprints are stored in the log, so
+    /// this format must not change.
+    /// </summary>
     public override string ToString() => $"{string.Join(',', IfMatch ?? [])};{string.Join(',', IfNoneMatch ?? [])}";
 
-    private static Precondition? Of(IList<EntityTagHeaderValue>? ifMatch, IList<EntityTagHeaderValue>? ifNoneMatch) =>
+    private static Precondition? CreateOrNull(
+        IList<EntityTagHeaderValue>? ifMatch, IList<EntityTagHeaderValue>? ifNoneMatch) =>
         ifMatch is null && ifNoneMatch is null ? null : new Precondition(ifMatch, ifNoneMatch);
 
-    private static bool Matches(IList<EntityTagHeaderValue> tags, ReadResult found, bool isStrong)
+    private static bool Matches(IList<EntityTagHeaderValue> tags, ReadResult current, bool useStrongComparison)
     {
-        var tag = new EntityTagHeaderValue(FormatETag(found.Position));
-        return found.Value is not null
-            && tags.Any(sent => sent.Equals(EntityTagHeaderValue.Any) || sent.Compare(tag, isStrong));
+        if (current.Value is null)
+        {
+            return false;
+        }
+
+        var currentTag = new EntityTagHeaderValue(FormatETag(current.Position));
+        return tags.Any(tag => tag.Equals(EntityTagHeaderValue.Any) || tag.Compare(currentTag, useStrongComparison));
     }
 
-    private static IList<EntityTagHeaderValue>? ReadTags(JsonBodyReader fields, string name)
+    private static IList<EntityTagHeaderValue>? ReadTags(JsonBodyReader body, string name)
     {
-        IList<EntityTagHeaderValue>? tags = null;
-        if (fields.Has(name) && fields.ReadString(name) is { } text
-            && !TryParse(text is "*" or ['"' or 'W', ..] ? text : $"\"{text}\"", out tags))
+        if (!body.Has(name) || body.ReadString(name) is not { } text)
         {
-            fields.AddFieldError(
-                name, $"is '{ApiProblem.Truncate(text)}': give the ETag of an earlier answer, such as 3-17, or *.");
+            return null;
+        }
+
+        // The wildcard, a quoted tag and a weak tag (W/"…") are already in header syntax.
+        var hasHeaderSyntax = text == "*" || text.StartsWith('"') || text.StartsWith('W');
+        if (!TryParseTags(hasHeaderSyntax ? text : $"\"{text}\"", out var tags))
+        {
+            body.AddFieldError(
+                name,
+                $"must be * or an ETag from an earlier response, such as 3-17, but is '{ApiProblem.Truncate(text)}'.");
         }
 
         return tags;
     }
 
-    private static bool TryParse(StringValues sent, out IList<EntityTagHeaderValue>? tags)
+    // An absent header is valid and yields null.
+    private static bool TryParseTags(StringValues header, out IList<EntityTagHeaderValue>? tags)
     {
         tags = null;
-        return sent.Count == 0 || EntityTagHeaderValue.TryParseStrictList(sent.ToArray()!, out tags);
+        return header.Count == 0 || EntityTagHeaderValue.TryParseStrictList(header.ToArray()!, out tags);
     }
 }

@@ -5,62 +5,82 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Reads, the same on every node.</summary>
+/// <summary>The endpoints that read keys. Every node serves them from its own copy of the data.</summary>
 internal static class ReadEndpoints
 {
-    private const int PartMax = 10_000;
+    private const int MaxPageSize = 10_000;
+
+    /// <summary>The response to a read or delete of a key that does not exist.</summary>
+    public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
 
     public static void MapReadEndpoints(this IEndpointRouteBuilder app)
     {
-        app.MapGet("/keys", ListAsync).WithSessionToken().Produces<KeysInfo>();
-        app.MapGet("/keys/{key}", ReadAsync).WithKeyInPath().WithPreconditionHeaders().WithSessionToken()
-            .Produces<KeyInfo>().Produces(StatusCodes.Status304NotModified);
-        app.MapGet("/state", (StateStreamer state, HttpContext context) => state.WriteStateAsync(context))
+        app.MapGet("/keys", ListKeysAsync)
+            .WithSummary("List keys")
+            .WithDescription(
+                "With `prefix` or `limit`, the response is one page in byte order, and `after` is the `next` value of "
+                + "the previous page. Send the session token in the header in that case.")
+            .WithSessionToken()
+            .Produces<KeysInfo>();
+        app.MapGet("/keys/{key}", GetKeyAsync)
+            .WithSummary("Read a key")
+            .WithDescription("With `latest=true`, the read is linearizable, and followers redirect it to the leader.")
+            .WithKeyInPath()
+            .WithPreconditionHeaders()
+            .WithSessionToken()
+            .Produces<KeyInfo>()
+            .Produces(StatusCodes.Status304NotModified);
+        app.MapGet("/state", GetStateAsync)
+            .WithSummary("Read all keys and values from one consistent view")
             .WithSessionToken()
             .Produces<StateInfo>();
-        app.MapGet("/replication/digest", (StateStreamer state, HttpContext context) =>
-        {
-            Caller.Authenticate(context).Authorize("dbsize");
-            return state.WithViewAsync(context, static (replica, _) => replica.OpenAppliedView(), DigestAsync);
-        }).Produces<DigestInfo>();
+        app.MapGet("/replication/digest", GetDigestAsync)
+            .WithSummary("Get a hash of the state machine, for comparing nodes at the same index")
+            .Produces<DigestInfo>();
     }
 
-    /// <summary>What a read or a delete of a key without a value is told.</summary>
-    public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
-
-    private static async ValueTask<IResult> ReadAsync(HttpContext context, string? latest, ReplicationLoop loop)
+    private static async ValueTask<IResult> GetKeyAsync(HttpContext context, string? latest, ReplicationLoop loop)
     {
         if (latest is not (null or "true" or "false"))
         {
-            return ApiProblem.Unprocessable($"latest is '{ApiProblem.Truncate(latest)}': it is true or false.");
+            return ApiProblem.Unprocessable(
+                $"The parameter 'latest' must be true or false, but is '{ApiProblem.Truncate(latest)}'.");
         }
 
         var caller = Caller.Authenticate(context);
-        var after = SessionToken.Read(context);
-        var condition = Precondition.Read(context.Request.Headers);
+        var session = SessionToken.Read(context);
+        var precondition = Precondition.Read(context.Request.Headers);
         var key = context.GetKey();
         caller.Authorize("get", key);
-        var seen = after ?? default;
-        var (outcome, (found, elements)) =
-            await loop.ReadAsync(keys => CollectionJson.Read(keys, key), after, latest == "true");
-        SessionToken.ThrowIfReadFailed(outcome, seen, context, loop);
-        var token = seen.Max(found.Position).ToString();
-        caller.Authorize(CommandFor(found.Type), key);
-        if (found.Value is null)
+
+        var (outcome, (result, elements)) =
+            await loop.ReadAsync(txn => CollectionJson.Read(txn, key), session, latest == "true");
+        var sessionPosition = session ?? default;
+        SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context, loop);
+
+        // The data type is known only now, and a collection needs the permission of its own read command as well.
+        caller.Authorize(GetReadCommand(result.Type), key);
+        var token = sessionPosition.Max(result.Position).ToString();
+        if (result.Value is null)
         {
             return KeyNotFound with { Token = token };
         }
 
         var headers = context.Response.Headers;
-        (headers[SessionToken.HeaderName], headers.ETag) = (token, Precondition.FormatETag(found.Position));
-        return condition?.IsSatisfiedBy(found) != false
-                ? JsonResponse.Create(KeyInfo.Create(key, found, elements, token))
-            : condition.IsNotModified(found) ? TypedResults.StatusCode(StatusCodes.Status304NotModified)
-            : Precondition.CreateFailure(key, found) with { Token = token };
+        headers[SessionToken.HeaderName] = token;
+        headers.ETag = Precondition.FormatETag(result.Position);
+        if (precondition is null || precondition.IsSatisfiedBy(result))
+        {
+            return JsonResponse.Create(KeyInfo.Create(key, result, elements, token));
+        }
+
+        return precondition.IsNotModified(result)
+            ? TypedResults.StatusCode(StatusCodes.Status304NotModified)
+            : Precondition.CreateFailure(key, result) with { Token = token };
     }
 
-    // What gives a Redis client the same value.
-    private static string CommandFor(DataType kind) => kind switch
+    // Returns the Redis command that reads a whole value of the given type.
+    private static string GetReadCommand(DataType type) => type switch
     {
         DataType.Hash => "hgetall",
         DataType.List => "lrange",
@@ -70,57 +90,82 @@ internal static class ReadEndpoints
         _ => "get",
     };
 
-    private static async Task<IResult> ListAsync(
-        HttpContext context, string? prefix, string? limit, StateStreamer state, ReplicationLoop loop)
+    private static async Task<IResult> ListKeysAsync(
+        HttpContext context, string? prefix, string? limit, StateStreamer streamer, ReplicationLoop loop)
     {
         if (prefix is null && limit is null)
         {
-            await state.WriteKeysAsync(context);
+            await streamer.WriteKeysAsync(context);
             return Results.Empty;
         }
 
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
-        var after = SessionToken.Read(context, isInQuery: false);
-        var count = limit is null ? PartMax : (int)ApiException.ParseInteger("limit", limit, min: 1, PartMax);
+        var session = SessionToken.Read(context, allowQuery: false); // Here the "after" parameter is the page cursor.
+        var pageSize = limit is null
+            ? MaxPageSize
+            : (int)RequestParameter.ParseInteger("limit", limit, min: 1, MaxPageSize);
 
-        // A part is read at once, and so waits for nobody who takes the whole state.
-        var (outcome, opened) =
-            await loop.ReadAfterAsync(after ?? default, replica => replica.OpenView(isPrefix: after is not null));
-        using var view = opened;
-        SessionToken.ThrowIfReadFailed(outcome, after ?? default, context, loop);
+        // A page is small and buffered, so it does not count against StateStreamer's limit on concurrent streams.
+        var (outcome, openedView) =
+            await loop.ReadAfterAsync(session ?? default, replica => replica.OpenView(session is not null));
+        using var view = openedView;
+        SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
         view!.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
-        await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
+        await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
 
-        // No key has U+0000, so none is between a key and the same with it.
-        var first = Encoding.UTF8.GetBytes(prefix ?? "");
-        var next = Encoding.UTF8.GetBytes($"{context.Request.Query["after"]}\0");
-        var keys = view.Rows(next.Length > 1 && next.AsSpan().SequenceCompareTo(first) > 0 ? next : first)
-            .TakeWhile(row => row.Key.Span.StartsWith(first))
-            .Take(count + 1)
+        var page = ReadPage(view, prefix ?? "", cursor: context.Request.Query["after"].ToString(), pageSize);
+        context.Response.Headers[SessionToken.HeaderName] = page.Token;
+        return JsonResponse.Create(page);
+    }
+
+    // The cursor is the last key of the previous page, or empty for the first page.
+    private static KeysInfo ReadPage(StateView view, string prefix, string cursor, int pageSize)
+    {
+        var prefixBytes = Encoding.UTF8.GetBytes(prefix);
+
+        // Appending U+0000 gives the smallest byte string that sorts after the cursor.
+        var afterCursor = Encoding.UTF8.GetBytes($"{cursor}\0");
+        var startsAtCursor = cursor.Length > 0 && afterCursor.AsSpan().SequenceCompareTo(prefixBytes) > 0;
+
+        // One extra key reveals whether there is another page.
+        var keys = view.Rows(startsAtCursor ? afterCursor : prefixBytes)
+            .TakeWhile(row => row.Key.Span.StartsWith(prefixBytes))
+            .Take(pageSize + 1)
             .Select(row => Encoding.UTF8.GetString(row.Key.Span))
             .ToList();
         var token = view.Token.ToString();
-        context.Response.Headers[SessionToken.HeaderName] = token;
-        return JsonResponse.Create(
-            keys.Count > count ? new KeysInfo(keys[..count], keys[count - 1], token) : new KeysInfo(keys, null, token));
+        return keys.Count > pageSize
+            ? new KeysInfo(keys[..pageSize], Next: keys[pageSize - 1], token)
+            : new KeysInfo(keys, Next: null, token);
     }
 
-    private static Task DigestAsync(StateView view, HttpContext context)
+    private static Task GetStateAsync(HttpContext context, StateStreamer streamer) => streamer.WriteStateAsync(context);
+
+    private static Task GetDigestAsync(HttpContext context, StateStreamer streamer)
+    {
+        Caller.Authenticate(context).Authorize("dbsize");
+        return streamer.WithViewAsync(context, static (replica, _) => replica.OpenAppliedView(), WriteDigestAsync);
+    }
+
+    private static Task WriteDigestAsync(StateView view, HttpContext context)
     {
         var hash = new XxHash128();
-        var count = 0L;
+        var keyCount = 0L;
         foreach (var row in view.AllRows())
         {
             context.RequestAborted.ThrowIfCancellationRequested();
-            hash.Append(
-                MemoryMarshal.AsBytes([row.Index, row.Key.Length, row.Value.Length, row.ExpiresAtMs, (long)row.Type]));
+            ReadOnlySpan<long> header = [row.Index, row.Key.Length, row.Value.Length, row.ExpiresAtMs, (long)row.Type];
+            hash.Append(MemoryMarshal.AsBytes(header));
             hash.Append(row.Key.Span);
             hash.Append(row.Value.Span);
-            count += ElementRow.IsElementKey(row.Key.Span) ? 0 : 1;
+            if (!ElementRow.IsElementKey(row.Key.Span))
+            {
+                keyCount++;
+            }
         }
 
         var digest = hash.GetCurrentHashAsUInt128().ToString("x32", CultureInfo.InvariantCulture);
-        return JsonResponse.Create(new DigestInfo(view.Index, count, digest)).ExecuteAsync(context);
+        return JsonResponse.Create(new DigestInfo(view.Index, keyCount, digest)).ExecuteAsync(context);
     }
 }

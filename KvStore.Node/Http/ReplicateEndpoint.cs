@@ -1,54 +1,60 @@
 using KvStore.Node.Peers;
+using KvStore.Node.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Where other nodes connect; see <see cref="PeerConnectionManager"/>.</summary>
+/// <summary>
+/// Accepts connections from peers: it authenticates an HTTP upgrade request and passes the upgraded connection to
+/// <see cref="PeerConnectionManager"/>.
+/// </summary>
 internal static class ReplicateEndpoint
 {
-    /// <summary>Maps it. Every call needs the cluster secret.</summary>
     public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) =>
-        app.Map(PeerConnectionManager.Path, TalkAsync).ExcludeFromDescription();
+        app.Map(PeerConnectionManager.Path, AcceptPeerAsync).ExcludeFromDescription();
 
-    private static async Task<IResult> TalkAsync(HttpContext context, PeerConnectionManager links)
+    private static async Task<IResult> AcceptPeerAsync(HttpContext context, PeerConnectionManager peers)
     {
-        var hasSecret = ClusterSecret.IsPresentedOrNotConfigured(context);
-        var upgrade = context.Features.GetRequiredFeature<IHttpUpgradeFeature>();
+        var isAuthenticated = ClusterSecret.IsPresentedOrNotConfigured(context);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
-        context.Response.Headers.WWWAuthenticate = hasSecret ? default : "Bearer";
-        if (hasSecret
-            && !(upgrade.IsUpgradableRequest
-                && context.Request.Headers.Upgrade.Contains(PeerConnectionManager.Protocol)))
+        context.Response.Headers.WWWAuthenticate = isAuthenticated ? default : "Bearer";
+
+        var upgrade = context.Features.GetRequiredFeature<IHttpUpgradeFeature>();
+        var isPeerUpgrade =
+            upgrade.IsUpgradableRequest && context.Request.Headers.Upgrade.Contains(PeerConnectionManager.Protocol);
+        if (isAuthenticated && !isPeerUpgrade)
         {
             return new ApiProblem(
                 StatusCodes.Status426UpgradeRequired,
-                $"Here the nodes of a cluster talk to one another: send 'Upgrade: {PeerConnectionManager.Protocol}'.");
+                $"This endpoint is for replication between nodes. Send 'Upgrade: {PeerConnectionManager.Protocol}'.");
         }
 
-        if (links.IsolationReason is { } reason)
+        if (peers.IsolationReason is { } isolationReason)
         {
-            return ApiProblem.Unavailable(reason);
+            return ApiProblem.Unavailable(isolationReason);
         }
 
-        if (links.AcceptHandshake(context, hasSecret, out var peer) is { } refusal)
+        // The handshake also rejects an unauthenticated peer, so that the reason appears in this node's status.
+        if (peers.AcceptHandshake(context, isAuthenticated, out var peer) is { } error)
         {
-            return new ApiProblem(
-                hasSecret ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized, refusal);
+            var status = isAuthenticated ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized;
+            return new ApiProblem(status, error);
         }
 
         if (context.Features.Get<IHttpMetricsTagsFeature>() is { } metrics)
         {
-            // It lasts as long as the other node, and would be an outlier in every figure.
+            // The request lasts as long as the peer is up, which would distort the request duration metrics.
             metrics.MetricsDisabled = true;
         }
 
         await upgrade.UpgradeAsync();
-        // Its messages are for the loop, which reads them itself.
-        context.Features.Get<Transport.SocketConnection>()?.MoveTo(links.Poller!);
-        await links.RunConnectionAsync(
-            peer!, context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport);
-        context.Abort(); // The server would wait for what is left to be written.
+
+        // The replication loop polls peer sockets itself, which saves a thread switch per message.
+        context.Features.Get<SocketConnection>()?.MoveTo(peers.Poller!);
+        var transport = context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport;
+        await peers.RunConnectionAsync(peer!, transport);
+        context.Abort(); // Otherwise Kestrel would wait for unsent data to drain.
         return Results.Empty;
     }
 }

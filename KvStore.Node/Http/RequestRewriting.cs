@@ -2,66 +2,92 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
-/// <summary>
-/// A request's method and target, as routing is to see them. The key is whatever follows <c>/keys/</c> in the raw
-/// target, percent-decoded exactly once. The server's own decoding cannot be used: it takes %2F for %252F and resolves
-/// dot segments, and a key may be any text.
-/// </summary>
+/// <summary>Middleware that runs before routing to extract the key from the path and to route HEAD as GET.</summary>
+/// <remarks>
+/// The key is everything after <c>/keys/</c> in the raw request target, percent-decoded exactly once. A key can be any
+/// text, so Kestrel's decoded path is unusable: it conflates <c>%2F</c> with <c>%252F</c> and removes dot segments.
+/// </remarks>
 internal static class RequestRewriting
 {
-    private const string Prefix = "/keys/";
-    private static readonly object ItemKey = new();
+    private const string KeyPathPrefix = "/keys/";
+    private const string SchemeSeparator = "://";
 
-    /// <summary>Takes the key out of the target, and HEAD for GET, whose body the server then leaves out.</summary>
-    public static IApplicationBuilder UseRequestRewriting(this IApplicationBuilder app) => app.Use((context, next) =>
+    // Matches the route /keys/{key} regardless of the characters in the real key.
+    private const string PlaceholderPath = KeyPathPrefix + "key";
+
+    private static readonly object KeyItem = new();
+
+    public static IApplicationBuilder UseRequestRewriting(this IApplicationBuilder app) => app.Use(RewriteAsync);
+
+    /// <summary>Returns the decoded UTF-8 key of a request to <c>/keys/{key}</c>.</summary>
+    public static byte[] GetKey(this HttpContext context) => (byte[])context.Items[KeyItem]!;
+
+    /// <summary>Finds the percent-encoded key in the raw request target.</summary>
+    /// <returns>False if the raw path does not start with <c>/keys/</c>.</returns>
+    public static bool TryGetEncodedKey(HttpContext context, out ReadOnlySpan<char> encodedKey)
+    {
+        var path = GetPathAndQuery(context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
+        if (!path.StartsWith(KeyPathPrefix, StringComparison.OrdinalIgnoreCase)) // Routing ignores case too.
+        {
+            encodedKey = default;
+            return false;
+        }
+
+        var remainder = path[KeyPathPrefix.Length..];
+        var keyLength = remainder.IndexOfAny('?', '#');
+        encodedKey = keyLength < 0 ? remainder : remainder[..keyLength];
+        return true;
+    }
+
+    private static Task RewriteAsync(HttpContext context, RequestDelegate next)
     {
         var request = context.Request;
-        // Whose answer has no end.
+
+        // Kestrel still omits the body of a HEAD response. /watch is excluded because its response never ends.
         if (HttpMethods.IsHead(request.Method) && !request.Path.StartsWithSegments("/watch"))
         {
             request.Method = HttpMethods.Get;
         }
 
-        if (!TryFindKey(context, out var encoded))
+        if (!TryGetEncodedKey(context, out var encodedKey))
         {
-            // Such as /./keys/k: the server has decoded and shortened the path, so whatever key was meant is lost.
-            var isKeyLost = request.Path.StartsWithSegments("/keys", out var rest) && rest.Value is { Length: > 1 };
-            return isKeyLost ? LeaderRouting.NotFound.ExecuteAsync(context) : next(context);
+            // A target such as /./keys/k matches the key route only after normalization, which may have altered the
+            // key as well.
+            var matchesKeyRoute =
+                request.Path.StartsWithSegments("/keys", out var remainder) && remainder.Value is { Length: > 1 };
+            return matchesKeyRoute ? LeaderRouting.NotFound.ExecuteAsync(context) : next(context);
         }
 
-        context.Items[ItemKey] = Decode(encoded) ?? throw new ApiException(new ApiProblem(
-            StatusCodes.Status400BadRequest,
-            "The key in the path is not percent-encoded UTF-8: encode each byte as % and two hexadecimal digits."));
-        request.Path = Prefix + "key";
+        context.Items[KeyItem] = DecodeKey(encodedKey);
+        request.Path = PlaceholderPath;
         return next(context);
-    });
-
-    /// <summary>The key of the request, as bytes of UTF-8.</summary>
-    public static byte[] GetKey(this HttpContext context) => (byte[])context.Items[ItemKey]!;
-
-    /// <summary>
-    /// Finds the still encoded key in the request target, which may be a path or, from a proxy, a whole URL.
-    /// </summary>
-    public static bool TryFindKey(HttpContext context, out ReadOnlySpan<char> encoded)
-    {
-        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
-        var path = target.AsSpan();
-        if (!target.StartsWith('/') && target.IndexOf("://", StringComparison.Ordinal) is > 0 and var scheme)
-        {
-            path = target.IndexOf('/', scheme + 3) is > 0 and var slash ? path[slash..] : default;
-        }
-
-        var isThere = path.StartsWith(Prefix, StringComparison.OrdinalIgnoreCase); // As routing compares.
-        encoded = isThere ? path[Prefix.Length..] : default;
-        var end = encoded.IndexOfAny('?', '#');
-        encoded = end < 0 ? encoded : encoded[..end];
-        return isThere;
     }
 
-    // Null when an escape is incomplete or the bytes are not UTF-8: then some % stays that is no decoded %25.
-    private static byte[]? Decode(ReadOnlySpan<char> encoded)
+    // Strips the scheme and authority from a target in absolute form (RFC 9112, section 3.2.2), which proxies send.
+    private static ReadOnlySpan<char> GetPathAndQuery(string target)
     {
-        var key = Uri.UnescapeDataString(encoded);
-        return key.AsSpan().Count('%') == encoded.Count("%25") ? Encoding.UTF8.GetBytes(key) : null;
+        var schemeLength = target.StartsWith('/') ? -1 : target.IndexOf(SchemeSeparator, StringComparison.Ordinal);
+        if (schemeLength <= 0)
+        {
+            return target;
+        }
+
+        var pathStart = target.IndexOf('/', schemeLength + SchemeSeparator.Length);
+        return pathStart < 0 ? default : target.AsSpan(pathStart);
+    }
+
+    private static byte[] DecodeKey(ReadOnlySpan<char> encodedKey)
+    {
+        // UnescapeDataString leaves malformed escapes and invalid UTF-8 as they are, so either shows up as a percent
+        // sign that did not come from %25.
+        var key = Uri.UnescapeDataString(encodedKey);
+        if (key.AsSpan().Count('%') != encodedKey.Count("%25"))
+        {
+            throw new ApiException(new ApiProblem(
+                StatusCodes.Status400BadRequest,
+                "The key in the path is not percent-encoded UTF-8. Encode each byte as % and two hexadecimal digits."));
+        }
+
+        return Encoding.UTF8.GetBytes(key);
     }
 }

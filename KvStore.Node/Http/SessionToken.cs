@@ -3,46 +3,58 @@ using KvStore.Node.Replication;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// What a client has seen: the token of its newest answer, sent as <c>after</c>; see <see cref="LogPosition"/>.
+/// Handles session tokens. A token is the newest <see cref="LogPosition"/> that a client has observed. A client that
+/// sends its latest token with each request gets read-your-writes and monotonic reads on any node.
 /// </summary>
 internal static class SessionToken
 {
-    /// <summary>The header that has the token of an answer, as the field <c>token</c> does.</summary>
+    /// <summary>The request and response header that carries the token.</summary>
     public const string HeaderName = "KvStore-Token";
 
-    /// <summary>Reads <c>after</c> out of the query, or else the header.</summary>
-    /// <param name="isInQuery">False where <c>after</c> is something else.</param>
-    /// <returns>What the session has seen; null without one.</returns>
-    public static LogPosition? Read(HttpContext context, bool isInQuery = true)
+    /// <summary>Reads the token from the <c>after</c> query parameter or, failing that, from the header.</summary>
+    /// <param name="allowQuery">False for an endpoint whose <c>after</c> parameter has another meaning.</param>
+    /// <returns>The session's log position; null if the request has no token.</returns>
+    /// <exception cref="ApiException">422: the token is malformed.</exception>
+    public static LogPosition? Read(HttpContext context, bool allowQuery = true)
     {
         var request = context.Request;
-        var token = (isInQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null)
-            ?? request.Headers[HeaderName];
-        return token is null ? null : LogPosition.Parse(token) ?? throw new ApiException(ApiProblem.Unprocessable(
-            $"The session's token is '{ApiProblem.Truncate(token)}': give that of an earlier answer, such as 3-17."));
+        var token = allowQuery && request.QueryString.HasValue ? (string?)request.Query["after"] : null;
+        token ??= request.Headers[HeaderName];
+        if (token is null)
+        {
+            return null;
+        }
+
+        return LogPosition.Parse(token) ?? throw new ApiException(ApiProblem.Unprocessable(
+            $"The session token '{ApiProblem.Truncate(token)}' is invalid. "
+            + "Send the token of an earlier response, such as 3-17."));
     }
 
-    /// <summary>What a client is told when another write stands in the place of what its session has seen.</summary>
-    public static ApiProblem Lost(LogPosition after) => new(
+    /// <summary>Builds the 410 response for a session whose log position was overwritten after a failover.</summary>
+    public static ApiProblem SessionLost(LogPosition sessionPosition) => new(
         StatusCodes.Status410Gone,
-        $"What this session has seen up to {after} was lost in a failover. Begin a new session: send no token.");
+        $"The write at {sessionPosition} that this session observed was lost in a failover. "
+        + "Start a new session by sending no token.");
 
-    /// <summary>Ends a read that cannot be answered.</summary>
+    /// <summary>Fails the request unless the read's outcome is <see cref="ReadOutcome.Ready"/>.</summary>
+    /// <exception cref="ApiException">410, 307 or 503, depending on the outcome.</exception>
     public static void ThrowIfReadFailed(
-        ReadOutcome outcome, LogPosition after, HttpContext context, ReplicationLoop loop)
+        ReadOutcome outcome, LogPosition sessionPosition, HttpContext context, ReplicationLoop loop)
     {
-        if (outcome != ReadOutcome.Ready)
+        if (outcome == ReadOutcome.Ready)
         {
-            throw new ApiException(outcome switch
-            {
-                ReadOutcome.SessionLost => Lost(after),
-                ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context, loop),
-                _ when context.Request.Query["latest"] == "true" =>
-                    ApiProblem.Unavailable(
-                        "Too few followers have said that this node still leads: try again in a moment."),
-                _ => ApiProblem.Unavailable(
-                    $"This node does not show yet what the session has seen up to {after}: try again in a moment, or ask another node."),
-            });
+            return;
         }
+
+        throw new ApiException(outcome switch
+        {
+            ReadOutcome.SessionLost => SessionLost(sessionPosition),
+            ReadOutcome.NotLeader => LeaderRouting.RedirectToLeader(context, loop),
+            _ when context.Request.Query["latest"] == "true" => ApiProblem.Unavailable(
+                "Too few followers confirmed that this node is still the leader. Retry in a moment."),
+            _ => ApiProblem.Unavailable(
+                $"This node has not caught up with the session token {sessionPosition}. "
+                + "Retry in a moment, or use another node."),
+        });
     }
 }

@@ -6,160 +6,168 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Answers that need every key: from one consistent view, a bounded number at a time, with no copy of the store in
-/// memory (BOUNDED).
+/// Serves the requests that scan the whole store. Each response is streamed from one consistent view without copying
+/// the store into memory, and only a few run at a time (Bounded Resources).
 /// </summary>
-internal sealed class StateStreamer(ReplicationLoop loop) : IDisposable
+internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : IDisposable
 {
-    private const int StreamsMax = 2;
-    private const int FlushBytes = 32 << 10;
+    private const int MaxConcurrentStreams = 2;
 
-    // Others wait for the place of a client that does not read.
-    private static readonly TimeSpan StallLimit = TimeSpan.FromSeconds(10);
+    private readonly SemaphoreSlim _slots = new(MaxConcurrentStreams);
 
-    private readonly SemaphoreSlim _streams = new(StreamsMax);
-
-    /// <summary><c>{"keys":[…]}</c></summary>
-    public Task WriteKeysAsync(HttpContext context) => StreamAsync(context, async (view, json) =>
-    {
-        json.WriteStartArray("keys"u8);
-        await WriteAllAsync(json, context, view.Rows(), row => json.WriteStringValue(row.Key.Span));
-        json.WriteEndArray();
-    });
-
-    /// <summary><c>{"store":{…},"keys_count":n,"versions":{…}}</c>, read in several passes over one view.</summary>
-    public Task WriteStateAsync(HttpContext context) => StreamAsync(context, async (view, json) =>
-    {
-        var count = 0L;
-        var textCount = 0L;
-        var collections = 0L;
-        json.WriteStartObject("store"u8);
-        await WriteAllAsync(json, context, view.Rows(), row =>
-        {
-            count++;
-            collections += row.Type == DataType.String ? 0 : 1;
-            if (row.Type == DataType.String && Utf8.IsValid(row.Value.Span))
-            {
-                json.WriteString(row.Key.Span, row.Value.Span);
-                textCount++;
-            }
-            else
-            {
-                json.WriteNull(row.Key.Span);
-            }
-        });
-        json.WriteEndObject();
-        if (textCount + collections < count)
-        {
-            json.WriteStartObject("store_base64"u8);
-            var others = view.Rows().Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
-            await WriteAllAsync(json, context, others, row => json.WriteBase64String(row.Key.Span, row.Value.Span));
-            json.WriteEndObject();
-        }
-
-        if (collections > 0)
-        {
-            json.WriteStartObject("types"u8);
-            var others = view.Rows().Where(row => row.Type != DataType.String);
-            await WriteAllAsync(
-                json, context, others, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
-            json.WriteEndObject();
-        }
-
-        json.WriteNumber("keys_count"u8, count);
-        if (loop.Status is { IsLeader: false } follower)
-        {
-            json.WriteString("follower_id"u8, follower.NodeId);
-        }
-
-        json.WriteStartObject("versions"u8);
-        await WriteAllAsync(json, context, view.Rows(), row => json.WriteNumber(row.Key.Span, row.Index));
-        json.WriteEndObject();
-    });
-
-    /// <summary>Answers from a view that is opened for the answer.</summary>
-    /// <param name="open">
-    /// Opens it, on the loop; whether it is for a session, whose past it must hold and nothing out of order.
+    /// <summary>Opens a view of the store. Runs on the replication loop.</summary>
+    /// <param name="hasSession">
+    /// Whether the request has a session token, in which case the view must be a consistent prefix of the log.
     /// </param>
+    public delegate StateView ViewFactory(Replica replica, bool hasSession);
+
+    /// <summary>Streams all keys that the caller can read, in the shape of <see cref="KeysInfo"/>.</summary>
+    public Task WriteKeysAsync(HttpContext context) => StreamObjectAsync(context, WriteKeysPropertyAsync);
+
+    /// <summary>Streams all keys that the caller can read and their values, as a <see cref="StateInfo"/>.</summary>
+    public Task WriteStateAsync(HttpContext context) => StreamObjectAsync(context, WriteStatePropertiesAsync);
+
+    /// <summary>
+    /// Takes a stream slot, waits until this node has caught up with the request's session token, opens a view, and
+    /// runs <paramref name="writeResponse"/> on the thread pool.
+    /// </summary>
+    /// <exception cref="ApiException">No slot is free, or the request's consistency level cannot be met.</exception>
     public async Task WithViewAsync(
-        HttpContext context, Func<Replica, bool, StateView> open, Func<StateView, HttpContext, Task> answer)
+        HttpContext context, ViewFactory openView, Func<StateView, HttpContext, Task> writeResponse)
     {
-        var after = SessionToken.Read(context);
-        ApiException.ThrowIf(
-            context.Request.Query.ContainsKey("latest"),
-            ApiProblem.Unprocessable(
-                "The latest value can be asked for of one key alone: GET /keys/{key}?latest=true."));
-        ApiException.ThrowIf(
-            !_streams.Wait(0, CancellationToken.None),
-            ApiProblem.Unavailable(
-                $"{StreamsMax} answers with the whole state are being sent already: try again in a moment."));
+        var session = SessionToken.Read(context);
+        if (context.Request.Query.ContainsKey("latest"))
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                "The parameter 'latest' is supported only for a single key. Use GET /keys/{key}?latest=true."));
+        }
+
+        if (!_slots.Wait(0, CancellationToken.None))
+        {
+            throw new ApiException(ApiProblem.Unavailable(
+                $"This node is already serving {MaxConcurrentStreams} scans of the whole store. Retry in a moment."));
+        }
+
         try
         {
-            var (outcome, opened) =
-                await loop.ReadAfterAsync(after ?? default, replica => open(replica, after is not null));
-            using var view = opened;
-            SessionToken.ThrowIfReadFailed(outcome, after ?? default, context, loop);
-            await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
-            await answer(view!, context);
+            var (outcome, openedView) =
+                await loop.ReadAfterAsync(session ?? default, replica => openView(replica, session is not null));
+            using var view = openedView;
+            SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
+            await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
+            await writeResponse(view!, context);
         }
         finally
         {
-            _streams.Release();
+            _slots.Release();
         }
     }
 
-    public void Dispose() => _streams.Dispose();
+    public void Dispose() => _slots.Dispose();
 
-    private Task StreamAsync(HttpContext context, Func<StateView, Utf8JsonWriter, Task> write)
+    // Streams a JSON object that consists of the given properties followed by the session token.
+    private Task StreamObjectAsync(
+        HttpContext context, Func<StateView, Utf8JsonWriter, HttpContext, Task> writeProperties)
     {
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
-        return WithViewAsync(
-            context,
-            static (replica, isSession) => replica.OpenView(isPrefix: isSession),
-            async (view, _) =>
-            {
-                view.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
-                var token = view.Token.ToString();
-                context.Response.ContentType = "application/json; charset=utf-8";
-                context.Response.Headers[SessionToken.HeaderName] = token;
-                await using var json = new Utf8JsonWriter(
-                    context.Response.BodyWriter, new JsonWriterOptions { Encoder = ApiJson.Encoder });
-                json.WriteStartObject();
-                await write(view, json);
-                json.WriteString("token"u8, token);
-                json.WriteEndObject();
-            });
+        return WithViewAsync(context, static (replica, hasSession) => replica.OpenView(hasSession), WriteObjectAsync);
+
+        async Task WriteObjectAsync(StateView view, HttpContext httpContext)
+        {
+            view.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
+            var token = view.Token.ToString();
+            var response = httpContext.Response;
+            response.ContentType = ApiJson.ContentType;
+            response.Headers[SessionToken.HeaderName] = token;
+
+            var options = new JsonWriterOptions { Encoder = ApiJson.Encoder };
+            await using var json = new Utf8JsonWriter(response.BodyWriter, options);
+            json.WriteStartObject();
+            await writeProperties(view, json, httpContext);
+            json.WriteString("token"u8, token);
+            json.WriteEndObject();
+        }
     }
 
-    private static async Task WriteAllAsync(
-        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> write)
+    private async Task WriteKeysPropertyAsync(StateView view, Utf8JsonWriter json, HttpContext context)
     {
-        foreach (var row in rows)
-        {
-            write(row);
+        json.WriteStartArray("keys"u8);
+        await WriteRowsAsync(json, context, view.Rows(), row => json.WriteStringValue(row.Key.Span));
+        json.WriteEndArray();
+    }
 
-            // The JSON writer hands what is beyond a few KiB to the body's writer, which keeps it until it is flushed.
-            if (json.BytesPending + context.Response.BodyWriter.UnflushedBytes > FlushBytes)
+    // Each object-valued property is a separate pass over the view, so nothing has to be buffered.
+    private async Task WriteStatePropertiesAsync(StateView view, Utf8JsonWriter json, HttpContext context)
+    {
+        var keyCount = 0L;
+        var hasBinaryValues = false;
+        var hasCollections = false;
+        json.WriteStartObject("store"u8);
+        await WriteRowsAsync(json, context, view.Rows(), WriteTextValue);
+        json.WriteEndObject();
+
+        if (hasBinaryValues)
+        {
+            var rows = view.Rows().Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
+            json.WriteStartObject("store_base64"u8);
+            await WriteRowsAsync(json, context, rows, row => json.WriteBase64String(row.Key.Span, row.Value.Span));
+            json.WriteEndObject();
+        }
+
+        if (hasCollections)
+        {
+            var rows = view.Rows().Where(row => row.Type != DataType.String);
+            json.WriteStartObject("types"u8);
+            await WriteRowsAsync(
+                json, context, rows, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
+            json.WriteEndObject();
+        }
+
+        json.WriteNumber("keys_count"u8, keyCount);
+        if (loop.Status is { IsLeader: false } status)
+        {
+            json.WriteString("follower_id"u8, status.NodeId);
+        }
+
+        json.WriteStartObject("versions"u8);
+        await WriteRowsAsync(json, context, view.Rows(), row => json.WriteNumber(row.Key.Span, row.Index));
+        json.WriteEndObject();
+
+        void WriteTextValue(StateRow row)
+        {
+            keyCount++;
+            if (row.Type != DataType.String)
             {
-                await json.FlushAsync(context.RequestAborted);
-                await FlushAsync(context);
+                hasCollections = true;
+                json.WriteNull(row.Key.Span);
+            }
+            else if (!Utf8.IsValid(row.Value.Span))
+            {
+                hasBinaryValues = true;
+                json.WriteNull(row.Key.Span);
+            }
+            else
+            {
+                json.WriteString(row.Key.Span, row.Value.Span);
             }
         }
     }
 
-    /// <summary>Sends what is written, and gives up a client that does not read.</summary>
-    public static async Task FlushAsync(HttpContext context)
+    private async Task WriteRowsAsync(
+        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> writeRow)
     {
-        var flush = context.Response.BodyWriter.FlushAsync(context.RequestAborted).AsTask();
-        try
+        foreach (var row in rows)
         {
-            await flush.WaitAsync(StallLimit);
-        }
-        catch (TimeoutException)
-        {
-            context.Abort();
-            await flush; // It ends with the connection.
+            writeRow(row);
+
+            // Utf8JsonWriter holds only a few KiB itself. The rest accumulates in the body writer until it is flushed.
+            var bufferedBytes = json.BytesPending + context.Response.BodyWriter.UnflushedBytes;
+            if (bufferedBytes > StreamingResponse.FlushThresholdBytes)
+            {
+                await json.FlushAsync(context.RequestAborted);
+                await StreamingResponse.FlushOrAbortAsync(context, time);
+            }
         }
     }
 }

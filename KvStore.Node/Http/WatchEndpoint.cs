@@ -4,163 +4,210 @@ using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;
 
-/// <summary>
-/// <c>GET /watch</c>: the committed changes, in the order of the log, as server-sent events. The framework's own writer
-/// of these knows no comments and no id without an event, and waits for clients that do not read.
-/// </summary>
-internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime)
+/// <summary>Serves <c>GET /watch</c>, which streams committed changes in log order as server-sent events.</summary>
+/// <remarks>
+/// The events are formatted here because the framework's SSE result cannot send comments or an ID without an event, and
+/// waits indefinitely for a client that stops reading.
+/// </remarks>
+internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime, TimeProvider time)
 {
+    private const string EventStreamMediaType = "text/event-stream";
     private const string LastEventIdHeader = "Last-Event-ID";
+    private const int MaxWatchers = 100;
 
-    private const int WatchersMax = 100;
+    // Proxies typically close a connection that has been idle for a minute.
+    private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(15);
 
-    private const int FlushBytes = 32 << 10;
+    // Guards the most recently started log read and the index at which it starts.
+    private readonly Lock _sharedReadLock = new();
+    private Task<List<EntryEvents>?>? _sharedRead;
+    private long _sharedReadIndex;
 
-    // Proxies give up a connection on which nothing comes, as a rule after a minute.
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(15);
+    private int _watcherCount;
 
-    private readonly Lock _gate = new();
-    private (long From, Task<List<Change>?>? Changes) _newest;
-    private int _watchers;
+    private bool IsStopping => lifetime.ApplicationStopping.IsCancellationRequested;
 
     public static void Map(IEndpointRouteBuilder app) => app
-        .MapGet("/watch", (HttpContext context, string? prefix, string? from, WatchEndpoint watch) =>
-            watch.BeginAsync(context, prefix, from))
-        .DisableHttpMetrics() // It lasts as long as its client, and would be an outlier in every figure.
+        .MapGet(
+            "/watch",
+            (HttpContext context, string? prefix, string? from, WatchEndpoint endpoint) =>
+                endpoint.WatchAsync(context, prefix, from))
+        .WithSummary("Stream committed changes as server-sent events")
+        .DisableHttpMetrics() // The request lasts as long as its client, which would distort the duration metrics.
         .WithParameter(
-            LastEventIdHeader, ParameterLocation.Header, "The newest `id` that came: the changes after it follow.")
-        .Produces<KeyInfo>(contentType: "text/event-stream");
+            LastEventIdHeader,
+            ParameterLocation.Header,
+            "The `id` of the last event received. The stream resumes with the change after it.")
+        .Produces<KeyInfo>(contentType: EventStreamMediaType);
 
-    private async Task BeginAsync(HttpContext context, string? prefix, string? from)
+    private static WatchEvent CreateEvent(Entry write)
     {
-        _ = Caller.Authenticate(context); // Who is nobody is told so at once.
-        long? next = from is null ? null : ApiException.ParseInteger("from", from);
-        // Whoever comes back sends it, with the URL as it was.
-        if ((string?)context.Request.Headers[LastEventIdHeader] is { } id)
-        {
-            var last = LogPosition.Parse(id) ?? throw new ApiException(ApiProblem.Unprocessable(
-                $"{LastEventIdHeader} is '{ApiProblem.Truncate(id)}': give the id of an event, such as 3-17."));
-            SessionToken.ThrowIfReadFailed(
-                (await loop.ReadAfterAsync(last, static _ => true)).Outcome, last, context, loop);
-            next = last.Index + 1;
-        }
+        var header = write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
+        var data = ApiJson.Serialize(KeyInfo.Create(write.Key.Span, ReadResult.FromWrite(write)));
+        return new WatchEvent(write.Key, [.. header, .. data, (byte)'\n']);
+    }
 
-        var (seen, first) = await loop.QueryAsync(replica =>
-        {
-            var index = Math.Max(0, (next - 1) ?? replica.Raft.ApplicableIndex);
-            return (new LogPosition(replica.Raft.Terms.TermAt(index), index), replica.Raft.FirstIndex);
-        });
-        ApiException.ThrowIf(seen.Index + 1 < first, Lost(seen));
+    private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
+
+    private static ApiProblem LogCompacted(long index) => new(
+        StatusCodes.Status410Gone,
+        $"The log has been compacted and no longer contains version {index}. "
+        + "Watch without 'from', read the keys you need, and skip changes up to the versions you read.");
+
+    // A read that failed, or that timed out with no entries, has to be repeated. Any other result stays valid.
+    private static bool IsReusable(Task<List<EntryEvents>?> read) =>
+        !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Count: > 0 } };
+
+    private async Task WatchAsync(HttpContext context, string? prefix, string? from)
+    {
+        _ = Caller.Authenticate(context); // Fail with 401 while the status code can still be set.
+        var position = await FindStartPositionAsync(context, from);
+        var watcherCount = Interlocked.Increment(ref _watcherCount);
         try
         {
-            ApiException.ThrowIf(
-                Interlocked.Increment(ref _watchers) > WatchersMax,
-                ApiProblem.Unavailable($"{WatchersMax} clients watch this node already: ask another one."));
-            await WatchAsync(context, Encoding.UTF8.GetBytes(prefix ?? ""), seen);
+            if (watcherCount > MaxWatchers)
+            {
+                throw new ApiException(ApiProblem.Unavailable(
+                    $"This node already has {MaxWatchers} watchers. Use another node."));
+            }
+
+            await StreamChangesAsync(context, Encoding.UTF8.GetBytes(prefix ?? ""), position);
         }
         catch (ApiException e) when (context.Response.HasStarted)
         {
-            Write(
-                context.Response.BodyWriter,
-                $"event: lost\ndata: {Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem))}\n\n");
+            // The status code has been sent, so the problem becomes the final event.
+            var problem = Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem));
+            WriteText(context.Response.BodyWriter, $"event: lost\ndata: {problem}\n\n");
         }
         finally
         {
-            Interlocked.Decrement(ref _watchers);
+            Interlocked.Decrement(ref _watcherCount);
         }
     }
 
-    private async Task WatchAsync(HttpContext context, byte[] prefix, LogPosition seen)
+    // Returns the log position after which the stream starts. By default, only future changes are streamed.
+    private async Task<LogPosition> FindStartPositionAsync(HttpContext context, string? from)
+    {
+        long? afterIndex = from is null ? null : RequestParameter.ParseInteger("from", from) - 1;
+
+        // A client that reconnects sends this header with its original URL, so the header overrides "from".
+        string? lastEventId = context.Request.Headers[LastEventIdHeader];
+        if (lastEventId is not null)
+        {
+            var lastEvent = LogPosition.Parse(lastEventId) ?? throw new ApiException(ApiProblem.Unprocessable(
+                $"{LastEventIdHeader} must be the ID of an event, such as 3-17, "
+                + $"but is '{ApiProblem.Truncate(lastEventId)}'."));
+
+            // Like a session token, the ID must still be in the log, and this node must catch up with it first.
+            var (outcome, _) = await loop.ReadAfterAsync(lastEvent, static _ => true);
+            SessionToken.ThrowIfReadFailed(outcome, lastEvent, context, loop);
+            afterIndex = lastEvent.Index;
+        }
+
+        var (position, firstIndex) = await loop.QueryAsync(replica =>
+        {
+            var index = Math.Max(0, afterIndex ?? replica.Raft.ApplicableIndex);
+            return (new LogPosition(replica.Raft.Terms.TermAt(index), index), replica.Raft.FirstIndex);
+        });
+        if (position.Index + 1 < firstIndex)
+        {
+            throw new ApiException(LogCompacted(position.Index + 1));
+        }
+
+        return position;
+    }
+
+    // Streams the changes after the position until the client disconnects or the node stops.
+    private async Task StreamChangesAsync(HttpContext context, byte[] prefix, LogPosition position)
     {
         var body = context.Response.BodyWriter;
         var headers = context.Response.Headers;
-        headers.ContentType = "text/event-stream";
+        headers.ContentType = EventStreamMediaType;
         headers.CacheControl = "no-store";
-        headers["X-Accel-Buffering"] = "no"; // It tells nginx to pass on what comes.
+        headers["X-Accel-Buffering"] = "no"; // Disables response buffering in nginx.
         while (true)
         {
             if (body.UnflushedBytes == 0)
             {
-                // A comment, and where to go on, though there was nothing to tell of.
-                Write(body, $": changes from version {seen.Index + 1} on\nid: {seen}\n\n");
+                // With no events to send, a comment keeps the connection alive and the ID advances the resume point.
+                WriteText(body, $": changes from version {position.Index + 1} on\nid: {position}\n\n");
             }
 
-            await StateStreamer.FlushAsync(context);
-            var sentAt = loop.Timestamp;
+            await StreamingResponse.FlushOrAbortAsync(context, time);
+            var flushedAt = loop.Timestamp;
             do
             {
-                var changes = await ReadAsync(seen.Index + 1).WaitAsync(context.RequestAborted);
-                ApiException.ThrowIf(changes is null, Lost(seen));
-                if (lifetime.ApplicationStopping.IsCancellationRequested)
+                var nextIndex = position.Index + 1;
+                var entries = await GetSharedRead(nextIndex).WaitAsync(context.RequestAborted)
+                    ?? throw new ApiException(LogCompacted(nextIndex));
+                if (IsStopping)
                 {
                     return;
                 }
 
-                var caller = Caller.Authenticate(context); // Whose rights may be others by now.
-                foreach (var (at, events) in changes!)
+                var caller = Caller.Authenticate(context); // The user's permissions may have changed meanwhile.
+                foreach (var entry in entries)
                 {
-                    await WriteAsync(context, at, events.FindAll(
-                        change => change.Key.Span.StartsWith(prefix) && caller.CanRead(change.Key.Memory)));
-                    seen = at;
+                    var events = entry.Events.FindAll(
+                        candidate => candidate.Key.Span.StartsWith(prefix) && caller.CanRead(candidate.Key.Memory));
+                    await WriteEventsAsync(context, entry.Position, events);
+                    position = entry.Position;
                 }
             }
-            while (body.UnflushedBytes == 0 && loop.ElapsedSince(sentAt) < SilenceMax);
+            while (body.UnflushedBytes == 0 && loop.ElapsedSince(flushedAt) < KeepAliveInterval);
         }
     }
 
-    // The last event alone has the id: who comes back after a part of an entry gets all of it.
-    private static async Task WriteAsync(
-        HttpContext context, LogPosition at, List<(ByteString Key, byte[] Event)> events)
+    // Only the last event of a log entry carries the ID, so a client that reconnects in the middle of an entry
+    // receives the whole entry again.
+    private async Task WriteEventsAsync(HttpContext context, LogPosition position, List<WatchEvent> events)
     {
         var body = context.Response.BodyWriter;
         for (var i = 0; i < events.Count; i++)
         {
-            body.Write(events[i].Event);
-            Write(body, i < events.Count - 1 ? "\n" : $"id: {at}\n\n");
-            if (body.UnflushedBytes > FlushBytes)
+            var isLast = i == events.Count - 1;
+            body.Write(events[i].Lines);
+            WriteText(body, isLast ? $"id: {position}\n\n" : "\n");
+            if (body.UnflushedBytes > StreamingResponse.FlushThresholdBytes)
             {
-                await StateStreamer.FlushAsync(context);
+                await StreamingResponse.FlushOrAbortAsync(context, time);
             }
         }
     }
 
-    // Most watchers wait for the same change: it is read and put into words once, for all of them.
-    private Task<List<Change>?> ReadAsync(long from)
+    // Most watchers wait for the same index, so they share one log read and its serialized events.
+    private Task<List<EntryEvents>?> GetSharedRead(long fromIndex)
     {
-        lock (_gate)
+        lock (_sharedReadLock)
         {
-            var isOver = _newest.Changes
-                is { IsCompleted: true } and not { IsCompletedSuccessfully: true, Result: not { Count: 0 } };
-            if (_newest.From != from || isOver)
+            if (_sharedRead is null || _sharedReadIndex != fromIndex || !IsReusable(_sharedRead))
             {
-                _newest = (from, ReadOnceAsync(from));
+                _sharedRead = ReadEntriesAsync(fromIndex);
+                _sharedReadIndex = fromIndex;
             }
 
-            return _newest.Changes!;
+            return _sharedRead;
         }
     }
 
-    private async Task<List<Change>?> ReadOnceAsync(long from)
+    // Waits up to the keep-alive interval for entries that are committed and visible. Returns an empty list if there
+    // are none, or null if the log has been compacted past the index.
+    private async Task<List<EntryEvents>?> ReadEntriesAsync(long fromIndex)
     {
-        var read = await loop.ReadWhenAsync(
-            raft => raft.ApplicableIndex >= from || lifetime.ApplicationStopping.IsCancellationRequested,
-            SilenceMax, replica => replica.CreateChangeReader(from));
-        await Task.Yield(); // It may read the disk; see SocketThreads.
-        return read()?.Select(entry => new Change(
-            new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(Describe)]))
+        var readChanges = await loop.ReadWhenAsync(
+            raft => raft.ApplicableIndex >= fromIndex || IsStopping,
+            KeepAliveInterval,
+            replica => replica.CreateChangeReader(fromIndex));
+        await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
+        return readChanges()?
+            .Select(entry => new EntryEvents(
+                new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(CreateEvent)]))
             .ToList();
     }
 
-    private static (ByteString Key, byte[] Event) Describe(Entry write) => (write.Key, [
-        .. write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8,
-        .. ApiJson.Serialize(KeyInfo.Create(write.Key.Span, ReadResult.FromWrite(write))),
-        (byte)'\n']);
+    /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
+    private readonly record struct WatchEvent(ByteString Key, byte[] Lines);
 
-    private static void Write(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
-
-    private static ApiProblem Lost(LogPosition seen) => new(
-        StatusCodes.Status410Gone, $"The log no longer reaches back to version {seen.Index + 1}. "
-            + "Watch without 'from', then read what you need, and skip changes with a version that you have read.");
-
-    private sealed record Change(LogPosition At, List<(ByteString Key, byte[] Event)> Events);
+    /// <summary>The events of one log entry, one for each key that it changed.</summary>
+    private sealed record EntryEvents(LogPosition Position, List<WatchEvent> Events);
 }

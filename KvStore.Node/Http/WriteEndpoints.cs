@@ -2,192 +2,180 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
-using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 
-/// <summary>Writes: the leader takes them, and every other node says where it is.</summary>
+/// <summary>
+/// The endpoints that write and delete keys. The leader submits each request to the replication loop and responds once
+/// the write quorum has acknowledged it. Other nodes reject the request and name the leader.
+/// </summary>
 internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, NodeMetrics metrics)
 {
-    /// <summary>The outcome of a write that is in the log and may or may not spread (HONEST).</summary>
-    public const string UnknownOutcome = "unknown";
-
-    /// <summary>The outcome of a write that was not logged (HONEST).</summary>
-    public const string RejectedOutcome = "rejected";
-
+    /// <summary>The header in which a client identifies a write, so that a retry is applied only once.</summary>
     public const string IdempotencyKeyHeader = "Idempotency-Key";
 
     public const int MaxIdempotencyKeyLength = 255;
 
-    private const int BriefBytes = 1_000;
+    // The response echoes the value. Below this size it is cheap enough to send from the replication loop's thread.
+    private const int ShortValueBytes = 1_000;
 
     public static void Map(IEndpointRouteBuilder app)
     {
-        app.MapPost("/keys", (HttpContext context, WriteEndpoints writes) =>
-            writes.WriteAsync(context, WriteRequest.ReadPutAsync))
+        app.MapPost("/keys", PutAsync)
+            .WithSummary("Write a key")
             .WithJsonBody<WriteBody>()
             .WithPreconditionHeaders()
             .WithIdempotencyKey()
             .WithSessionToken()
             .Produces<WriteInfo>();
-        app.MapPost("/batch", (HttpContext context, WriteEndpoints writes) =>
-            writes.WriteAsync(context, WriteRequest.ReadBatchAsync))
-            .WithJsonBody<BatchBody>().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
-        app.MapDelete(
-            "/keys/{key}",
-            (HttpContext context, WriteEndpoints writes) => writes.WriteAsync(context, WriteRequest.ReadDeleteAsync))
-            .WithKeyInPath().WithPreconditionHeaders().WithIdempotencyKey().WithSessionToken().Produces<WriteInfo>();
-        app.MapGet("/writes/{version}", (HttpContext context, string version, string? term, WriteEndpoints writes) =>
-                writes.ReadStatusAsync(Caller.Authenticate(context), version, term))
-            .RequireLeader().Produces<WriteStatusInfo>();
+        app.MapPost("/batch", WriteBatchAsync)
+            .WithSummary("Write and delete several keys atomically")
+            .WithJsonBody<BatchBody>()
+            .WithIdempotencyKey()
+            .WithSessionToken()
+            .Produces<WriteInfo>();
+        app.MapDelete("/keys/{key}", DeleteAsync)
+            .WithSummary("Delete a key")
+            .WithKeyInPath()
+            .WithPreconditionHeaders()
+            .WithIdempotencyKey()
+            .WithSessionToken()
+            .Produces<WriteInfo>();
     }
 
-    private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readAsync)
+    private static Task<IResult> PutAsync(HttpContext context, WriteEndpoints endpoints) =>
+        endpoints.WriteAsync(context, WriteRequest.ReadPutAsync);
+
+    private static Task<IResult> WriteBatchAsync(HttpContext context, WriteEndpoints endpoints) =>
+        endpoints.WriteAsync(context, WriteRequest.ReadBatchAsync);
+
+    private static Task<IResult> DeleteAsync(HttpContext context, WriteEndpoints endpoints) =>
+        endpoints.WriteAsync(context, WriteRequest.ReadDeleteAsync);
+
+    // Returns null if the request has no idempotency key.
+    private static string? ReadIdempotencyKey(IHeaderDictionary headers)
     {
+        var values = headers[IdempotencyKeyHeader];
+        if (values.Count == 0)
+        {
+            return null;
+        }
+
+        var key = values[0]?.Trim() ?? "";
+        var isVisibleAscii = !key.AsSpan().ContainsAnyExceptInRange('!', '~');
+        if (values.Count > 1 || key.Length is 0 or > MaxIdempotencyKeyLength || !isVisibleAscii)
+        {
+            throw new ApiException(WriteProblems.Unprocessable(
+                $"Send a single {IdempotencyKeyHeader} of 1 to {MaxIdempotencyKeyLength} visible ASCII characters "
+                + "without spaces."));
+        }
+
+        return key;
+    }
+
+    // A session never moves backwards, although a retried write can be older than what the client has read since.
+    private static string CreateToken(LogPosition sessionPosition, LogPosition position) =>
+        sessionPosition.Max(position).ToString();
+
+    private async Task<IResult> WriteAsync(HttpContext context, Func<HttpContext, ValueTask<WriteRequest>> readRequest)
+    {
+        // The role is checked first, so a follower names the leader even if the body is invalid.
         if (loop.Status is { IsLeader: false } status)
         {
-            // Before it looks at the body, which may be anything.
             return LeaderRouting.RejectWrite(context, loop, status.LeaderId);
         }
 
         var startedAt = loop.Timestamp;
         var caller = Caller.Authenticate(context);
-        var request = await readAsync(context);
-        foreach (var asked in request.Writes)
+        var request = await readRequest(context);
+        foreach (var write in request.Writes)
         {
-            caller.Authorize(asked.Value is null ? "del" : "set", asked.Key);
+            caller.Authorize(write.Value is null ? "del" : "set", write.Key);
         }
 
         var idempotencyKey = ReadIdempotencyKey(context.Request.Headers);
-        var seen = SessionToken.Read(context) ?? default;
-        var span = Activity.Current is { IsAllDataRequested: true } current ? current : null;
-        var write = new PendingCommand(request.Writes[0].Key, loop.Timestamp)
+        var sessionPosition = SessionToken.Read(context) ?? default;
+        var activity = Activity.Current is { IsAllDataRequested: true } sampled ? sampled : null;
+        var command = new PendingCommand(request.Writes[0].Key, loop.Timestamp)
         {
             Execute = request.Execute,
-            Trace = span?.Context ?? default,
-            SessionPosition = seen,
+            Trace = activity?.Context ?? default,
+            SessionPosition = sessionPosition,
             IdempotencyKey = idempotencyKey,
             Fingerprint = idempotencyKey is null ? 0 : request.ComputeFingerprint(),
-            HasShortReply = request.Writes is [{ Value: null or { Length: < BriefBytes } }],
+            HasShortReply = request.Writes is [{ Value: null or { Length: < ShortValueBytes } }],
         };
-        await loop.SubmitAsync(write);
-        var result = await write.Completion;
-        metrics.RecordWrite(
-            result.Outcome, loop.ElapsedSince(startedAt), (result as WriteResult.Success)?.Lag ?? default);
-        span?.SetWriteOutcome(result);
-        return result switch
-        {
-            WriteResult.Success done => Confirmed(done),
-            WriteResult.Unknown unknown => new ApiProblem(
-                StatusCodes.Status503ServiceUnavailable,
-                $"{(unknown.ReplicatedTo < unknown.WriteQuorum ? "Write quorum not met." : "The write is not committed.")} "
-                + $"Got {unknown.ReplicatedTo}/{unknown.WriteQuorum} confirmations. {unknown.Reason} "
-                + $"The write may stay or vanish; GET /writes/{unknown.Version}?term={unknown.Term} tells what became of it.")
-            {
-                Outcome = UnknownOutcome,
-                ReplicatedTo = unknown.ReplicatedTo,
-                WriteQuorum = unknown.WriteQuorum,
-                Version = unknown.Version,
-                Term = unknown.Term,
-                Token = TokenOf(new LogPosition(unknown.Term, unknown.Version)),
-            },
-            WriteResult.Rejected rejected => Refused(rejected.Reason),
-            WriteResult.NotLeader other =>
-                Refused("Another node begins to lead.") with { Leader = loop.FindPeer(other.LeaderId)?.Url },
-            WriteResult.Unchanged same =>
-                (request.PreconditionFailure ?? ReadEndpoints.KeyNotFound) with { Token = TokenOf(same.At) },
-            WriteResult.SessionLost => SessionToken.Lost(seen) with { Outcome = RejectedOutcome },
-            WriteResult.IdempotencyConflict =>
-                Invalid("The Idempotency-Key belongs to another write: take a new key for a new write."),
-            _ => throw new UnreachableException(),
-        };
+        await loop.SubmitAsync(command);
+        var result = await command.Completion;
 
-        IResult Confirmed(WriteResult.Success done)
-        {
-            var (at, headers, (key, value, _, _)) =
-                (new LogPosition(done.Term, done.Version), context.Response.Headers, request.Writes[0]);
-            var token = TokenOf(at);
-            (headers[SessionToken.HeaderName], headers.ETag) = (token, Precondition.FormatETag(at));
-            var (name, count) = request.IsBatch
-                ? (null, request.Writes.Length)
-                : (Encoding.UTF8.GetString(key), (int?)null);
-            var (text, base64) = request.IsBatch || value is null ? default : ApiJson.ToTextOrBase64(value);
-            return JsonResponse.Create(new WriteInfo(
-                "success",
-                name,
-                text,
-                base64,
-                count,
-                done.ReplicatedTo,
-                options.FollowerCount,
-                done.WriteQuorum,
-                Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
-                done.Version,
-                done.Term,
-                done.IsCommitted,
-                token));
-        }
-
-        // A repeated write may be older than what was read since.
-        string TokenOf(LogPosition at) => seen.Max(at).ToString();
+        var success = result as WriteResult.Success;
+        metrics.RecordWrite(result.Outcome, loop.ElapsedSince(startedAt), success?.Lag ?? default);
+        activity?.SetWriteOutcome(result);
+        return success is null
+            ? CreateProblem(result, request, sessionPosition)
+            : CreateSuccessResponse(context, success, request, sessionPosition, startedAt);
     }
 
-    /// <summary>A write that was not logged, for a reason that passes.</summary>
-    public static ApiProblem Refused(string reason) =>
-        ApiProblem.Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
-
-    private static ApiProblem Invalid(string reason) =>
-        new(StatusCodes.Status422UnprocessableEntity, $"{reason} Nothing was written.") { Outcome = RejectedOutcome };
-
-    // What a client names a write by, so that sending it again is the same write.
-    private static string? ReadIdempotencyKey(IHeaderDictionary headers) => headers[IdempotencyKeyHeader] switch
+    private IResult CreateSuccessResponse(
+        HttpContext context,
+        WriteResult.Success result,
+        WriteRequest request,
+        LogPosition sessionPosition,
+        long startedAt)
     {
-        { Count: 0 } => null,
-        [{ } sent]
-            when sent.Trim() is { Length: > 0 and <= MaxIdempotencyKeyLength } key
-                && key.All(c => c is > ' ' and < '\x7F') => key,
-        _ => throw new ApiException(
-            Invalid(
-                $"A write has one Idempotency-Key, of 1 to {MaxIdempotencyKeyLength} visible ASCII characters without spaces.")),
-    };
+        var position = new LogPosition(result.Term, result.Version);
+        var token = CreateToken(sessionPosition, position);
+        var headers = context.Response.Headers;
+        headers[SessionToken.HeaderName] = token;
+        headers.ETag = Precondition.FormatETag(position);
 
-    private async Task<IResult> ReadStatusAsync(Caller caller, string versionText, string? termText)
+        var write = request.Writes[0];
+        var (text, base64) = request.IsBatch || write.Value is null ? default : ApiJson.ToTextOrBase64(write.Value);
+        return JsonResponse.Create(new WriteInfo(
+            Status: "success",
+            Key: request.IsBatch ? null : Encoding.UTF8.GetString(write.Key),
+            Value: text,
+            ValueBase64: base64,
+            Count: request.IsBatch ? request.Writes.Length : null,
+            result.ReplicatedTo,
+            options.FollowerCount,
+            result.WriteQuorum,
+            LatencySeconds: Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
+            result.Version,
+            result.Term,
+            result.IsCommitted,
+            token));
+    }
+
+    private ApiProblem CreateProblem(WriteResult result, WriteRequest request, LogPosition sessionPosition)
     {
-        long? term = termText is null ? null : ApiException.ParseInteger("term", termText);
-        return await loop.QueryAsync<IResult>(replica =>
+        switch (result)
         {
-            var raft = replica.Raft;
-            var last = replica.RefreshStatus().LastIndex;
-            if (!long.TryParse(versionText, NumberStyles.None, CultureInfo.InvariantCulture, out var version)
-                || version < 1
-                || (version > last && term is null))
-            {
-                return NeverGiven(last);
-            }
+            case WriteResult.Unknown unknown:
+                var position = new LogPosition(unknown.Term, unknown.Version);
+                return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
 
-            return raft.ContainsEntry(new LogPosition(term ?? raft.Terms.TermAt(version), version)) switch
-            {
-                null => ApiProblem.Unavailable(
-                    $"This node cannot know yet what became of version {version} of term {term}: ask again, or another node."),
-                false => Gone(
-                    $"Version {version} is of term {raft.Terms.TermAt(version)} now: the write of term {term} was lost in a failover."),
-                _ when replica.ReadWrite(version) is { } write => Tell(write, replica),
-                _ when version >= raft.FirstIndex => NeverGiven(last), // It is a change of the settings.
-                _ => Gone($"Version {version} was cut from the log, which begins at {raft.FirstIndex}: read its key."),
-            };
-        });
+            case WriteResult.Rejected rejected:
+                return WriteProblems.Unavailable(rejected.Reason);
 
-        IResult Tell(Entry write, Replica replica)
-        {
-            caller.Authorize("get", WriteReportEndpoints.KeyOf(write).Memory);
-            return JsonResponse.Create(WriteReportEndpoints.StatusOf(write, replica));
+            case WriteResult.NotLeader notLeader:
+                var leaderUrl = loop.FindPeer(notLeader.LeaderId)?.Url;
+                return WriteProblems.Unavailable("This node is no longer the leader.") with { Leader = leaderUrl };
+
+            case WriteResult.Unchanged unchanged:
+                // A request changes nothing only if a precondition failed or it deletes a key that does not exist.
+                var problem = request.PreconditionFailure ?? ReadEndpoints.KeyNotFound;
+                return problem with { Token = CreateToken(sessionPosition, unchanged.At) };
+
+            case WriteResult.SessionLost:
+                return SessionToken.SessionLost(sessionPosition) with { Outcome = WriteProblems.RejectedOutcome };
+
+            case WriteResult.IdempotencyConflict:
+                return WriteProblems.Unprocessable(
+                    $"The {IdempotencyKeyHeader} was already used for a different write. Use a new one.");
+
+            default:
+                throw new UnreachableException();
         }
-
-        ApiProblem NeverGiven(long last) =>
-            new(
-                StatusCodes.Status404NotFound,
-                $"No write has version {ApiProblem.Truncate(versionText)}; the log ends at {last}.");
-
-        static ApiProblem Gone(string detail) => new(StatusCodes.Status410Gone, detail);
     }
 }

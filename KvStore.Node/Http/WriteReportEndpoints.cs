@@ -4,57 +4,151 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// What the leader tells of its writes, whether they are traced or not. Called on the loop, whose statistics they are.
+/// The leader's endpoints that report the outcome and timing of past writes, whether or not they were traced. The
+/// reports are built on the replication loop, which owns the <see cref="WriteStatistics"/>.
 /// </summary>
 internal static class WriteReportEndpoints
 {
-    public static void MapWriteReportEndpoints(this IEndpointRouteBuilder app) => app
-        .MapGet("/replication/writes", async (HttpContext context, ReplicationLoop loop) =>
-        {
-            var caller = Caller.Authenticate(context);
-            return JsonResponse.Create(
-                await loop.QueryAsync(replica =>
-                    Describe(replica.RefreshStatus().Settings, replica.Statistics, caller)));
-        })
-        .RequireLeader().Produces<WriteStatisticsInfo>();
-
-    public static WriteStatusInfo StatusOf(Entry write, Replica replica)
+    public static void MapWriteReportEndpoints(this IEndpointRouteBuilder app)
     {
-        var writes = replica.Statistics;
-        var story = writes.Find(new LogPosition(write.Term, write.Index));
-        return new WriteStatusInfo(
-            write.Index, write.Term, KeyOf(write).ToStringUtf8(),
-            replica.Raft.CountAcknowledgements(write.Index), write.WriteQuorum, write.Index <= replica.Raft.CommitIndex,
-            story is null ? null : After(story, story.PersistedAt, writes),
-            story is null ? null : [.. writes.Followers.Select((id, index) => new WriteFollowerInfo(
-                id, Seconds(story[index].Lag), After(story, story[index].PersistedAt, writes),
-                After(story, story[index].AcknowledgedAt, writes)))]);
+        app.MapGet("/writes/{version}", GetWriteStatusAsync)
+            .WithSummary("Get the outcome and timeline of a write")
+            .RequireLeader()
+            .Produces<WriteStatusInfo>();
+        app.MapGet("/replication/writes", GetStatisticsAsync)
+            .WithSummary("Get write latency statistics")
+            .RequireLeader()
+            .Produces<WriteStatisticsInfo>();
     }
 
-    /// <summary>The key, or the first of several; empty for what is no key, such as a script.</summary>
-    public static ByteString KeyOf(Entry write) =>
-        ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key ?? ByteString.Empty;
+    private static async Task<IResult> GetWriteStatusAsync(
+        HttpContext context, string version, string? term, ReplicationLoop loop)
+    {
+        var caller = Caller.Authenticate(context);
+        long? expectedTerm = term is null ? null : RequestParameter.ParseInteger("term", term);
+        return await loop.QueryAsync(replica => LookUpWrite(replica, caller, version, expectedTerm));
+    }
 
-    private static WriteStatisticsInfo Describe(ClusterSettings? settings, WriteStatistics writes, Caller caller) =>
-        new(
-            writes.WriteCount, settings?.MinDelayMs ?? 0, settings?.MaxDelayMs ?? 0, settings?.WriteQuorum ?? 0,
-            writes.Last is { } last ? Describe(last, writes) : null,
-            [.. writes.ByQuorum.Index().Where(latency => latency.Item.Count > 0)
-                .Select(one =>
-                    new QuorumLatencyInfo(one.Index, one.Item.Count, Seconds(one.Item.Sum), Seconds(one.Item.LagSum)))],
-            [.. writes.Slowest.Where(slow => caller.CanRead(slow.Key)).Select(slow => new SlowWriteInfo(
-                slow.Position.Index,
-                Encoding.UTF8.GetString(slow.Key),
-                Seconds(writes.GetLatency(slow)),
-                slow.TraceId))]);
+    private static IResult LookUpWrite(Replica replica, Caller caller, string version, long? expectedTerm)
+    {
+        var raft = replica.Raft;
+        var lastIndex = replica.RefreshStatus().LastIndex;
+        var isInteger = long.TryParse(version, NumberStyles.None, CultureInfo.InvariantCulture, out var index);
 
-    private static LastWriteInfo Describe(WriteTimeline last, WriteStatistics writes) => new(
-        last.Position.Index, last.WriteQuorum, Seconds(writes.GetLatency(last)),
-        [.. last.GetAcknowledgingFollowers().Select(index =>
-            new ConfirmationInfo(writes.Followers[index], After(last, last[index].AcknowledgedAt, writes)!.Value))]);
+        // With a term, an index beyond the log can be a write that an earlier leader accepted and then lost.
+        if (!isInteger || index < 1 || (index > lastIndex && expectedTerm is null))
+        {
+            return UnknownVersion(version, lastIndex);
+        }
 
-    private static double? After(WriteTimeline write, long at, WriteStatistics writes) =>
-        at == 0 ? null : Seconds(writes.GetElapsed(write, at));
+        var isInLog = raft.ContainsEntry(new LogPosition(expectedTerm ?? raft.Terms.TermAt(index), index));
+        if (isInLog is null)
+        {
+            return ApiProblem.Unavailable(
+                $"This node cannot determine the outcome of version {index} in term {expectedTerm} yet. "
+                + "Retry in a moment, or use another node.");
+        }
 
-    private static double Seconds(TimeSpan duration) => Math.Round(duration.TotalSeconds, 6);
+        if (isInLog == false)
+        {
+            return new ApiProblem(
+                StatusCodes.Status410Gone,
+                $"The write of term {expectedTerm} was lost in a failover. "
+                + $"Version {index} now belongs to term {raft.Terms.TermAt(index)}.");
+        }
+
+        if (replica.ReadWrite(index) is { } write)
+        {
+            // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
+            var key = ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key ?? ByteString.Empty;
+            caller.Authorize("get", key.Memory);
+            return JsonResponse.Create(DescribeWrite(write, key, replica));
+        }
+
+        if (index >= raft.FirstIndex)
+        {
+            return UnknownVersion(version, lastIndex); // The entry is a configuration entry, not a write.
+        }
+
+        return new ApiProblem(
+            StatusCodes.Status410Gone,
+            $"Version {index} has been compacted; the log starts at version {raft.FirstIndex}. Read the key instead.");
+    }
+
+    private static ApiProblem UnknownVersion(string version, long lastIndex) => new(
+        StatusCodes.Status404NotFound,
+        $"There is no write with version {ApiProblem.Truncate(version)}. The log ends at version {lastIndex}.");
+
+    private static WriteStatusInfo DescribeWrite(Entry write, ByteString key, Replica replica)
+    {
+        // Timelines are kept only for recent writes.
+        var statistics = replica.Statistics;
+        var timeline = statistics.Find(new LogPosition(write.Term, write.Index));
+        return new WriteStatusInfo(
+            write.Index,
+            write.Term,
+            key.ToStringUtf8(),
+            ReplicatedTo: replica.Raft.CountAcknowledgements(write.Index),
+            write.WriteQuorum,
+            Committed: write.Index <= replica.Raft.CommitIndex,
+            StoredAfterSeconds: timeline is null ? null : SecondsUntil(timeline.PersistedAt, timeline, statistics),
+            Followers: timeline is null ? null : DescribeFollowers(timeline, statistics));
+    }
+
+    private static List<WriteFollowerInfo> DescribeFollowers(WriteTimeline timeline, WriteStatistics statistics) =>
+    [
+        .. statistics.Followers.Select((followerId, i) => new WriteFollowerInfo(
+            followerId,
+            ToSeconds(timeline[i].Lag),
+            SecondsUntil(timeline[i].PersistedAt, timeline, statistics),
+            SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics))),
+    ];
+
+    private static async Task<IResult> GetStatisticsAsync(HttpContext context, ReplicationLoop loop)
+    {
+        var caller = Caller.Authenticate(context);
+        return JsonResponse.Create(await loop.QueryAsync(replica => DescribeStatistics(replica, caller)));
+    }
+
+    private static WriteStatisticsInfo DescribeStatistics(Replica replica, Caller caller)
+    {
+        var settings = replica.RefreshStatus().Settings;
+        var statistics = replica.Statistics;
+        var latencyByQuorum = statistics.ByQuorum
+            .Select((latency, quorum) =>
+                new QuorumLatencyInfo(quorum, latency.Count, ToSeconds(latency.Sum), ToSeconds(latency.LagSum)))
+            .Where(latency => latency.Count > 0);
+        var slowest = statistics.Slowest
+            .Where(timeline => caller.CanRead(timeline.Key))
+            .Select(timeline => new SlowWriteInfo(
+                timeline.Position.Index,
+                Encoding.UTF8.GetString(timeline.Key),
+                ToSeconds(statistics.GetLatency(timeline)),
+                timeline.TraceId));
+        return new WriteStatisticsInfo(
+            statistics.WriteCount,
+            settings?.MinDelayMs ?? 0,
+            settings?.MaxDelayMs ?? 0,
+            settings?.WriteQuorum ?? 0,
+            statistics.Last is { } last ? DescribeLastWrite(last, statistics) : null,
+            [.. latencyByQuorum],
+            [.. slowest]);
+    }
+
+    private static LastWriteInfo DescribeLastWrite(WriteTimeline timeline, WriteStatistics statistics)
+    {
+        var confirmations = timeline.GetAcknowledgingFollowers().Select(i => new ConfirmationInfo(
+            statistics.Followers[i], SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics)!.Value));
+        return new LastWriteInfo(
+            timeline.Position.Index,
+            timeline.WriteQuorum,
+            ToSeconds(statistics.GetLatency(timeline)),
+            [.. confirmations]);
+    }
+
+    // Returns the time from the write's arrival to an event, or null if the event has not happened (timestamp 0).
+    private static double? SecondsUntil(long timestamp, WriteTimeline timeline, WriteStatistics statistics) =>
+        timestamp == 0 ? null : ToSeconds(statistics.GetElapsed(timeline, timestamp));
+
+    private static double ToSeconds(TimeSpan duration) => Math.Round(duration.TotalSeconds, 6);
 }

@@ -6,147 +6,163 @@ using Microsoft.AspNetCore.Http.Features;
 
 namespace KvStore.Node.Http;
 
-/// <summary>What a client wants done with a key.</summary>
-/// <param name="Value">Null for a delete.</param>
-/// <param name="TtlMs">How long the value lives, in milliseconds; 0 for ever.</param>
-internal readonly record struct KeyWrite(byte[] Key, byte[]? Value, long TtlMs = 0, Precondition? Precondition = null);
-
-/// <summary>What a client wants written: one key, or by <c>POST /batch</c> several, all at once or none.</summary>
+/// <summary>A parsed put, delete or batch, whose writes are applied atomically as one log entry.</summary>
+/// <param name="IsBatch">Whether the request came from <c>POST /batch</c>, even with a single write.</param>
+/// <param name="Writes">At least one write, each for a different key.</param>
 internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 {
-    /// <summary>The longest body: 1 MiB of value, every byte escaped as \u00XX, and its key.</summary>
+    /// <summary>The body size limit, which fits a key and a 1 MiB value with every byte escaped as \u00XX.</summary>
     public const long MaxBodyBytes = 8 << 20;
 
-    private const int BatchMax = 1_000;
-    private const long LifetimeSecondsMax = 1_000_000_000; // 31 years.
+    private const int MaxBatchSize = 1_000;
+    private const long MaxTtlSeconds = 1_000_000_000; // About 31 years.
 
-    /// <summary>The condition that did not hold, as the client is told; null when all did.</summary>
+    /// <summary>The 412 response if a precondition failed in the last <see cref="Execute"/>; otherwise null.</summary>
     public ApiProblem? PreconditionFailure { get; private set; }
 
-    /// <summary>What a client is told whose body is too large.</summary>
-    /// <param name="length">Its length in bytes; null when it was not said.</param>
-    public static ApiProblem TooLarge(long? length)
-    {
-        var detail =
-            $"The request body {(length is null ? "is too large" : $"has {length} bytes")}: it may have {MaxBodyBytes}, "
-                + $"a value in it {Limits.MaxValueBytes} (1 MiB), and a key {Limits.MaxKeyBytes}.";
-        var errors = new Dictionary<string, string[]> { ["body"] = [detail] };
-        return new ApiProblem(StatusCodes.Status413PayloadTooLarge, detail) { Errors = errors };
-    }
-
-    /// <summary>Reads <c>POST /keys</c>.</summary>
-    /// <exception cref="ApiException">It is no write.</exception>
+    /// <summary>Parses <c>POST /keys</c>. Conditional headers take precedence over conditions in the body.</summary>
+    /// <exception cref="ApiException">The request is invalid.</exception>
     public static async ValueTask<WriteRequest> ReadPutAsync(HttpContext context)
     {
         var write = await ReadBodyAsync(context, ReadPut);
-        return new WriteRequest(
-            IsBatch: false,
-            [write with { Precondition = Precondition.Read(context.Request.Headers) ?? write.Precondition }]);
+        var precondition = Precondition.Read(context.Request.Headers) ?? write.Precondition;
+        return new WriteRequest(IsBatch: false, [write with { Precondition = precondition }]);
     }
 
-    /// <summary>Reads <c>DELETE /keys/{key}</c>.</summary>
-    /// <inheritdoc cref="ReadPutAsync"/>
-    public static ValueTask<WriteRequest> ReadDeleteAsync(HttpContext context) =>
-        context.GetKey() is { Length: > 0 and <= Limits.MaxKeyBytes } key
-            ? new(new WriteRequest(
-                IsBatch: false, [new KeyWrite(key, null, Precondition: Precondition.Read(context.Request.Headers))]))
-            : throw new ApiException(ReadEndpoints.KeyNotFound);
+    /// <summary>Parses <c>DELETE /keys/{key}</c>.</summary>
+    /// <exception cref="ApiException">The request is invalid, or the key's length rules out that it exists.</exception>
+    public static ValueTask<WriteRequest> ReadDeleteAsync(HttpContext context)
+    {
+        var key = context.GetKey();
+        if (key.Length is 0 or > Limits.MaxKeyBytes)
+        {
+            throw new ApiException(ReadEndpoints.KeyNotFound);
+        }
 
-    /// <summary>Reads <c>POST /batch</c>.</summary>
-    /// <inheritdoc cref="ReadPutAsync"/>
+        var delete = new KeyWrite(key, Value: null, Precondition: Precondition.Read(context.Request.Headers));
+        return ValueTask.FromResult(new WriteRequest(IsBatch: false, [delete]));
+    }
+
+    /// <summary>Parses <c>POST /batch</c>.</summary>
+    /// <exception cref="ApiException">The request is invalid.</exception>
     public static async ValueTask<WriteRequest> ReadBatchAsync(HttpContext context)
     {
-        ApiException.ThrowIf(
-            Precondition.Read(context.Request.Headers) is not null,
-            ApiProblem.Unprocessable(
-                "A batch has a condition for each key: give 'if_match' and 'if_none_match' in its writes."));
-        var keys = new HashSet<ByteString>(KeyComparer.Instance);
+        if (Precondition.Read(context.Request.Headers) is not null)
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                "A batch does not accept conditional headers. Set 'if_match' or 'if_none_match' on each write."));
+        }
+
+        var seenKeys = new HashSet<ByteString>(KeyComparer.Instance);
         var writes = await ReadBodyAsync(
-            context, fields => fields.ReadObjectArray("writes", BatchMax, part => ReadPart(part, keys)));
+            context, body => body.ReadObjectArray("writes", MaxBatchSize, item => ReadBatchItem(item, seenKeys)));
         return new WriteRequest(IsBatch: true, [.. writes]);
     }
 
-    /// <summary>Makes the changes, if all conditions hold; on the leader's loop.</summary>
-    public void Execute(Transaction transaction)
+    /// <summary>
+    /// Adds the writes to the transaction if every precondition is met. The leader calls this again if a key that was
+    /// read changes before the transaction is appended to the log.
+    /// </summary>
+    public void Execute(Transaction txn)
     {
-        PreconditionFailure = null; // Of an earlier decision.
-        foreach (var (key, value, _, condition) in Writes)
+        PreconditionFailure = null;
+        foreach (var write in Writes)
         {
-            if (condition is not null && transaction.Read(key) is var found && !condition.IsSatisfiedBy(found))
+            if (write.Precondition is null)
             {
-                // A call that would come to nothing without its condition has none (RFC 9110, section 13.2.1).
-                PreconditionFailure = found.Value is null && value is null && !IsBatch ? null
-                    : Precondition.CreateFailure(key, found) with { Outcome = WriteEndpoints.RejectedOutcome };
-                return;
+                continue;
             }
+
+            var current = txn.Read(write.Key);
+            if (write.Precondition.IsSatisfiedBy(current))
+            {
+                continue;
+            }
+
+            // Deleting a missing key is a 404 either way, which overrides a 412 (RFC 9110, section 13.2.1).
+            var deletesMissingKey = !IsBatch && write.Value is null && current.Value is null;
+            if (!deletesMissingKey)
+            {
+                PreconditionFailure =
+                    Precondition.CreateFailure(write.Key, current) with { Outcome = WriteProblems.RejectedOutcome };
+            }
+
+            return;
         }
 
-        foreach (var (key, value, lifetimeMs, _) in Writes)
+        foreach (var write in Writes)
         {
-            if (value is null)
+            if (write.Value is null)
             {
-                transaction.Delete(key);
+                txn.Delete(write.Key);
             }
             else
             {
-                transaction.Put(key, value, lifetimeMs == 0 ? 0 : transaction.NowMs + lifetimeMs);
+                var expiresAtMs = write.TtlMs == 0 ? 0 : txn.NowMs + write.TtlMs;
+                txn.Put(write.Key, write.Value, expiresAtMs);
             }
         }
 
-        if (IsBatch && transaction.Writes.Count == 0)
+        // A batch that only deletes missing keys still succeeds, and its response needs a version. A redundant delete
+        // gives it a log entry.
+        if (IsBatch && txn.Writes.Count == 0)
         {
-            transaction.DeleteRow(Writes[0].Key); // Its answer names a place in the log, as every other does.
+            txn.DeleteRow(Writes[0].Key);
         }
     }
 
-    /// <summary>Tells it from another one under the same idempotency key.</summary>
+    /// <summary>Hashes the request, to detect a different request that reuses an idempotency key.</summary>
+    /// <remarks>The hash is stored in the log and compared after upgrades, so its input must not change.</remarks>
     public ulong ComputeFingerprint()
     {
         var hash = new XxHash3();
-        foreach (var (key, value, lifetimeMs, condition) in Writes)
+        foreach (var write in Writes)
         {
-            hash.Append(MemoryMarshal.AsBytes([key.Length, value?.Length ?? -1, lifetimeMs]));
-            hash.Append(key);
-            hash.Append(value ?? []);
-            hash.Append(Encoding.UTF8.GetBytes($"{condition}"));
+            ReadOnlySpan<long> header = [write.Key.Length, write.Value?.Length ?? -1, write.TtlMs];
+            hash.Append(MemoryMarshal.AsBytes(header));
+            hash.Append(write.Key);
+            hash.Append(write.Value ?? []);
+            hash.Append(Encoding.UTF8.GetBytes($"{write.Precondition}"));
         }
 
         return hash.GetCurrentHashAsUInt64();
     }
 
-    private static ValueTask<T> ReadBodyAsync<T>(HttpContext context, Func<JsonBodyReader, T> read)
+    private static ValueTask<T> ReadBodyAsync<T>(HttpContext context, Func<JsonBodyReader, T> readFields)
     {
-        if (context.Request.ContentLength is { } length && length > MaxBodyBytes)
+        var contentLength = context.Request.ContentLength;
+        if (contentLength > MaxBodyBytes)
         {
-            // The server throws the body away after the answer. Else it would break the connection, and a client that
-            // is still sending not see the answer.
+            // Lifting the limit lets Kestrel drain the body after responding. Otherwise it would reset the connection,
+            // and a client that is still sending would never see the 413.
             context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
-            throw new ApiException(TooLarge(length));
+            throw new ApiException(WriteProblems.BodyTooLarge(contentLength));
         }
 
-        return JsonBodyReader.ReadAsync(context, read);
+        return JsonBodyReader.ReadAsync(context, readFields);
     }
 
-    private static KeyWrite ReadPut(JsonBodyReader fields) => new(
-        fields.ReadKey("key"),
-        fields.ReadValue("value", "value_base64"),
-        fields.Has("ttl_seconds") ? fields.ReadSecondsAsMilliseconds("ttl_seconds", LifetimeSecondsMax) : 0,
-        Precondition.Read(fields));
+    private static KeyWrite ReadPut(JsonBodyReader body) => new(
+        body.ReadKey("key"),
+        body.ReadValue("value", "value_base64"),
+        body.Has("ttl_seconds") ? body.ReadSecondsAsMilliseconds("ttl_seconds", MaxTtlSeconds) : 0,
+        Precondition.Read(body));
 
-    private static KeyWrite ReadPart(JsonBodyReader fields, HashSet<ByteString> keys)
+    private static KeyWrite ReadBatchItem(JsonBodyReader item, HashSet<ByteString> seenKeys)
     {
-        var isDelete = fields.Has("delete") ? fields.ReadBoolean("delete") : false;
-        if (isDelete == true && (fields.Has("value") || fields.Has("value_base64") || fields.Has("ttl_seconds")))
+        // An invalid "delete" field (null) is read like a delete, which avoids a misleading error about the value.
+        var isDelete = item.Has("delete") ? item.ReadBoolean("delete") : false;
+        if (isDelete == true && (item.Has("value") || item.Has("value_base64") || item.Has("ttl_seconds")))
         {
-            fields.AddFieldError("delete", "is true: a deleted key has no value and no 'ttl_seconds'.");
+            item.AddFieldError("delete", "cannot be combined with 'value', 'value_base64' or 'ttl_seconds'.");
         }
 
         var write = isDelete == false
-            ? ReadPut(fields)
-            : new KeyWrite(fields.ReadKey("key"), null, Precondition: Precondition.Read(fields));
-        if (!keys.Add(UnsafeByteOperations.UnsafeWrap(write.Key)))
+            ? ReadPut(item)
+            : new KeyWrite(item.ReadKey("key"), Value: null, Precondition: Precondition.Read(item));
+        if (!seenKeys.Add(UnsafeByteOperations.UnsafeWrap(write.Key)))
         {
-            fields.AddFieldError("key", "is that of an earlier write: a batch has one for each key.");
+            item.AddFieldError("key", "repeats the key of an earlier write. A batch can write each key only once.");
         }
 
         return write;

@@ -6,45 +6,55 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace KvStore.Node.Listeners;
 
 /// <summary>
-/// The connections of both listeners. Each takes one of the files that the process may open, so that only so many are
-/// served: the disk and the other nodes need theirs. And when the node stops, whoever sends half a request and no more
-/// does not hold it up.
+/// Tracks the connections of the HTTP and Redis listeners. It limits their number, so that file descriptors remain for
+/// the database and the peers, and closes them at shutdown, so that a stalled client cannot delay it.
 /// </summary>
 internal sealed class ClientConnections
 {
-    private const int ServedMax = 10_000;
-    private const int QuietWaitsMax = 4;
-    // A node has 280 open before the first client comes, and the database opens more as it grows.
-    private const int FilesKept = 450;
+    private const int MaxClientsCeiling = 10_000;
+    private const int MaxQuietPeriodWaits = 4;
 
-    private static readonly TimeSpan FirstPatience = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan LastPatience = TimeSpan.FromSeconds(2);
-    private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(500);
-    private static readonly TimeSpan FaultPause = TimeSpan.FromMilliseconds(10);
+    // A node has about 280 files open before the first client connects, and the database opens more as it grows.
+    private const int ReservedFiles = 450;
 
-    private readonly ConcurrentDictionary<ConnectionContext, bool> _served = [];
+    private static readonly TimeSpan FirstReadTimeout = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan ShutdownGracePeriod = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan QuietPeriod = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
+
+    private readonly ConcurrentDictionary<ConnectionContext, bool> _connections = []; // Used as a set.
     private readonly ReplicationLoop _loop;
-    private volatile bool _isLeaving;
-    private volatile bool _haveWritersCome;
+    private readonly TimeProvider _time;
+    private volatile bool _isShuttingDown;
+    private volatile bool _hasRecentRedirect;
 
-    /// <exception cref="IOException">The process may open too few files.</exception>
-    public ClientConnections(ReplicationLoop loop) => _loop = MaxOpenFiles > FilesKept ? loop
-        : throw new IOException(
-            $"This process may open {MaxOpenFiles} files; a node needs more than {FilesKept}: raise the limit (ulimit -n).");
+    /// <exception cref="IOException">The process's limit of open files is too low for a node.</exception>
+    public ClientConnections(ReplicationLoop loop, TimeProvider time)
+    {
+        if (MaxOpenFiles <= ReservedFiles)
+        {
+            throw new IOException(
+                $"The limit of open files is {MaxOpenFiles}, but a node needs more than {ReservedFiles}: "
+                + "raise the limit (ulimit -n).");
+        }
 
-    /// <summary>How many files this process may have open; as many as it likes where the system does not say.</summary>
-    public static int MaxOpenFiles { get; } = FindFilesMax();
+        _loop = loop;
+        _time = time;
+    }
 
-    /// <summary>How many are served at once.</summary>
-    public static int MaxClients { get; } = Math.Min(ServedMax, MaxOpenFiles - FilesKept);
+    /// <summary>The process's limit of open files; <see cref="int.MaxValue"/> if the system reports none.</summary>
+    public static int MaxOpenFiles { get; } = ReadOpenFileLimit();
 
-    /// <summary>What a client is told that is one too many.</summary>
+    /// <summary>The maximum number of concurrent client connections, for both listeners together.</summary>
+    public static int MaxClients { get; } = Math.Min(MaxClientsCeiling, MaxOpenFiles - ReservedFiles);
+
+    /// <summary>The error message for a client that exceeds <see cref="MaxClients"/>.</summary>
     public static string LimitMessage { get; } =
-        $"This node serves {MaxClients} clients at once, as its limit of open files allows (ulimit -n).";
+        $"This node has reached its maximum of {MaxClients} clients; check its limit of open files (ulimit -n).";
 
     /// <summary>
-    /// Accepts connections until the listener or <paramref name="stopping"/> ends that. A failure ends one connection
-    /// at most.
+    /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects
+    /// at most one connection.
     /// </summary>
     public static async Task AcceptAsync(
         IConnectionListener listener, Action<ConnectionContext> serve, ILogger logger, CancellationToken stopping)
@@ -66,101 +76,122 @@ internal sealed class ClientConnections
             {
                 logger.AcceptFailed(e);
                 client?.Abort();
-                // As a rule the process has no files left, until a client is gone.
-                await Task.Delay(FaultPause, stopping);
+
+                // The usual cause is a lack of file descriptors, which lasts until another client disconnects.
+                await Task.Delay(AcceptRetryDelay, stopping);
             }
         }
     }
 
-    /// <summary>Serves a connection until it ends.</summary>
-    /// <param name="refuse">Answers a client that is one too many.</param>
+    /// <summary>Tracks a connection while it is being served.</summary>
+    /// <param name="refuse">Called instead of <paramref name="serve"/> if the connection exceeds the limit.</param>
     public async Task ServeAsync(ConnectionContext connection, Func<Task> serve, Func<Task> refuse)
     {
-        _served[connection] = true;
+        _connections[connection] = true;
         try
         {
-            await (_served.Count <= MaxClients ? serve() : refuse());
+            await (_connections.Count <= MaxClients ? serve() : refuse());
         }
         finally
         {
-            _served.TryRemove(connection, out _);
-        }
-    }
-
-    /// <summary>The same for HTTP, by which the other nodes come too: they are served in any case.</summary>
-    /// <param name="peerProtocol">What only other nodes ask for, in plain text with TLS too.</param>
-    public Task ServeHttpAsync(ConnectionContext connection, ConnectionDelegate next, string peerProtocol)
-    {
-        return ServeAsync(connection, () => next(connection), RefuseAsync);
-
-        async Task RefuseAsync()
-        {
-            using var limited = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed);
-            limited.CancelAfter(FirstPatience);
-            await using var hurry = limited.Token.Register(connection.Transport.Input.CancelPendingRead);
-            var first = await connection.Transport.Input.ReadAsync();
-            var isPeer = first.Buffer.ToArray().AsSpan().IndexOf(Encoding.ASCII.GetBytes(peerProtocol)) >= 0;
-            connection.Transport.Input.AdvanceTo(first.Buffer.Start);
-            if (isPeer)
-            {
-                await next(connection);
-                return;
-            }
-
-            var body =
-                $$"""{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"{{LimitMessage}}"}""";
-            await connection.Transport.Output.WriteAsync(Encoding.ASCII.GetBytes(
-                "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/problem+json\r\nRetry-After: 5\r\nConnection: close\r\n"
-                + $"Content-Length: {body.Length}\r\n\r\n{body}"));
+            _connections.TryRemove(connection, out _);
         }
     }
 
     /// <summary>
-    /// This node has handed over and is about to stop: waits until writers come here no more, for 2 s at most. One
-    /// whose connection is closed while its request is under way cannot know that nothing was written.
+    /// Tracks an HTTP connection while it is being served. Above the limit, clients get a 503 response, but peers,
+    /// which use the same port, are still served.
+    /// </summary>
+    /// <param name="peerProtocol">
+    /// The protocol name that identifies a peer. It appears unencrypted in the first bytes, with or without TLS.
+    /// </param>
+    public Task ServeHttpAsync(ConnectionContext connection, ConnectionDelegate next, string peerProtocol)
+    {
+        return ServeAsync(connection, () => next(connection), RefuseUnlessPeerAsync);
+
+        async Task RefuseUnlessPeerAsync()
+        {
+            if (await IsPeerAsync(connection, peerProtocol))
+            {
+                await next(connection);
+            }
+            else
+            {
+                await connection.Transport.Output.WriteAsync(CreateLimitResponse());
+            }
+        }
+    }
+
+    /// <summary>
+    /// After a leadership transfer at shutdown, waits up to 2 s for writes to stop arriving. A client whose connection
+    /// is closed during a request cannot tell that nothing was written, so a redirect is better.
     /// </summary>
     public async Task WaitForWritersToLeaveAsync()
     {
-        _isLeaving = _haveWritersCome = true;
-        for (var waits = 0; waits < QuietWaitsMax && Interlocked.Exchange(ref _haveWritersCome, false); waits++)
+        _hasRecentRedirect = true;
+        _isShuttingDown = true;
+        for (var i = 0; i < MaxQuietPeriodWaits && Interlocked.Exchange(ref _hasRecentRedirect, false); i++)
         {
-            await Task.Delay(Quiet);
+            await Task.Delay(QuietPeriod, _time);
         }
     }
 
     /// <summary>
-    /// A write is about to be told that this node does not lead. If the node is leaving, no other is to follow on its
-    /// connection.
+    /// Records that an HTTP write is being redirected to the leader. During shutdown this also closes the connection
+    /// after the response, so that the client sends no further write on it.
     /// </summary>
-    public void OnWriteRedirected(HttpContext write)
+    public void OnWriteRedirected(HttpContext context)
     {
-        if (_isLeaving)
+        if (_isShuttingDown)
         {
-            _haveWritersCome = true;
-            write.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
+            _hasRecentRedirect = true;
+            context.Features.Get<IConnectionLifetimeNotificationFeature>()?.RequestClose();
         }
     }
 
-    /// <summary>
-    /// The node stops: ends the connections that are still there a while after all writes have their answers.
-    /// </summary>
+    /// <summary>Waits for the writes in flight and a grace period, then aborts the remaining connections.</summary>
     public async Task CloseAllAsync()
     {
         await _loop.DrainAsync();
-        await Task.Delay(LastPatience);
-        foreach (var connection in _served.Keys)
+        await Task.Delay(ShutdownGracePeriod, _time);
+        foreach (var connection in _connections.Keys)
         {
             connection.Abort();
         }
     }
 
-    private static int FindFilesMax()
+    // Inspects the first bytes of the connection without consuming them.
+    private static async Task<bool> IsPeerAsync(ConnectionContext connection, string peerProtocol)
     {
-        const string Limits = "/proc/self/limits";
-        var lines = File.Exists(Limits) ? File.ReadLines(Limits) : [];
+        var input = connection.Transport.Input;
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed);
+        timeout.CancelAfter(FirstReadTimeout);
+        await using var registration = timeout.Token.Register(input.CancelPendingRead);
+        var first = await input.ReadAsync();
+        var isPeer = first.Buffer.ToArray().AsSpan().IndexOf(Encoding.ASCII.GetBytes(peerProtocol)) >= 0;
+        input.AdvanceTo(first.Buffer.Start);
+        return isPeer;
+    }
+
+    private static byte[] CreateLimitResponse()
+    {
+        var body =
+            $$"""{"type":"about:blank","title":"Service Unavailable","status":503,"detail":"{{LimitMessage}}"}""";
+        return Encoding.ASCII.GetBytes(
+            "HTTP/1.1 503 Service Unavailable\r\n"
+            + "Content-Type: application/problem+json\r\n"
+            + "Retry-After: 5\r\n"
+            + "Connection: close\r\n"
+            + $"Content-Length: {body.Length}\r\n\r\n{body}");
+    }
+
+    // Parses the soft limit from a line such as "Max open files    1024    524288    files".
+    private static int ReadOpenFileLimit()
+    {
+        const string LimitsFile = "/proc/self/limits";
+        var lines = File.Exists(LimitsFile) ? File.ReadLines(LimitsFile) : [];
         var line = lines.FirstOrDefault(line => line.StartsWith("Max open files", StringComparison.Ordinal));
-        return int.TryParse(line?.Split(' ', StringSplitOptions.RemoveEmptyEntries)[3], out var files)
-            ? files
-            : int.MaxValue;
+        var softLimit = line?.Split(' ', StringSplitOptions.RemoveEmptyEntries)[3];
+        return int.TryParse(softLimit, out var limit) ? limit : int.MaxValue;
     }
 }

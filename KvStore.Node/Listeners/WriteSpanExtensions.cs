@@ -2,16 +2,18 @@ using KvStore.Node.Replication;
 
 namespace KvStore.Node.Listeners;
 
-/// <summary>What became of a write, on the span of its request.</summary>
+/// <summary>Span tags that the HTTP and Redis listeners have in common.</summary>
 internal static class WriteSpanExtensions
 {
+    /// <summary>Records the result of a write in the tags and the status of its request's span.</summary>
     public static void SetWriteOutcome(this Activity span, WriteResult result)
     {
         span.SetTag("kvstore.outcome", result.Outcome);
-        if (result is WriteResult.Logged(var version, _, var replicatedTo, var writeQuorum))
+        if (result is WriteResult.Logged logged)
         {
-            span.SetTag("kvstore.version", version).SetTag("kvstore.write_quorum", writeQuorum)
-                .SetTag("kvstore.replicated_to", replicatedTo);
+            span.SetTag("kvstore.version", logged.Version);
+            span.SetTag("kvstore.write_quorum", logged.WriteQuorum);
+            span.SetTag("kvstore.replicated_to", logged.ReplicatedTo);
         }
 
         if (result is WriteResult.Unknown unknown)

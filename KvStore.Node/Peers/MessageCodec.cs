@@ -1,27 +1,38 @@
 using System.Runtime.InteropServices;
 using System.Text.Json;
-using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 
-/// <summary>
-/// Messages as they travel: after their length (32 bits, little-endian) a byte for the kind, the length of the message
-/// in JSON, that, and what goes with it out of the log or the state. A length of 0 says that the sender lives. What a
-/// client publishes has its channel in place of the JSON, and the two messages that go with every batch have their
-/// fields in protobuf.
-/// </summary>
+/// <summary>Encodes and decodes the messages between nodes.</summary>
+/// <remarks>
+/// <para>A frame has this layout, with little-endian integers. A frame of length 0 is a keep-alive.</para>
+/// <code>
+/// int32  length of the rest of the frame
+/// byte   kind
+/// int32  length of the fields
+/// ...    fields
+/// ...    payload
+/// </code>
+/// <para>
+/// For a Raft message, the fields are JSON or protobuf (peers.proto), and the payload is log entries, a snapshot chunk
+/// or empty. For a <see cref="Publication"/>, the kind is its <see cref="PublicationKind"/>, the fields are its
+/// channel, and the payload is its body.
+/// </para>
+/// </remarks>
 internal static class MessageCodec
 {
-    /// <summary>The longest message that is read.</summary>
+    /// <summary>The maximum length of a frame that is accepted.</summary>
     public const int MaxMessageBytes = 64 << 20;
 
-    private const int FieldKinds = 32; // Is added to the kind of a message whose fields are in protobuf.
-    private const int HeadBytes = sizeof(int) + 1 + sizeof(int);
+    private const int ProtobufKindBase = 32; // Added to the kind of a message whose fields are protobuf.
+    private const int KindOffset = sizeof(int);
+    private const int FieldsLengthOffset = KindOffset + 1;
+    private const int HeaderBytes = FieldsLengthOffset + sizeof(int);
 
-    // By their place here they are named on the wire.
+    // A message's kind on the wire is its index in this array, so the order must not change.
     private static readonly JsonTypeInfo[] Kinds =
     [
         MessageJsonContext.Default.PreVote,
@@ -39,42 +50,33 @@ internal static class MessageCodec
         MessageJsonContext.Default.Rejected,
     ];
 
-    /// <summary>Adds a message.</summary>
+    /// <summary>Appends a message's frame to a buffer.</summary>
     public static void Write(Message message, ArrayBufferWriter<byte> output)
     {
-        var kind = Array.FindIndex(Kinds, kind => kind.Type == message.GetType());
         var start = output.WrittenCount;
-        output.Write(stackalloc byte[HeadBytes]);
+        output.Write(stackalloc byte[HeaderBytes]);
+        var kind = WriteFields(message, output);
+        var fieldsLength = output.WrittenCount - start - HeaderBytes;
         if (message is Publication publication)
         {
-            kind = (int)publication.Kind;
-            output.Write(publication.Channel.Span);
+            output.Write(publication.Body.Span);
         }
-        else if (FieldsOf(message) is { } fields)
+        else if (message.Payload is IMessage payload)
         {
-            kind += FieldKinds;
-            fields.WriteTo(output);
-        }
-        else
-        {
-            using var writer = new Utf8JsonWriter(output);
-            JsonSerializer.Serialize(writer, message, Kinds[kind]);
+            payload.WriteTo(output);
         }
 
-        var fieldBytes = output.WrittenCount - start - HeadBytes;
-        output.Write(message is Publication { Body: var text } ? text.Span : []);
-        (message.Payload as IMessage)?.WriteTo(output);
-
-        // The head comes last, when all behind it is there.
-        var head = MemoryMarshal.AsMemory(output.WrittenMemory[start..]).Span;
-        BinaryPrimitives.WriteInt32LittleEndian(head, head.Length - sizeof(int));
-        head[sizeof(int)] = (byte)kind;
-        BinaryPrimitives.WriteInt32LittleEndian(head[(sizeof(int) + 1)..], fieldBytes);
+        // The header is filled in last, when the lengths are known.
+        var frame = MemoryMarshal.AsMemory(output.WrittenMemory[start..]).Span;
+        BinaryPrimitives.WriteInt32LittleEndian(frame, frame.Length - sizeof(int));
+        frame[KindOffset] = (byte)kind;
+        BinaryPrimitives.WriteInt32LittleEndian(frame[FieldsLengthOffset..], fieldsLength);
     }
 
-    /// <summary>Takes what comes next from the beginning of a buffer, if it is there as a whole.</summary>
-    /// <param name="message">The message; null when the sender says that it lives.</param>
-    /// <exception cref="InvalidDataException">It is no message.</exception>
+    /// <summary>Decodes and consumes the first frame of a buffer.</summary>
+    /// <param name="message">The message; null for a keep-alive.</param>
+    /// <returns>False if the buffer does not contain a complete frame yet.</returns>
+    /// <exception cref="InvalidDataException">The frame is malformed.</exception>
     public static bool TryRead(ref ReadOnlySequence<byte> buffer, out Message? message)
     {
         message = null;
@@ -86,74 +88,111 @@ internal static class MessageCodec
 
         if (length is < 0 or > MaxMessageBytes)
         {
-            throw new InvalidDataException(
-                $"A message of {length} bytes was announced, and the longest has {MaxMessageBytes}.");
+            throw new InvalidDataException($"The message length {length} is not between 0 and {MaxMessageBytes}.");
         }
 
-        if (!reader.TryReadExact(length, out var bytes))
+        if (!reader.TryReadExact(length, out var frame))
         {
             return false;
         }
 
-        message = length == 0 ? null : Read(new SequenceReader<byte>(bytes));
-        buffer = reader.UnreadSequence;
-        return true;
-    }
-
-    private static Message Read(SequenceReader<byte> reader)
-    {
         try
         {
-            // What is too short is no JSON.
-            _ = reader.TryRead(out var kind) & reader.TryReadLittleEndian(out int length)
-                & reader.TryReadExact(length, out var bytes);
-            var rest = reader.UnreadSequence;
-            if (kind >= (byte)PublicationKind.Plain)
-            {
-                return new Publication((PublicationKind)kind, bytes.ToArray(), rest.ToArray());
-            }
-
-            var json = new Utf8JsonReader(bytes);
-            var message = kind < FieldKinds ? (Message)JsonSerializer.Deserialize(ref json, Kinds[kind])!
-                : ReadFields(bytes, Kinds[kind - FieldKinds].Type);
-            if (message is EntriesMessage { Count: > 0 } entries)
-            {
-                var sent = EntriesPayload.Parser.ParseFrom(rest);
-                entries.Payload = sent;
-                entries.PayloadBytes = sent.Batch.Length;
-            }
-            else if (message is InstallSnapshot)
-            {
-                message.Payload = SnapshotChunk.Parser.ParseFrom(rest);
-            }
-
-            return message;
+            message = length == 0 ? null : ReadFrame(frame);
         }
         catch (Exception e)
             when (e is JsonException or InvalidProtocolBufferException or ArgumentException or IndexOutOfRangeException)
         {
-            throw new InvalidDataException("What came is no message between nodes.", e);
+            throw new InvalidDataException("The message is malformed.", e);
+        }
+
+        buffer = reader.UnreadSequence;
+        return true;
+    }
+
+    /// <returns>The message's kind.</returns>
+    private static int WriteFields(Message message, ArrayBufferWriter<byte> output)
+    {
+        if (message is Publication publication)
+        {
+            output.Write(publication.Channel.Span);
+            return (int)publication.Kind;
+        }
+
+        var kind = GetKind(message.GetType());
+        if (ToProtobuf(message) is { } fields)
+        {
+            fields.WriteTo(output);
+            return kind + ProtobufKindBase;
+        }
+
+        using var writer = new Utf8JsonWriter(output);
+        JsonSerializer.Serialize(writer, message, Kinds[kind]);
+        return kind;
+    }
+
+    private static int GetKind(Type type) => Array.FindIndex(Kinds, kind => kind.Type == type);
+
+    private static Message ReadFrame(ReadOnlySequence<byte> frame)
+    {
+        var reader = new SequenceReader<byte>(frame);
+        if (!reader.TryRead(out var kind)
+            || !reader.TryReadLittleEndian(out int fieldsLength)
+            || !reader.TryReadExact(fieldsLength, out var fields))
+        {
+            throw new InvalidDataException("The message is truncated.");
+        }
+
+        var payload = reader.UnreadSequence;
+        if (kind >= (byte)PublicationKind.Plain)
+        {
+            return new Publication((PublicationKind)kind, fields.ToArray(), payload.ToArray());
+        }
+
+        var message = ReadFields(kind, fields);
+        switch (message)
+        {
+            case EntriesMessage { Count: > 0 } entries:
+                var entriesPayload = EntriesPayload.Parser.ParseFrom(payload);
+                return entries with { Payload = entriesPayload, PayloadBytes = entriesPayload.Batch.Length };
+            case InstallSnapshot:
+                return message with { Payload = SnapshotChunk.Parser.ParseFrom(payload) };
+            default:
+                return message;
         }
     }
 
-    // The fields of the two messages that go with every batch of writes: JSON takes several times as long. Null for all
-    // others.
-    private static IMessage? FieldsOf(Message message) => message switch
+    private static Message ReadFields(int kind, ReadOnlySequence<byte> fields)
     {
-        AppendEntries { Terms: null, Configs: null } entries => new EntriesFields
+        if (kind < ProtobufKindBase)
         {
-            Sender = SenderOf(message),
-            First = entries.FirstIndex,
+            var json = new Utf8JsonReader(fields);
+            return (Message)JsonSerializer.Deserialize(ref json, Kinds[kind])!;
+        }
+
+        return Kinds[kind - ProtobufKindBase].Type == typeof(AppendEntries)
+            ? FromProtobuf(AppendEntriesFields.Parser.ParseFrom(fields))
+            : FromProtobuf(AppendResponseFields.Parser.ParseFrom(fields));
+    }
+
+    // The two messages that accompany every batch of writes use protobuf, which is several times faster than JSON.
+    // Returns null for a message that is encoded as JSON.
+    private static IMessage? ToProtobuf(Message message) => message switch
+    {
+        AppendEntries { Terms: null, Configs: null } entries => new AppendEntriesFields
+        {
+            Sender = ToSenderFields(message),
+            FirstIndex = entries.FirstIndex,
             Count = entries.Count,
             LagMs = { entries.LagMs ?? [] },
             Round = entries.Round,
             HasMajority = entries.HasMajority,
-            ClockMs = entries.ClusterTimeMs,
-            Visible = { entries.VisibleIndexes },
+            ClusterTimeMs = entries.ClusterTimeMs,
+            VisibleIndexes = { entries.VisibleIndexes },
         },
-        AppendResponse response => new ResponseFields
+        AppendResponse response => new AppendResponseFields
         {
-            Sender = SenderOf(message),
+            Sender = ToSenderFields(message),
             MatchIndex = response.MatchIndex,
             VisibleIndex = response.VisibleIndex,
             VisibleAbove = { response.VisibleAbove ?? [] },
@@ -161,70 +200,47 @@ internal static class MessageCodec
             NeedsProbe = response.NeedsProbe,
             HasGap = response.HasGap,
             Round = response.Round,
-            WallMs = response.WallClockMs,
-            HearsMajority = response.HasActiveMajority,
-            IsSlow = response.IsDiskSlow,
+            WallClockMs = response.WallClockMs,
+            HasActiveMajority = response.HasActiveMajority,
+            IsDiskSlow = response.IsDiskSlow,
         },
         _ => null,
     };
 
-    private static Message ReadFields(ReadOnlySequence<byte> bytes, Type type)
+    private static SenderFields ToSenderFields(Message message) => new()
     {
-        var (message, sender) = type == typeof(AppendEntries)
-            ? Read(EntriesFields.Parser.ParseFrom(bytes))
-            : Read(ResponseFields.Parser.ParseFrom(bytes));
-        message.ClusterId = sender.ClusterId;
-        message.Term = sender.Term;
-        message.StoreId = sender.StoreId;
-        message.CommitIndex = sender.CommitIndex;
-        return message;
-    }
+        ClusterId = message.ClusterId,
+        Term = message.Term,
+        StoreId = message.StoreId,
+        CommitIndex = message.CommitIndex,
+    };
 
-    private static (Message Message, Sender Sender) Read(EntriesFields fields) =>
-        (new AppendEntries(fields.First, fields.Count, null, null, fields.LagMs.Count > 0 ? fields.LagMs : null)
+    private static AppendEntries FromProtobuf(AppendEntriesFields fields) =>
+        new(fields.FirstIndex, fields.Count, Terms: null, Configs: null, fields.LagMs.Count > 0 ? fields.LagMs : null)
         {
+            ClusterId = fields.Sender.ClusterId,
+            Term = fields.Sender.Term,
+            StoreId = fields.Sender.StoreId,
+            CommitIndex = fields.Sender.CommitIndex,
             Round = fields.Round,
             HasMajority = fields.HasMajority,
-            ClusterTimeMs = fields.ClockMs,
-            VisibleIndexes = fields.Visible,
-        }, fields.Sender);
+            ClusterTimeMs = fields.ClusterTimeMs,
+            VisibleIndexes = fields.VisibleIndexes,
+        };
 
-    private static (Message Message, Sender Sender) Read(ResponseFields fields) =>
-        (new AppendResponse(
-            fields.MatchIndex, fields.VisibleIndex, fields.VisibleAbove.Count > 0 ? fields.VisibleAbove : null)
+    private static AppendResponse FromProtobuf(AppendResponseFields fields) =>
+        new(fields.MatchIndex, fields.VisibleIndex, fields.VisibleAbove.Count > 0 ? fields.VisibleAbove : null)
         {
+            ClusterId = fields.Sender.ClusterId,
+            Term = fields.Sender.Term,
+            StoreId = fields.Sender.StoreId,
+            CommitIndex = fields.Sender.CommitIndex,
             ProbeNumber = fields.ProbeNumber,
             NeedsProbe = fields.NeedsProbe,
             HasGap = fields.HasGap,
             Round = fields.Round,
-            WallClockMs = fields.WallMs,
-            HasActiveMajority = fields.HearsMajority,
-            IsDiskSlow = fields.IsSlow,
-        }, fields.Sender);
-
-    private static Sender SenderOf(Message message) =>
-        new()
-        {
-            ClusterId = message.ClusterId,
-            Term = message.Term,
-            StoreId = message.StoreId,
-            CommitIndex = message.CommitIndex
+            WallClockMs = fields.WallClockMs,
+            HasActiveMajority = fields.HasActiveMajority,
+            IsDiskSlow = fields.IsDiskSlow,
         };
 }
-
-/// <summary>What is false, 0 or null is left out.</summary>
-[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
-[JsonSerializable(typeof(PreVote))]
-[JsonSerializable(typeof(PreVoteResponse))]
-[JsonSerializable(typeof(RequestVote))]
-[JsonSerializable(typeof(VoteResponse))]
-[JsonSerializable(typeof(TimeoutNow))]
-[JsonSerializable(typeof(Probe))]
-[JsonSerializable(typeof(AppendEntries))]
-[JsonSerializable(typeof(AppendResponse))]
-[JsonSerializable(typeof(FetchRequest))]
-[JsonSerializable(typeof(FetchResponse))]
-[JsonSerializable(typeof(InstallSnapshot))]
-[JsonSerializable(typeof(SnapshotResponse))]
-[JsonSerializable(typeof(Rejected))]
-internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -5,154 +5,158 @@ using KvStore.Node.Replication;
 namespace KvStore.Node.Peers;
 
 /// <summary>
-/// A connection to another node: a stream of messages (<see cref="MessageCodec"/>) one way each, with no request and no
-/// answer.
+/// A connection to a peer: one stream of <see cref="MessageCodec"/> frames in each direction. Messages are one-way; the
+/// connection does not match responses to requests.
 /// </summary>
-/// <param name="receive">Takes what comes.</param>
-/// <param name="canSend">
-/// Told when the other node has taken what it was slow to take: more may be waiting for <see cref="Flush"/>.
+/// <remarks>Only the replication loop sends, so the send buffers need no lock.</remarks>
+/// <param name="onMessage">Called for each received message.</param>
+/// <param name="onWritable">
+/// Called when a write completes asynchronously, because more data might be waiting for <see cref="Flush"/>.
 /// </param>
-/// <remarks>Sending is the loop's alone, so there is no lock.</remarks>
 internal sealed class PeerConnection(
-    IDuplexPipe pipe, Action<PeerConnection, Message> receive, Action canSend, TimeProvider time)
+    IDuplexPipe pipe, Action<PeerConnection, Message> onMessage, Action onWritable, TimeProvider time)
     : IPeerConnection
 {
-    private const int WaitingBytesMax = MessageCodec.MaxMessageBytes;
-    private const int PublishedBytesMax = 4 << 20; // The log's entries wait behind them.
-    private const int KeptBytesMax = 1 << 20;
+    private const int MaxPendingBytes = MessageCodec.MaxMessageBytes;
+    private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
+    private const int MaxRetainedBufferBytes = 1 << 20;
 
-    // Between followers there is nothing to say as a rule, and a machine that is gone closes no connection.
-    private static readonly TimeSpan Silence = TimeSpan.FromSeconds(2);
+    // Followers normally send each other nothing, and a machine that fails does not close its connections.
+    private static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(2);
 
-    // Longer than anybody waits for a silent leader: to close its connection begins that wait anew.
-    private static readonly TimeSpan SilenceMax = TimeSpan.FromSeconds(20);
+    // Longer than the election timeout, because closing the connection to a silent leader restarts the election timer.
+    private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(20);
 
-    private ArrayBufferWriter<byte> _waiting = new();
-    private ArrayBufferWriter<byte> _leaving = new();
-    private int _publishedBytes; // Of those that wait.
+    private static readonly TimeSpan LargeBufferRetention = TimeSpan.FromSeconds(2);
+
+    // Double buffering: messages collect in _pending while _inFlight is being written.
+    private ArrayBufferWriter<byte> _pending = new();
+    private ArrayBufferWriter<byte> _inFlight = new();
+    private int _pendingPublicationBytes;
     private volatile bool _isWriting;
-    private long _sentAt = time.GetTimestamp();
-    private long _largeAt;
-    private long _receivedAt = time.GetTimestamp();
+    private long _lastSentAt = time.GetTimestamp();
+    private long _lastLargeWriteAt;
+    private long _lastReceivedAt = time.GetTimestamp();
 
     public void Send(Message message)
     {
-        if (_waiting.WrittenCount < WaitingBytesMax) // Else it is dropped (BOUNDED).
+        if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped (Bounded Resources).
         {
-            MessageCodec.Write(message, _waiting);
+            MessageCodec.Write(message, _pending);
         }
     }
 
     public void Publish(ReadOnlySpan<byte> publications)
     {
-        if (_publishedBytes < PublishedBytesMax)
+        if (_pendingPublicationBytes < MaxPendingPublicationBytes)
         {
-            _waiting.Write(publications);
-            _publishedBytes += publications.Length;
+            _pending.Write(publications);
+            _pendingPublicationBytes += publications.Length;
         }
     }
 
     public void Flush()
     {
-        if (_waiting.WrittenCount > 0 && !_isWriting) // Or the next one takes it along.
+        // While a write is in progress, the data stays buffered for a later flush.
+        if (_pending.WrittenCount == 0 || _isWriting)
         {
-            // Large buffers stay while large messages go: to grow new ones for each follower made more garbage than all
-            // else.
-            _sentAt = time.GetTimestamp();
-            _largeAt = _waiting.WrittenCount > KeptBytesMax / 2 ? _sentAt : _largeAt;
-            var isTooLarge = _leaving.Capacity > KeptBytesMax && time.GetElapsedTime(_largeAt, _sentAt) > Silence;
-            (_waiting, _leaving) = (isTooLarge ? new() : _leaving, _waiting);
-            _waiting.ResetWrittenCount();
-            _publishedBytes = 0;
-            _isWriting = true;
-            _ = WriteAsync(_leaving.WrittenMemory);
+            return;
         }
+
+        _lastSentAt = time.GetTimestamp();
+        if (_pending.WrittenCount > MaxRetainedBufferBytes / 2)
+        {
+            _lastLargeWriteAt = _lastSentAt;
+        }
+
+        // A large buffer is released only after large writes have stopped. Regrowing one for every write and follower
+        // would dominate the leader's allocations.
+        if (_inFlight.Capacity > MaxRetainedBufferBytes
+            && time.GetElapsedTime(_lastLargeWriteAt, _lastSentAt) > LargeBufferRetention)
+        {
+            _inFlight = new ArrayBufferWriter<byte>();
+        }
+
+        (_pending, _inFlight) = (_inFlight, _pending);
+        _pending.ResetWrittenCount();
+        _pendingPublicationBytes = 0;
+        _isWriting = true;
+        _ = WriteAsync(_inFlight.WrittenMemory);
     }
 
-    public void CheckKeepAlive(bool isLate)
+    public void CheckKeepAlive(bool wasProcessPaused)
     {
-        if (isLate)
+        if (wasProcessPaused)
         {
-            Volatile.Write(ref _receivedAt, time.GetTimestamp());
+            Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
         }
-        else if (time.GetElapsedTime(Volatile.Read(ref _receivedAt)) > SilenceMax)
+        else if (time.GetElapsedTime(Volatile.Read(ref _lastReceivedAt)) > IdleTimeout)
         {
             Abort();
         }
 
-        if (time.GetElapsedTime(_sentAt) > Silence && _waiting.WrittenCount == 0)
+        if (time.GetElapsedTime(_lastSentAt) > KeepAliveInterval && _pending.WrittenCount == 0)
         {
-            _waiting.Write(new byte[sizeof(int)]);
+            _pending.Write(new byte[sizeof(int)]); // A keep-alive is a frame of length 0.
         }
     }
 
-    /// <summary>Hands messages to the loop until the connection ends.</summary>
-    /// <exception cref="InvalidDataException">What comes is no message.</exception>
+    /// <summary>Receives messages until the connection is closed or aborted.</summary>
+    /// <exception cref="InvalidDataException">The peer sent a malformed message.</exception>
     public async Task ReadAsync(CancellationToken cancellationToken)
     {
-        await using var end =
+        await using var registration =
             cancellationToken.UnsafeRegister(static connection => ((PeerConnection)connection!).Abort(), this);
         try
         {
             while (true)
             {
                 var read = await pipe.Input.ReadAsync(CancellationToken.None);
-                Volatile.Write(ref _receivedAt, time.GetTimestamp());
-                var rest = read.Buffer;
-                while (MessageCodec.TryRead(ref rest, out var message))
+                Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
+                var unread = read.Buffer;
+                while (MessageCodec.TryRead(ref unread, out var message))
                 {
                     if (message is not null)
                     {
-                        receive(this, message);
+                        onMessage(this, message);
                     }
                 }
 
-                pipe.Input.AdvanceTo(rest.Start, rest.End);
+                pipe.Input.AdvanceTo(unread.Start, unread.End);
                 if (read.IsCompleted || read.IsCanceled)
                 {
                     return;
                 }
             }
         }
-        catch (Exception e) when (IsEnd(e))
+        catch (Exception e) when (IsDisconnect(e))
         {
-            // It ended: the loop hears of that, whatever ended it.
+            // The caller reports the disconnection to the loop, whatever its cause.
         }
     }
 
-    public void Abort() => pipe.Input.CancelPendingRead(); // Whoever reads ends the connection.
+    public void Abort() => pipe.Input.CancelPendingRead(); // ReadAsync returns, and its caller closes the connection.
 
-    private static bool IsEnd(Exception e) =>
+    private static bool IsDisconnect(Exception e) =>
         e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
 
     private async Task WriteAsync(ReadOnlyMemory<byte> bytes)
     {
         try
         {
-            // As a rule the system takes it at once, on the loop's own thread.
+            // The write usually completes synchronously, on the replication loop.
             var write = pipe.Output.WriteAsync(bytes);
-            var isSlow = !write.IsCompleted;
+            var isAsynchronous = !write.IsCompleted;
             await write;
             _isWriting = false;
-            if (isSlow)
+            if (isAsynchronous)
             {
-                canSend();
+                onWritable();
             }
         }
-        catch (Exception e) when (IsEnd(e))
+        catch (Exception e) when (IsDisconnect(e))
         {
             Abort();
         }
     }
-}
-
-/// <summary>A stream, read and written as a connection is.</summary>
-internal sealed class StreamPipe(Stream stream) : IDuplexPipe
-{
-    private const int BufferBytes = 64 << 10;
-
-    public PipeReader Input { get; } =
-        PipeReader.Create(stream, new StreamPipeReaderOptions(bufferSize: BufferBytes, leaveOpen: true));
-
-    public PipeWriter Output { get; } = PipeWriter.Create(stream, new StreamPipeWriterOptions(leaveOpen: true));
 }

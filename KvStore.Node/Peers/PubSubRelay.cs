@@ -5,79 +5,80 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Peers;
 
-/// <summary>
-/// Carries what clients publish to the clients of all other nodes, over the connections that the log has. It is in no
-/// log itself: it arrives once or not at all, whoever leads. Where too much waits it is dropped, so the log waits for
-/// none of it (BOUNDED).
-/// </summary>
+/// <summary>Relays pub/sub messages to and from all other nodes, over the connections that Raft uses.</summary>
+/// <remarks>
+/// The messages are not logged and do not involve the leader. Delivery is at most once: when a buffer is full they are
+/// dropped, so that they cannot hold up replication (Bounded Resources).
+/// </remarks>
 internal sealed class PubSubRelay(ReplicationLoop loop)
 {
-    private const int SentBytesMax = 4 << 20;
-    private const int ReceivedBytesMax = 32 << 20;
+    private const int MaxOutgoingBytes = 4 << 20;
+    private const int MaxIncomingBytes = 32 << 20;
 
     private readonly Lock _gate = new();
-    private readonly Channel<Publication> _received =
+    private readonly Channel<Publication> _incoming =
         Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
-    private ArrayBufferWriter<byte> _waiting = new();
-    private long _receivedBytes;
+    private ArrayBufferWriter<byte> _outgoing = new();
+    private long _incomingBytes;
 
-    /// <summary>How many other nodes take what is sent.</summary>
+    /// <summary>The number of connected peers that have a Redis listener.</summary>
     public int ReachablePeerCount =>
         loop.Peers.Count(static peer => peer is { Connection: not null, RedisUrl: not null });
 
-    /// <summary>
-    /// Sends something to all other nodes, from any thread. They get what one thread sends in its order.
-    /// </summary>
+    /// <summary>Sends a message to all peers. Thread-safe; the messages of one thread arrive in order.</summary>
     public void Send(Publication publication)
     {
         lock (_gate)
         {
-            if (_waiting.WrittenCount == 0)
+            if (_outgoing.WrittenCount == 0)
             {
-                loop.Post(_ => HandOver());
+                loop.Post(_ => SendOutgoing());
             }
 
-            if (_waiting.WrittenCount < SentBytesMax)
+            if (_outgoing.WrittenCount < MaxOutgoingBytes)
             {
-                MessageCodec.Write(publication, _waiting);
+                MessageCodec.Write(publication, _outgoing);
             }
         }
     }
 
     /// <summary>
-    /// Takes what has come from another node: whoever reads a connection has more urgent things to do.
+    /// Queues a peer's message for <see cref="ReadAllAsync"/>, so that the thread that reads Raft messages does not
+    /// deliver it to subscribers.
     /// </summary>
     public void Receive(Publication publication)
     {
         if (loop.RedisPort is null)
         {
-            return; // There is nobody to hear it.
+            return; // Without a Redis listener there are no subscribers.
         }
 
-        var isTaken = Interlocked.Add(ref _receivedBytes, publication.SizeInBytes) <= ReceivedBytesMax
-            && _received.Writer.TryWrite(publication);
-        Interlocked.Add(ref _receivedBytes, isTaken ? 0 : -publication.SizeInBytes);
+        var bytes = publication.SizeInBytes;
+        if (Interlocked.Add(ref _incomingBytes, bytes) > MaxIncomingBytes || !_incoming.Writer.TryWrite(publication))
+        {
+            Interlocked.Add(ref _incomingBytes, -bytes);
+        }
     }
 
-    /// <summary>What clients of the other nodes publish, as it comes.</summary>
+    /// <summary>Returns the messages from peers as they arrive. Only one reader is allowed.</summary>
     public async IAsyncEnumerable<Publication> ReadAllAsync(
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await foreach (var publication in _received.Reader.ReadAllAsync(cancellationToken))
+        await foreach (var publication in _incoming.Reader.ReadAllAsync(cancellationToken))
         {
             yield return publication;
-            Interlocked.Add(ref _receivedBytes, -publication.SizeInBytes);
+            Interlocked.Add(ref _incomingBytes, -publication.SizeInBytes);
         }
     }
 
-    // Encoded once, and for the loop a single piece, however many there are.
-    private void HandOver()
+    // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
+    private void SendOutgoing()
     {
         ReadOnlyMemory<byte> publications;
         lock (_gate)
         {
-            publications = _waiting.WrittenMemory;
-            _waiting = new();
+            publications = _outgoing.WrittenMemory;
+            _outgoing = new ArrayBufferWriter<byte>();
         }
 
         foreach (var peer in loop.Peers)

@@ -1,88 +1,104 @@
 namespace KvStore.Node.Redis;
 
 /// <summary>
-/// Patterns as <c>KEYS</c> has them: <c>*</c>, <c>?</c>, <c>[a-z]</c>, <c>[^a]</c>, and <c>\</c> before any sign.
+/// Matches the glob-style patterns of <c>KEYS</c>: <c>*</c>, <c>?</c>, <c>[a-z]</c>, <c>[^a]</c>, and <c>\</c> to
+/// escape the next character.
 /// </summary>
 internal static class Glob
 {
+    /// <summary>Returns whether the whole text matches the pattern.</summary>
     public static bool IsMatch(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> text)
     {
-        // It comes back to the last star alone, so the time does not explode with their number.
-        var at = 0;
-        var i = 0;
-        var star = -1;
-        var starredTo = 0;
-        while (i < text.Length)
+        // A mismatch backtracks only to the most recent star, so the time is not exponential in the number of stars.
+        var patternIndex = 0;
+        var textIndex = 0;
+        var starIndex = -1;
+        var starMatchEnd = 0; // The end of the text that the most recent star has consumed.
+        while (textIndex < text.Length)
         {
-            if (at < pattern.Length && pattern[at] == '*')
+            var hasToken = patternIndex < pattern.Length;
+            if (hasToken && pattern[patternIndex] == '*')
             {
-                star = at;
-                starredTo = i;
+                starIndex = patternIndex;
+                starMatchEnd = textIndex;
             }
-            else if (at < pattern.Length && IsMatch(pattern[at..], text[i], out var length))
+            else if (hasToken && MatchesToken(pattern[patternIndex..], text[textIndex], out var tokenLength))
             {
-                at = at + length;
-                i = i + 1;
+                patternIndex += tokenLength;
+                textIndex++;
                 continue;
             }
-            else if (star >= 0)
+            else if (starIndex >= 0)
             {
-                starredTo++;
+                starMatchEnd++;
             }
             else
             {
                 return false;
             }
 
-            // The next place where it goes on after the star: a search for many signs at once.
-            var word = WordOf(pattern[(star + 1)..]);
-            var skipped = text[starredTo..].IndexOf(word);
+            // Jump to the next occurrence of the literal that follows the star, using a vectorized search.
+            var literal = GetLeadingLiteral(pattern[(starIndex + 1)..]);
+            var skipped = text[starMatchEnd..].IndexOf(literal);
             if (skipped < 0)
             {
                 return false;
             }
 
-            starredTo += skipped;
-            at = star + 1 + word.Length;
-            i = starredTo + word.Length;
+            starMatchEnd += skipped;
+            patternIndex = starIndex + 1 + literal.Length;
+            textIndex = starMatchEnd + literal.Length;
         }
 
-        return pattern[at..].Trim((byte)'*').IsEmpty;
+        return pattern[patternIndex..].Trim((byte)'*').IsEmpty;
     }
 
-    /// <summary>What everything begins with that matches.</summary>
+    /// <summary>Returns the prefix that every match of the pattern starts with.</summary>
     public static ReadOnlyMemory<byte> GetLiteralPrefix(ReadOnlyMemory<byte> pattern) =>
-        pattern[..WordOf(pattern.Span).Length];
+        pattern[..GetLeadingLiteral(pattern.Span).Length];
 
-    // Up to the first sign that stands for others.
-    private static ReadOnlySpan<byte> WordOf(ReadOnlySpan<byte> pattern) =>
-        pattern.IndexOfAny("*?[\\"u8) is >= 0 and var length ? pattern[..length] : pattern;
-
-    // One sign of the text, and one of the pattern, which takes up so many bytes.
-    private static bool IsMatch(ReadOnlySpan<byte> pattern, byte sign, out int length)
+    private static ReadOnlySpan<byte> GetLeadingLiteral(ReadOnlySpan<byte> pattern)
     {
-        length = pattern[0] == '\\' && pattern.Length > 1 ? 2 : 1;
-        if (pattern[0] != '[')
+        var length = pattern.IndexOfAny("*?[\\"u8);
+        return length >= 0 ? pattern[..length] : pattern;
+    }
+
+    // Matches one byte against the pattern's first token: a literal, an escaped literal, ? or a character class.
+    private static bool MatchesToken(ReadOnlySpan<byte> pattern, byte character, out int tokenLength)
+    {
+        if (pattern[0] == '[')
         {
-            return pattern[0] == '?' || pattern[length - 1] == sign;
+            return MatchesClass(pattern, character, out tokenLength);
         }
 
+        tokenLength = pattern[0] == '\\' && pattern.Length > 1 ? 2 : 1;
+        return pattern[0] == '?' || pattern[tokenLength - 1] == character;
+    }
+
+    // A class without a closing bracket extends to the end of the pattern.
+    private static bool MatchesClass(ReadOnlySpan<byte> pattern, byte character, out int tokenLength)
+    {
         var isNegated = pattern.Length > 1 && pattern[1] == '^';
         var isFound = false;
-        for (length = isNegated ? 2 : 1; length < pattern.Length && pattern[length] != ']'; length++)
+        var i = isNegated ? 2 : 1;
+        for (; i < pattern.Length && pattern[i] != ']'; i++)
         {
-            length += pattern[length] == '\\' && length + 1 < pattern.Length ? 1 : 0;
-            var from = pattern[length];
-            var to = pattern[length];
-            if (length + 2 < pattern.Length && pattern[length + 1] == '-')
+            if (pattern[i] == '\\' && i + 1 < pattern.Length)
             {
-                to = pattern[length += 2];
+                i++;
             }
 
-            isFound |= sign >= Math.Min(from, to) && sign <= Math.Max(from, to);
+            var first = pattern[i];
+            if (i + 2 < pattern.Length && pattern[i + 1] == '-')
+            {
+                i += 2;
+            }
+
+            var last = pattern[i];
+            isFound |= character >= Math.Min(first, last) && character <= Math.Max(first, last);
         }
 
-        length = Math.Min(length + 1, pattern.Length);
+        tokenLength = Math.Min(i + 1, pattern.Length);
         return isFound != isNegated;
     }
 }

@@ -4,36 +4,47 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The commands that have found nothing, and wait until one of their keys gets a value: who came first decides anew
-/// first. They cost nothing meanwhile. Of the loop alone.
+/// The blocking commands, such as <c>BLPOP</c>, that are waiting for one of their keys to receive a value. They are
+/// retried in FIFO order when a key is written, and use no CPU until then.
 /// </summary>
-/// <param name="read">The newest value of a key.</param>
+/// <remarks>Except for <see cref="Count"/>, members must be called on the replication loop.</remarks>
+/// <param name="read">Reads a key at the log tail.</param>
 internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimeProvider time)
 {
+    // The commands that are blocked on each key, ordered by their block sequence.
     private readonly Dictionary<ByteString, SortedDictionary<long, PendingCommand>> _byKey = new(KeyComparer.Instance);
-    private readonly Queue<(ByteString Key, long LastTicket)> _changed = new();
-    private long _lastTicket;
+
+    // The keys that were written. A write wakes only the commands that had blocked by then, up to LastSequence.
+    // Otherwise a command that blocks again would be retried forever.
+    private readonly Queue<(ByteString Key, long LastSequence)> _readyKeys = new();
+
+    private long _lastSequence;
     private int _count;
 
-    /// <summary>How many wait; any thread.</summary>
+    /// <summary>The number of blocked commands. Thread-safe.</summary>
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>Whether <see cref="DequeueReady"/> may have somebody.</summary>
-    public bool HasReadyKeys => _changed.Count > 0;
+    /// <summary>Whether a key was written, so that <see cref="DequeueReady"/> might return a command.</summary>
+    public bool HasReadyKeys => _readyKeys.Count > 0;
 
+    /// <summary>Blocks a command on its keys, behind all commands that are already blocked.</summary>
     public void Add(PendingCommand command)
     {
-        (command.BlockSequence, command.ExecutionCount) = (++_lastTicket, 0);
+        _lastSequence++;
+        command.BlockSequence = _lastSequence;
+        command.ExecutionCount = 0;
         foreach (var key in command.BlockingKeys!)
         {
-            (CollectionsMarshal.GetValueRefOrAddDefault(_byKey, key, out _) ??= [])[command.BlockSequence] = command;
+            ref var blocked = ref CollectionsMarshal.GetValueRefOrAddDefault(_byKey, key, out _);
+            blocked ??= [];
+            blocked[command.BlockSequence] = command;
         }
 
         Volatile.Write(ref _count, _count + 1);
     }
 
-    /// <summary>Has a command wait no longer.</summary>
-    /// <returns>False when it did not.</returns>
+    /// <summary>Unblocks a command.</summary>
+    /// <returns>False if the command was not blocked.</returns>
     public bool Remove(PendingCommand command)
     {
         if (command.BlockSequence == 0)
@@ -43,57 +54,79 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
 
         foreach (var key in command.BlockingKeys!)
         {
-            if (_byKey.TryGetValue(key, out var waiting) && waiting.Remove(command.BlockSequence) && waiting.Count == 0)
+            if (_byKey.TryGetValue(key, out var blocked) && blocked.Remove(command.BlockSequence) && blocked.Count == 0)
             {
                 _byKey.Remove(key);
             }
         }
 
-        // What it waited for others is none of this node's latency.
-        (command.BlockSequence, command.ArrivedAt) = (0, time.GetTimestamp());
+        command.BlockSequence = 0;
+        command.ArrivedAt = time.GetTimestamp(); // Time spent blocked does not count as write latency.
         Volatile.Write(ref _count, _count - 1);
         return true;
     }
 
-    /// <summary>Has all of them wait no longer.</summary>
+    /// <summary>Unblocks all commands and returns them.</summary>
     public List<PendingCommand> RemoveAll()
     {
-        var all = _byKey.Values.SelectMany(waiting => waiting.Values).Distinct().ToList();
+        var all = _byKey.Values.SelectMany(blocked => blocked.Values).Distinct().ToList();
         all.ForEach(command => Remove(command));
         return all;
     }
 
-    /// <summary>Writes stand in the log.</summary>
+    /// <summary>Marks the keys of writes that were just appended to the log as ready.</summary>
     public void SignalKeys(IEnumerable<Entry> writes)
     {
-        foreach (var write in _count == 0 ? [] : writes)
+        if (_count == 0)
+        {
+            return;
+        }
+
+        foreach (var write in writes)
         {
             if (_byKey.ContainsKey(write.Key))
             {
-                _changed.Enqueue((write.Key, _lastTicket));
+                _readyKeys.Enqueue((write.Key, _lastSequence));
             }
         }
     }
 
     /// <summary>
-    /// Takes the next one that may find something now. If it does not, it comes back, and has the last place.
+    /// Unblocks and returns the next command that a ready key might satisfy; null if there is none. If the command
+    /// still finds nothing, the caller blocks it again with <see cref="Add"/>.
     /// </summary>
     public PendingCommand? DequeueReady()
     {
-        while (_changed.TryPeek(out var changed))
+        while (_readyKeys.TryPeek(out var ready))
         {
-            if (_byKey.TryGetValue(changed.Key, out var waiting) && read(changed.Key) is var found
-                && waiting.Values.FirstOrDefault(
-                    command =>
-                        command.BlockingType is not { } kind
-                        || (found.Value is not null && found.Type == kind)) is { } next
-                && next.BlockSequence <= changed.LastTicket)
+            var command = FindOldestMatch(ready.Key);
+            if (command is not null && command.BlockSequence <= ready.LastSequence)
             {
-                Remove(next);
-                return next;
+                Remove(command);
+                return command;
             }
 
-            _changed.Dequeue();
+            _readyKeys.Dequeue();
+        }
+
+        return null;
+    }
+
+    // Finds the longest-blocked command that accepts the key's current data type.
+    private PendingCommand? FindOldestMatch(ByteString key)
+    {
+        if (!_byKey.TryGetValue(key, out var blocked))
+        {
+            return null;
+        }
+
+        var current = read(key);
+        foreach (var command in blocked.Values)
+        {
+            if (command.BlockingType is null || (current.Value is not null && current.Type == command.BlockingType))
+            {
+                return command;
+            }
         }
 
         return null;

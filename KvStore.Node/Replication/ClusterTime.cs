@@ -1,15 +1,18 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>The cluster's time for any thread, by which values end.</summary>
+/// <summary>
+/// A thread-safe view of cluster time, the clock against which keys expire. It is this node's monotonic clock plus an
+/// offset that the Raft core maintains, so a jump of the wall clock does not affect it (Rule 15).
+/// </summary>
 internal sealed class ClusterTime(TimeProvider time)
 {
     private readonly long _startedAt = time.GetTimestamp();
     private long _offsetTicks;
 
-    /// <summary>The core's time.</summary>
+    /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
     public TimeSpan Elapsed => time.GetElapsedTime(_startedAt);
 
-    /// <summary>Milliseconds since 1970.</summary>
+    /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
     public long NowMs => (long)(Elapsed + Offset).TotalMilliseconds;
 
     /// <inheritdoc cref="RaftNode.ClockOffset"/>

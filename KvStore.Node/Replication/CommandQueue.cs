@@ -1,176 +1,46 @@
-using KvStore.Node.Telemetry;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What stands between clients and the loop: commands, which any thread adds and the loop takes in turn, and their
-/// answers, which leave in batches.
+/// The queue between client threads and the replication loop. Any thread enqueues executed commands; the loop dequeues
+/// them in order and returns their results in batches.
 /// </summary>
-/// <param name="newest">Where commands read: the end of the log.</param>
+/// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
+/// <param name="logTail">The view in which blocked commands check their keys.</param>
 internal sealed class CommandQueue(
-    RaftLimits limits, IKeySource newest, ClusterTime clock, TimeProvider time, IReplicaOutput output, ILogger log)
+    RaftLimits limits, IKeySource logTail, ClusterTime clock, TimeProvider time, IReplicaOutput output)
 {
-    /// <summary>How long a command may take where others wait: a few milliseconds.</summary>
-    public const int MaxShortSteps = 5_000;
-
-    // What has taken fewer may take longer again, if only because the machine is busy.
-    private const int StepsAgainMax = 10 * MaxShortSteps;
-
-    private const int WaitingBytesMax = 64 << 20;
+    private const int MaxQueuedBytes = 64 << 20;
 
     private readonly ConcurrentQueue<PendingCommand> _queue = new();
     private readonly GroupCommit _groupCommit = new();
-    private List<PendingCommand> _answered = [];
-    private long _waitingBytes;
-    private int _open;
-    private int _undecided; // Those among them for which no batch is to wait.
+    private List<PendingCommand> _completed = [];
+    private long _queuedBytes;
+    private int _unfinishedCount; // Submitted commands whose result has not been published, including blocked ones.
 
-    /// <summary>How many wait for their turn; any thread.</summary>
+    /// <summary>The number of commands in the queue. Thread-safe.</summary>
     public int QueuedCount => _queue.Count;
 
-    /// <summary>How many have no answer yet, without those that wait for their keys; any thread.</summary>
-    public int InFlightCount => Volatile.Read(ref _open) - Blocked.Count;
+    /// <summary>The number of submitted commands without a result, excluding blocked ones. Thread-safe.</summary>
+    public int InFlightCount => Volatile.Read(ref _unfinishedCount) - Blocked.Count;
 
-    /// <summary>Those that have found nothing, and wait until one of their keys gets a value.</summary>
-    public BlockedCommands Blocked { get; } = new(key => newest.Read(key.Span), time);
+    /// <summary>The commands, such as <c>BLPOP</c>, that are waiting for a key to receive a value.</summary>
+    public BlockedCommands Blocked { get; } = new(key => logTail.Read(key.Span), time);
 
-    /// <summary>
-    /// Takes a command; <see cref="PendingCommand.Completion"/> has the answer. It decides on what the keys hold now,
-    /// before its turn comes: so the loop does not wait for the disk. Any thread.
-    /// </summary>
-    /// <returns>
-    /// Ends when the client's next command may be decided: at once, or when what this one reads has come from disk.
-    /// Behind one that <see cref="PendingCommand.IsLongRunning"/> then, it waits for the answer.
-    /// </returns>
-    public Task SubmitAsync(PendingCommand command)
+    /// <summary>Counts a new command as in flight until its result is published. Thread-safe.</summary>
+    public void OnSubmitted() => Interlocked.Increment(ref _unfinishedCount);
+
+    /// <summary>Queues an executed command, or rejects it if the queue is full. Thread-safe.</summary>
+    public void Enqueue(PendingCommand command)
     {
-        Interlocked.Increment(ref _open);
-        return !command.IsLongRunning && TryExecute(command, MaxShortSteps, isInMemory: true)
-            ? Task.CompletedTask
-            : ExecuteOnWorkerAsync(command);
-    }
-
-    /// <summary>Has a command decide, perhaps anew, where nobody waits for it. Then it takes its turn.</summary>
-    public Task ExecuteOnWorkerAsync(PendingCommand command)
-    {
-        Interlocked.Increment(ref _undecided);
-        var isLong = command.IsLongRunning;
-        return output.RunOnWorkerAsync(
-            () =>
-            {
-                if (!TryExecute(command, isLong ? long.MaxValue : MaxShortSteps))
-                {
-                    command.IsLongRunning = true;
-                    _ = ExecuteOnWorkerAsync(command);
-                }
-
-                Interlocked.Decrement(ref _undecided);
-            },
-            isLong);
-    }
-
-    /// <summary>Has a command wait no longer for its keys. If it has found something by now, it is too late.</summary>
-    public void CancelBlocking(PendingCommand command)
-    {
-        if (Blocked.Remove(command))
+        if (_queue.Count >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes)
         {
-            Complete(command, new WriteResult.Unchanged(default));
-        }
-
-        command.BlockingKeys = null; // Its turn may be yet to come.
-    }
-
-    /// <summary>
-    /// Gives all that wait for keys their turn: the leader has to tell them that it can take no writes.
-    /// </summary>
-    public void UnblockAll() => Blocked.RemoveAll().ForEach(Enqueue);
-
-    /// <inheritdoc cref="GroupCommit.GetDelay"/>
-    public TimeSpan GetBatchDelay() =>
-        _groupCommit.GetDelay(QueuedCount, InFlightCount - Volatile.Read(ref _undecided), clock.Elapsed);
-
-    /// <summary>Takes the command whose turn it is; null when there is none.</summary>
-    /// <param name="isSettingsTurn">Whether that may be a change of the settings.</param>
-    public PendingCommand? Dequeue(bool isSettingsTurn)
-    {
-        if (!_queue.TryPeek(out var command) || (command.UpdateSettings is not null && !isSettingsTurn))
-        {
-            return null;
-        }
-
-        _queue.TryDequeue(out _);
-        Interlocked.Add(ref _waitingBytes, -(command.Transaction?.WrittenBytes ?? 0));
-        return command;
-    }
-
-    /// <summary>
-    /// It is decided what a client is told, which leaves with the next <see cref="FlushCompletions"/>.
-    /// </summary>
-    public void Complete(PendingCommand command, WriteResult result)
-    {
-        command.Result = BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _answered is [var first, ..]
-            ? first.Result
-            : result;
-        _answered.Add(command);
-    }
-
-    /// <summary>Lets the answers go, in one batch.</summary>
-    public void FlushCompletions()
-    {
-        if (_answered.Count > 0)
-        {
-            var batch = new CompletionBatch(_answered, count => Interlocked.Add(ref _open, -count));
-            _answered = [];
-            output.DispatchCompletions(batch);
-        }
-    }
-
-    /// <returns>False when it takes too long here.</returns>
-    private bool TryExecute(PendingCommand command, long stepsMax, bool isInMemory = false)
-    {
-        try
-        {
-            if (command.Execute is not null)
-            {
-                var transaction =
-                    command.Transaction = new Transaction(newest) { StepBudget = stepsMax, IsCacheOnly = isInMemory };
-                transaction.Begin(clock.NowMs);
-                command.Execute(transaction);
-                transaction.PackWrites();
-                command.ExecutionCount++;
-
-                // If it decides anew, all wait for it. What has changed is in memory, and hardly ever does it ask for
-                // another key then.
-                transaction.StepBudget = StepsAgainMax;
-                transaction.IsCacheOnly = false;
-            }
-
-            Enqueue(command);
-            return true;
-        }
-        catch (OffloadRequiredException) when (!command.IsLongRunning)
-        {
-            return false;
-        }
-        catch (Exception e)
-        {
-            log.CommandFailed(e);
-            Reject(command, "The command failed; the leader's log says why.");
-            return true;
-        }
-    }
-
-    private void Enqueue(PendingCommand command)
-    {
-        if (_queue.Count >= limits.MaxPendingEntries || Volatile.Read(ref _waitingBytes) > WaitingBytesMax)
-        {
-            Reject(command, "Too many writes wait already.");
+            Reject(command, "The write queue is full.");
             return;
         }
 
-        Interlocked.Add(ref _waitingBytes, command.Transaction?.WrittenBytes ?? 0);
+        Interlocked.Add(ref _queuedBytes, command.Transaction?.WrittenBytes ?? 0);
         _queue.Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(_queue.Count))
         {
@@ -178,30 +48,71 @@ internal sealed class CommandQueue(
         }
     }
 
-    private void Reject(PendingCommand command, string reason)
+    /// <summary>Rejects a command that is not queued, and publishes the result on this thread. Thread-safe.</summary>
+    public void Reject(PendingCommand command, string reason)
     {
-        Interlocked.Decrement(ref _open);
+        Interlocked.Decrement(ref _unfinishedCount);
         command.Result = new WriteResult.Rejected(reason);
         command.PublishResult();
     }
-}
 
-/// <summary>Answers that leave together: whoever executes it writes the replies, on its own thread.</summary>
-/// <param name="done">Told how many there were.</param>
-internal sealed class CompletionBatch(List<PendingCommand> answered, Action<int> done) : IThreadPoolWorkItem
-{
-    /// <summary>Whether it is one short answer, to a client that is alone.</summary>
-    public bool CanRunInline => answered is [{ HasShortReply: true }];
-
-    public void Execute()
+    /// <summary>
+    /// Stops a command from blocking, for example because its timeout has elapsed. A command that has already found a
+    /// value completes normally.
+    /// </summary>
+    public void CancelBlocking(PendingCommand command)
     {
-        // The newest first: a connection that waits for its oldest write then finds the others answered too, and sends
-        // all in one packet.
-        for (var i = answered.Count - 1; i >= 0; i--)
+        if (Blocked.Remove(command))
         {
-            answered[i].PublishResult();
+            Complete(command, new WriteResult.Unchanged(default));
         }
 
-        done(answered.Count);
+        command.BlockingKeys = null; // The command might still be queued, and must not block when it is dequeued.
+    }
+
+    /// <summary>Requeues all blocked commands, so that they learn that this node cannot accept writes.</summary>
+    public void UnblockAll() => Blocked.RemoveAll().ForEach(Enqueue);
+
+    /// <summary>Returns how much longer the next batch should wait for more commands; zero to propose it now.</summary>
+    /// <param name="offloadedCount">The commands on worker threads, which a batch does not wait for.</param>
+    public TimeSpan GetBatchDelay(int offloadedCount) =>
+        _groupCommit.GetDelay(QueuedCount, InFlightCount - offloadedCount, clock.Elapsed);
+
+    /// <summary>Removes the oldest command from the queue.</summary>
+    /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
+    /// <returns>Null if the queue is empty or starts with a settings change that is not allowed.</returns>
+    public PendingCommand? Dequeue(bool allowSettingsChange)
+    {
+        if (!_queue.TryPeek(out var command) || (command.UpdateSettings is not null && !allowSettingsChange))
+        {
+            return null;
+        }
+
+        _queue.TryDequeue(out _);
+        Interlocked.Add(ref _queuedBytes, -(command.Transaction?.WrittenBytes ?? 0));
+        return command;
+    }
+
+    /// <summary>Sets a command's result. The next <see cref="FlushCompletions"/> publishes it.</summary>
+    public void Complete(PendingCommand command, WriteResult result)
+    {
+        command.Result = result;
+        if (BugInjection.IsActive(InjectedBug.ResponsesMixedUp) && _completed.Count > 0)
+        {
+            command.Result = _completed[0].Result;
+        }
+
+        _completed.Add(command);
+    }
+
+    /// <summary>Dispatches the results that were set since the last call, as one batch.</summary>
+    public void FlushCompletions()
+    {
+        if (_completed.Count > 0)
+        {
+            var batch = new CompletionBatch(_completed, count => Interlocked.Add(ref _unfinishedCount, -count));
+            _completed = [];
+            output.DispatchCompletions(batch);
+        }
     }
 }

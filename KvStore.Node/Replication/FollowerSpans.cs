@@ -3,61 +3,83 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>A follower's own part in sampled writes: the spans <c>append</c> and <c>simulated lag</c>.</summary>
+/// <summary>
+/// Records a follower's spans for sampled writes: <c>append</c> (from receipt to fsync) and <c>simulated lag</c>.
+/// </summary>
 internal sealed class FollowerSpans(TimeProvider time)
 {
-    private readonly List<Action> _atSync = []; // Each records a span.
-    private readonly Dictionary<long, Action> _atEndOfLag = []; // By index.
+    private const int TraceIdBytes = 16;
+    private const int SpanIdBytes = 8;
 
-    /// <summary>The span that a follower's own are to hang under, as it is sent.</summary>
+    // Each action records one span.
+    private readonly List<Action> _pendingAppendSpans = [];
+    private readonly Dictionary<long, Action> _pendingLagSpansByIndex = [];
+
+    /// <summary>Encodes the leader's span for an entry, which the follower uses as the parent of its spans.</summary>
     public static TracedEntry Encode(long index, ActivityContext span)
     {
-        var context = new byte[24];
-        span.TraceId.CopyTo(context.AsSpan(0, 16)); // Each wants a span of exactly its size.
-        span.SpanId.CopyTo(context.AsSpan(16));
+        var context = new byte[TraceIdBytes + SpanIdBytes];
+        span.TraceId.CopyTo(context.AsSpan(0, TraceIdBytes)); // CopyTo requires a destination of the exact size.
+        span.SpanId.CopyTo(context.AsSpan(TraceIdBytes));
         return new TracedEntry { Index = index, Context = UnsafeByteOperations.UnsafeWrap(context) };
     }
 
-    /// <summary>Entries have come; those from <paramref name="first"/> on are new.</summary>
-    public void OnEntriesReceived(IReadOnlyCollection<TracedEntry> traced, AppendEntries? entries, long first)
+    /// <summary>Starts timing the sampled entries of a message.</summary>
+    /// <param name="message">The leader's message; null for entries that were fetched from another node.</param>
+    /// <param name="firstNewIndex">The first entry that the log did not already contain.</param>
+    public void OnEntriesReceived(IReadOnlyCollection<TracedEntry> traced, AppendEntries? message, long firstNewIndex)
     {
-        foreach (var entry in traced.Where(entry => entry.Index >= first))
+        foreach (var entry in traced.Where(entry => entry.Index >= firstNewIndex))
         {
             var index = entry.Index;
-            var context = entry.Context.ToByteArray();
-            var arrivedAt = time.GetTimestamp();
-            var parent = new ActivityContext(
-                ActivityTraceId.CreateFromBytes(context.AsSpan(0, 16)),
-                ActivitySpanId.CreateFromBytes(context.AsSpan(16)),
-                ActivityTraceFlags.Recorded,
-                isRemote: true);
-            _atSync.Add(() =>
-                NodeTracing.Record("append", parent, time.GetUtcNow(), time.GetElapsedTime(arrivedAt), index));
-            if (entries?.LagMs?[(int)(index - entries.FirstIndex)] is > 0 and var lagMs)
+            var parent = Decode(entry);
+            var receivedAt = time.GetTimestamp();
+            _pendingAppendSpans.Add(() => Record("append", parent, time.GetElapsedTime(receivedAt), index));
+
+            var lagMs = message?.LagMs?[(int)(index - message.FirstIndex)] ?? 0;
+            if (lagMs > 0)
             {
-                _atEndOfLag[index] = () =>
-                    NodeTracing.Record(
-                        "simulated lag", parent, time.GetUtcNow(), TimeSpan.FromMilliseconds(lagMs), index);
+                var lag = TimeSpan.FromMilliseconds(lagMs);
+                _pendingLagSpansByIndex[index] = () => Record("simulated lag", parent, lag, index);
             }
         }
     }
 
-    /// <summary>What has come in this step is on disk.</summary>
+    /// <summary>Records the <c>append</c> spans of this iteration's entries, which are now on disk.</summary>
     public void OnPersisted()
     {
-        _atSync.ForEach(static record => record());
-        _atSync.Clear();
+        _pendingAppendSpans.ForEach(static record => record());
+        _pendingAppendSpans.Clear();
     }
 
-    /// <summary>Readers see the entry now.</summary>
+    /// <summary>Records the <c>simulated lag</c> span of an entry that has become visible.</summary>
     public void OnVisible(long index)
     {
-        if (_atEndOfLag.Count > 0 && _atEndOfLag.Remove(index, out var record))
+        if (_pendingLagSpansByIndex.Count > 0 && _pendingLagSpansByIndex.Remove(index, out var record))
         {
             record();
         }
     }
 
-    public void Truncate(long lastIndex) =>
-        _atEndOfLag.Keys.Where(index => index > lastIndex).ToList().ForEach(index => _atEndOfLag.Remove(index));
+    /// <summary>Discards the pending spans of the entries after <paramref name="lastIndex"/>.</summary>
+    public void Truncate(long lastIndex)
+    {
+        foreach (var index in _pendingLagSpansByIndex.Keys.Where(index => index > lastIndex).ToList())
+        {
+            _pendingLagSpansByIndex.Remove(index);
+        }
+    }
+
+    private static ActivityContext Decode(TracedEntry entry)
+    {
+        var context = entry.Context.Span;
+        return new ActivityContext(
+            ActivityTraceId.CreateFromBytes(context[..TraceIdBytes]),
+            ActivitySpanId.CreateFromBytes(context[TraceIdBytes..]),
+            ActivityTraceFlags.Recorded,
+            isRemote: true);
+    }
+
+    private void Record(string name, ActivityContext parent, TimeSpan duration, long index) =>
+        NodeTracing.Record(name, parent, time.GetUtcNow(), duration, index);
 }

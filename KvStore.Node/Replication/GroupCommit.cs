@@ -1,114 +1,137 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>
-/// Decides whether the leader's next batch waits for more writes. Clients that wait for one another's fsyncs drift into
-/// many small batches, each with its fsyncs and messages on every node; one that waits a moment for the writers that
-/// were just answered has nearly all of them, and all are answered sooner. (PostgreSQL's <c>commit_delay</c> and
-/// MySQL's <c>binlog_group_commit_sync_delay</c> are fixed; here the delay follows the writers, and one writer never
-/// waits.) Without it a follower takes 40 % more CPU for a write, and the leader 10 % more.
-/// </summary>
-/// <remarks>Counts and times come in, a goal goes out: no clock and no thread of its own.</remarks>
+/// <summary>Adaptive group commit: determines whether the leader's next batch waits for more writes.</summary>
+/// <remarks>
+/// <para>
+/// Clients that wait for each other's fsyncs drift into many small batches, and each batch costs an fsync and messages
+/// on every node. A batch that waits briefly for the clients that just received a reply collects nearly all of them,
+/// which lowers latency for all. Without the wait, a write costs a follower 40% more CPU and the leader 10% more.
+/// </para>
+/// <para>
+/// PostgreSQL's <c>commit_delay</c> and MySQL's <c>binlog_group_commit_sync_delay</c> are fixed delays. This delay
+/// adapts to the number of concurrent writers, and a single writer never waits. The class has no clock or thread.
+/// </para>
+/// </remarks>
 internal sealed class GroupCommit
 {
-    private static readonly TimeSpan LimitMax = TimeSpan.FromMilliseconds(8);
-    private static readonly TimeSpan LimitMin = TimeSpan.FromMilliseconds(1); // A thread cannot wait for less.
-    private const double Kept = 0.9; // Of an average, at each batch.
-    private const double LatencyShare = 0.5;
-    private const int ShortfallsBorne = 4;
-    private const int DoublingsMax = 6; // Of the batches that do not wait then.
+    private const double Decay = 0.9; // The weight that a moving average keeps at each batch.
+    private const double DelayToLatencyRatio = 0.5;
+    private const double TargetWriterRatio = 0.9; // Below 1, so that stragglers do not delay a batch.
+    private const int ShortfallsBeforeBackoff = 4;
+    private const int MaxBackoffExponent = 6;
 
-    private double _writers;
-    private double _taken;
-    private double _elapsed;
-    private double _waited;
-    private TimeSpan? _askedAt;
-    private (int Writes, TimeSpan Limit) _goal;
-    private bool _isWaiting;
-    private int _shortfalls;
-    private int _skipped;
-    private int _wakeAt;
+    private static readonly TimeSpan MinDelay = TimeSpan.FromMilliseconds(1); // The resolution of a thread's wait.
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromMilliseconds(8);
 
-    /// <summary>Whether the loop must wake for a write that has just come; any thread.</summary>
-    /// <param name="waiting">How many wait now.</param>
-    public bool ShouldWakeLoop(int waiting) => waiting >= Volatile.Read(ref _wakeAt);
+    private double _estimatedWriters;
 
-    /// <summary>How long the writes that wait now are left waiting at most; zero when the loop takes them.</summary>
-    /// <param name="waiting">How many there are.</param>
-    /// <param name="open">Writes that have arrived and are not answered, these among them.</param>
-    /// <param name="now">The time, from any fixed instant.</param>
-    public TimeSpan GetDelay(int waiting, int open, TimeSpan now)
+    // Exponentially decaying sums over recent batches.
+    private double _recentWrites;
+    private double _recentElapsedSeconds;
+    private double _recentDelaySeconds;
+
+    private TimeSpan? _plannedAt;
+    private (int Writes, TimeSpan Limit) _target;
+    private bool _isDelaying;
+    private int _shortfalls; // Consecutive batches that reached less than half of their target.
+    private int _backoffBatches; // Upcoming batches that are proposed without a delay.
+    private int _wakeThreshold;
+
+    /// <summary>Returns whether the loop must be woken for a write that was just queued. Thread-safe.</summary>
+    /// <param name="queued">The number of queued writes, including the new one.</param>
+    public bool ShouldWakeLoop(int queued) => queued >= Volatile.Read(ref _wakeThreshold);
+
+    /// <summary>Returns how much longer the queued writes should wait at most; zero to propose them now.</summary>
+    /// <param name="queued">The number of queued writes.</param>
+    /// <param name="inFlight">The number of writes without a result, including the queued ones.</param>
+    /// <param name="now">The current monotonic time.</param>
+    public TimeSpan GetDelay(int queued, int inFlight, TimeSpan now)
     {
-        if (waiting == 0)
+        if (queued == 0)
         {
             return TimeSpan.Zero;
         }
 
-        var (writes, limit) = _isWaiting ? _goal : PlanBatch(open, now);
-        var left = _askedAt!.Value
-            + (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients) ? TimeSpan.FromDays(1) : limit) - now;
-        _isWaiting = waiting < writes && left > TimeSpan.Zero;
-        Volatile.Write(ref _wakeAt, _isWaiting ? writes : 0);
-        if (_isWaiting)
+        var (targetWrites, limit) = _isDelaying ? _target : PlanBatch(inFlight, now);
+        if (BugInjection.IsActive(InjectedBug.GroupCommitWaitsForAllClients))
         {
-            return left;
+            limit = TimeSpan.FromDays(1);
         }
 
-        RecordBatch(waiting, now);
+        var remaining = _plannedAt!.Value + limit - now;
+        _isDelaying = queued < targetWrites && remaining > TimeSpan.Zero;
+        Volatile.Write(ref _wakeThreshold, _isDelaying ? targetWrites : 0);
+        if (_isDelaying)
+        {
+            return remaining;
+        }
+
+        RecordBatch(queued, now);
         return TimeSpan.Zero;
     }
 
-    /// <summary>There are writes to take.</summary>
-    /// <param name="open">
-    /// Writes that have arrived and are not answered, those that would be taken now among them.
-    /// </param>
-    /// <param name="now">The time, from any fixed instant.</param>
-    /// <returns>How many to wait for, and how long at most.</returns>
-    public (int Writes, TimeSpan Limit) PlanBatch(int open, TimeSpan now)
+    /// <summary>Plans a new batch, once its first write is queued.</summary>
+    /// <param name="inFlight">The number of writes without a result, including the queued ones.</param>
+    /// <param name="now">The current monotonic time.</param>
+    /// <returns>The number of writes to wait for and the longest time to wait; zeros for no delay.</returns>
+    public (int Writes, TimeSpan Limit) PlanBatch(int inFlight, TimeSpan now)
     {
-        _writers = Math.Max(open, (_writers * Kept) + (open * (1 - Kept)));
-        _elapsed = (_elapsed * Kept) + (now - (_askedAt ?? now)).TotalSeconds;
-        _askedAt = now;
-        _goal = default;
-        if (_skipped > 0)
+        _estimatedWriters = Math.Max(inFlight, (_estimatedWriters * Decay) + (inFlight * (1 - Decay)));
+        _recentElapsedSeconds = (_recentElapsedSeconds * Decay) + (now - (_plannedAt ?? now)).TotalSeconds;
+        _plannedAt = now;
+        _target = default;
+        if (_backoffBatches > 0)
         {
-            _skipped--;
-            return _goal;
+            _backoffBatches--;
+            return _target;
         }
 
-        // By Little's law a write takes so long as it takes to take as many as are open. Writers that were just
-        // answered are back in a part of that; those that come when they like, and would only be held up, are not.
-        var batches = 1 / (1 - Kept);
-        var latency = _taken > 0
-            ? TimeSpan.FromSeconds((_writers * _elapsed / _taken) - (_waited / batches))
-            : TimeSpan.Zero;
-        if (latency >= LimitMin)
+        // Clients that just received a reply send their next write within a fraction of the write latency. Clients
+        // that write on their own schedule do not, and a longer wait would only delay them.
+        var latency = EstimateLatency();
+        if (latency >= MinDelay)
         {
-            // All but a tenth: whoever comes late must not hold up the others.
-            var limit = Math.Clamp((long)(latency.Ticks * LatencyShare), LimitMin.Ticks, LimitMax.Ticks);
-            _goal = ((int)Math.Round(_writers * 0.9), TimeSpan.FromTicks(limit));
+            var limitTicks = Math.Clamp((long)(latency.Ticks * DelayToLatencyRatio), MinDelay.Ticks, MaxDelay.Ticks);
+            _target = ((int)Math.Round(_estimatedWriters * TargetWriterRatio), TimeSpan.FromTicks(limitTicks));
         }
 
-        return _goal;
+        return _target;
     }
 
-    /// <summary>So many writes are taken, whether or not they have waited.</summary>
+    /// <summary>Records the size of the batch that is being proposed, whether or not it was delayed.</summary>
     public void RecordBatch(int writes, TimeSpan now)
     {
-        _taken = (_taken * Kept) + writes;
-        _waited = (_waited * Kept) + (now - _askedAt!.Value).TotalSeconds;
-        if (_goal.Writes == 0)
+        _recentWrites = (_recentWrites * Decay) + writes;
+        _recentDelaySeconds = (_recentDelaySeconds * Decay) + (now - _plannedAt!.Value).TotalSeconds;
+        if (_target.Writes == 0)
         {
             return;
         }
 
-        // Some have gone. Those whose writes are open count again the next time.
-        _writers = writes < _goal.Writes ? writes : _writers;
-        _shortfalls = writes >= _goal.Writes / 2 ? 0 : _shortfalls + 1;
-        if (_shortfalls >= ShortfallsBorne)
+        if (writes < _target.Writes)
         {
-            // They do not come back that fast, such as when a follower is far away: try again after a while, a longer
-            // one each time.
-            _skipped = 1 << Math.Min(_shortfalls - ShortfallsBorne, DoublingsMax);
+            // Some writers have left. The next plan counts those that still have a write in flight again.
+            _estimatedWriters = writes;
         }
+
+        _shortfalls = writes >= _target.Writes / 2 ? 0 : _shortfalls + 1;
+        if (_shortfalls >= ShortfallsBeforeBackoff)
+        {
+            // Writers do not return within the delay, for example because a follower is remote. Back off exponentially.
+            _backoffBatches = 1 << Math.Min(_shortfalls - ShortfallsBeforeBackoff, MaxBackoffExponent);
+        }
+    }
+
+    // Little's law: latency is concurrency divided by throughput. The delay that this class adds is subtracted.
+    private TimeSpan EstimateLatency()
+    {
+        if (_recentWrites <= 0)
+        {
+            return TimeSpan.Zero;
+        }
+
+        const double RecentBatches = 1 / (1 - Decay);
+        var latencySeconds = _estimatedWriters * _recentElapsedSeconds / _recentWrites;
+        return TimeSpan.FromSeconds(latencySeconds - (_recentDelaySeconds / RecentBatches));
     }
 }

@@ -1,29 +1,31 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Where a replica hands out what is not on its disk. Calls come from the loop, or any thread where it says so, and
-/// never block.
+/// The network and the threads, as a <see cref="Replica"/> uses them. The node implements this with
+/// <see cref="LoopOutput"/>, and the simulation with a virtual network and virtual time.
 /// </summary>
+/// <remarks>No member blocks. Members are called on the replication loop unless documented as thread-safe.</remarks>
 internal interface IReplicaOutput
 {
-    /// <summary>Sends a message to another node, or drops it.</summary>
+    /// <summary>Buffers a message for a peer. The message can be dropped, because Raft retransmits.</summary>
     void Send(string to, Message message);
 
-    /// <summary>What was sent leaves now, in one write for each node: before the step's fsync, and after it.</summary>
+    /// <summary>Transmits the buffered messages, in one write per peer. Called before and after each fsync.</summary>
     void Flush();
 
     /// <summary>
-    /// Why another node that runs is not connected, as a sentence that says what to do; null when nothing says so.
+    /// Returns the configuration error that keeps a peer from connecting, as a message for the operator; null if none
+    /// is known.
     /// </summary>
     string? GetRefusal(string peer);
 
-    /// <summary>Has answers written where that holds nobody up.</summary>
-    void DispatchCompletions(CompletionBatch answers);
+    /// <summary>Executes a batch of completions on a thread where it does not stall replication.</summary>
+    void DispatchCompletions(CompletionBatch completions);
 
-    /// <summary>Does on another thread what may wait for the disk; any thread.</summary>
-    /// <param name="isLongRunning">Whether it may take longer than that.</param>
+    /// <summary>Runs work on a worker thread, where it can block on the disk. Thread-safe.</summary>
+    /// <param name="isLongRunning">Whether the work needs a dedicated thread instead of a thread-pool thread.</param>
     Task RunOnWorkerAsync(Action work, bool isLongRunning);
 
-    /// <summary>Has <see cref="Replica.RunIteration"/> called soon; any thread.</summary>
+    /// <summary>Requests a call to <see cref="Replica.RunIteration"/> as soon as possible. Thread-safe.</summary>
     void Wake();
 }

@@ -4,21 +4,22 @@ using KvStore.ServiceDefaults.Configuration;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What the node's loop hands out: messages to the other nodes, answers to clients, and work to threads that may take
-/// long.
+/// The production <see cref="IReplicaOutput"/>: sends messages over peer connections, dispatches completions to the
+/// socket threads, and runs work on a bounded number of worker threads.
 /// </summary>
-internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal signal, SocketThreads threads)
+internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal signal, SocketThreads threads)
     : IReplicaOutput, IDisposable
 {
-    private const int DiskReadsMax = 16;
-    private const int LongMax = 3;
+    // Disk reads block thread-pool threads, and the pool must stay available for sending replies.
+    private const int MaxConcurrentDiskReads = 16;
+    private const int MaxDedicatedThreads = 3;
 
-    private readonly SemaphoreSlim _diskReads = new(DiskReadsMax);
-    private readonly SemaphoreSlim _long = new(LongMax);
+    private readonly SemaphoreSlim _diskReads = new(MaxConcurrentDiskReads);
+    private readonly SemaphoreSlim _dedicatedThreads = new(MaxDedicatedThreads);
 
-    /// <summary>The other nodes, by their names.</summary>
+    /// <summary>The other nodes of the cluster, by node ID.</summary>
     public Dictionary<string, RemoteNode> Peers { get; } =
-        others.ToDictionary(node => node.Id, node => new RemoteNode(node));
+        peers.ToDictionary(node => node.Id, node => new RemoteNode(node));
 
     public void Send(string to, Message message) => Peers[to].Connection?.Send(message);
 
@@ -33,61 +34,59 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> others, LoopSignal sig
     public string? GetRefusal(string peer) =>
         Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
-    public void DispatchCompletions(CompletionBatch answers)
+    public void DispatchCompletions(CompletionBatch completions)
     {
-        if (answers.CanRunInline)
+        if (completions.CanRunInline)
         {
-            answers.Execute(); // To a client that is alone, a change of threads would be a tenth of its wait.
+            completions.Execute(); // For a single client, a thread switch would be a tenth of the write latency.
         }
         else
         {
-            threads.Post(answers); // One change for all of them, while this thread goes on.
+            threads.Post(completions); // One thread switch for the whole batch, while the loop continues.
         }
     }
 
     public void Wake() => signal.Wake();
 
-    // A few at once, since the pool has everybody's replies to send. What takes long has threads of its own.
     public async Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        var (places, options) = isLongRunning
-            ? (_long, TaskCreationOptions.LongRunning)
-            : (_diskReads, TaskCreationOptions.None);
-        await places.WaitAsync();
+        var permits = isLongRunning ? _dedicatedThreads : _diskReads;
+        var options = isLongRunning ? TaskCreationOptions.LongRunning : TaskCreationOptions.None;
+        await permits.WaitAsync();
         try
         {
             await Task.Factory.StartNew(work, CancellationToken.None, options, TaskScheduler.Default);
         }
         finally
         {
-            places.Release();
+            permits.Release();
         }
     }
 
     /// <summary>
-    /// Lets a thread of the pool read the disk where it is, as one of those few. Others get no place; nobody waits.
+    /// Tries to acquire permission to read the disk on the calling thread, without waiting. It fails on a thread that
+    /// does not belong to the thread pool, and when the limit of concurrent disk reads is reached.
     /// </summary>
-    public DiskReadPermit TryAcquireDiskReadPermit() =>
-        new(Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0) ? _diskReads : null);
+    public DiskReadPermit TryAcquireDiskReadPermit()
+    {
+        var isAcquired = Thread.CurrentThread.IsThreadPoolThread && _diskReads.Wait(0);
+        return new DiskReadPermit(isAcquired ? _diskReads : null);
+    }
 
-    /// <summary>Waits for what still runs elsewhere, which may be reading the disk, and begins nothing more.</summary>
+    /// <summary>Waits for running work, which might be reading the store, and prevents new work.</summary>
     public void Dispose()
     {
-        for (var i = 0; i < DiskReadsMax + LongMax; i++)
-        {
-            (i < LongMax ? _long : _diskReads).Wait();
-        }
-
-        _long.Dispose();
+        AcquireAll(_dedicatedThreads, MaxDedicatedThreads);
+        AcquireAll(_diskReads, MaxConcurrentDiskReads);
+        _dedicatedThreads.Dispose();
         _diskReads.Dispose();
     }
-}
 
-/// <summary>A place among those who may wait for the disk, until it is disposed.</summary>
-/// <param name="places">Where it was taken; null for none.</param>
-internal readonly struct DiskReadPermit(SemaphoreSlim? places) : IDisposable
-{
-    public bool IsAcquired => places is not null;
-
-    public void Dispose() => places?.Release();
+    private static void AcquireAll(SemaphoreSlim permits, int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            permits.Wait();
+        }
+    }
 }

@@ -2,41 +2,37 @@ using KvStore.Node.Transport;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>Where the loop's thread sleeps, until its time is over or somebody wakes it.</summary>
+/// <summary>The auto-reset event on which the replication loop sleeps between iterations.</summary>
 /// <param name="poller">
-/// Reads the sockets of other nodes meanwhile, on the same thread; null where the runtime reads them.
+/// The poller of the peer sockets, which the loop reads while it waits; null when the .NET runtime's sockets are used.
 /// </param>
 internal sealed class LoopSignal(Poller? poller = null)
 {
     private readonly object _gate = new();
-    private bool _isCalled;
-    private Thread? _loop;
+    private bool _isSignaled;
+    private Thread? _loopThread;
 
-    /// <summary>
-    /// Wakes the loop, or has it look once more before it sleeps; any thread. The loop's own does so anyway.
-    /// </summary>
+    /// <summary>Wakes the loop. If the loop is awake, its next wait returns immediately. Thread-safe.</summary>
     public void Wake()
     {
         if (poller is null)
         {
             lock (_gate)
             {
-                _isCalled = true;
+                _isSignaled = true;
                 Monitor.Pulse(_gate);
             }
         }
-        else if (Thread.CurrentThread != _loop)
+        else if (Thread.CurrentThread != _loopThread) // The loop checks for its own work before it sleeps.
         {
             poller.Wake();
         }
     }
 
-    /// <summary>
-    /// Waits for <see cref="Wake"/>, or until <paramref name="timeout"/> has passed. Only the loop may call it.
-    /// </summary>
+    /// <summary>Waits for <see cref="Wake"/> or the timeout. Must be called on the replication loop.</summary>
     public void Wait(TimeSpan timeout)
     {
-        _loop = Thread.CurrentThread;
+        _loopThread = Thread.CurrentThread;
         if (poller is not null)
         {
             poller.Wait(timeout);
@@ -45,12 +41,12 @@ internal sealed class LoopSignal(Poller? poller = null)
 
         lock (_gate)
         {
-            if (!_isCalled)
+            if (!_isSignaled)
             {
                 Monitor.Wait(_gate, (int)Math.Ceiling(timeout.TotalMilliseconds));
             }
 
-            _isCalled = false;
+            _isSignaled = false;
         }
     }
 }

@@ -4,17 +4,19 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The node's one loop: a thread that waits, and has the replica take its turns. The process ends when its disk fails
-/// in one of them, or does not answer: a node whose fsync hangs is worse than none.
+/// The thread of the replication loop, which alternates between waiting and <see cref="Replica.RunIteration"/>, and its
+/// watchdog. The process is killed if the disk fails or hangs during an iteration, because the cluster copes better
+/// with a dead node than with one whose fsync never returns.
 /// </summary>
 internal sealed partial class LoopThread : IDisposable
 {
-    private const int SecondsMax = 10; // For one turn.
-    private const int StuckSeconds = 3; // From here on it says so.
-    private const int BetweenTurns = int.MinValue;
+    private const int StallWarningSeconds = 3;
+    private const int MaxIterationSeconds = 10;
+    private const int Idle = int.MinValue;
 
-    private static readonly TimeSpan LateBy = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    // A wait that overruns its timeout by this much means that the process or the machine was paused.
+    private static readonly TimeSpan ProcessPauseThreshold = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan WatchdogInterval = TimeSpan.FromSeconds(1);
 
     private readonly string _nodeId;
     private readonly Replica _replica;
@@ -23,9 +25,13 @@ internal sealed partial class LoopThread : IDisposable
     private readonly TimeProvider _time;
     private readonly ITimer _watchdog;
     private readonly Thread _thread;
-    private volatile int _turnSeconds = BetweenTurns; // Counted, since a machine that stands still has no hanging disk.
+
+    // The age of the current iteration. It counts watchdog ticks instead of reading a clock, so that a paused process
+    // is not mistaken for a hung disk.
+    private volatile int _iterationSeconds = Idle;
     private volatile bool _isStopping;
 
+    /// <summary>Starts the thread and the watchdog.</summary>
     public LoopThread(
         string nodeId, Replica replica, LoopSignal signal, IReadOnlyCollection<RemoteNode> peers, TimeProvider time)
     {
@@ -34,24 +40,34 @@ internal sealed partial class LoopThread : IDisposable
         _signal = signal;
         _peers = peers;
         _time = time;
-        _watchdog = time.CreateTimer(_ => CountSecond(), null, Second, Second);
+        _watchdog = time.CreateTimer(_ => OnWatchdogTick(), null, WatchdogInterval, WatchdogInterval);
         _thread = new Thread(Run) { Name = "replica", IsBackground = true };
         _thread.Start();
     }
 
-    /// <summary>Whether this thread is a node's loop, which all its clients wait for.</summary>
+    /// <summary>Whether the calling thread is a replication loop, where slow work delays every write.</summary>
     [field: ThreadStatic]
     public static bool IsCurrent { get; private set; }
 
-    /// <summary>What is wrong while a turn of the loop takes long; null when none does.</summary>
-    public string? Problem => _turnSeconds is >= StuckSeconds and var seconds
-        ? $"The disk of {_nodeId} has not answered for {seconds} s. After {SecondsMax} s the node ends itself; "
-            + "start it again when the disk is mended."
-        : null;
+    /// <summary>A message for the operator while the current iteration is stalled; otherwise null.</summary>
+    public string? Problem
+    {
+        get
+        {
+            var seconds = _iterationSeconds;
+            if (seconds < StallWarningSeconds)
+            {
+                return null;
+            }
 
-    /// <summary>The disk failed: ends the process at once.</summary>
+            return $"The disk of {_nodeId} has not responded for {seconds} s. The node exits after "
+                + $"{MaxIterationSeconds} s; restart it once the disk is repaired.";
+        }
+    }
+
+    /// <summary>Kills the process because of a disk failure.</summary>
     public void FailFast(StorageException e) => FailFast(
-        $"its disk failed. {e.Message} Start it again when that is mended: it has everything that it has said to have.");
+        $"its disk failed. {e.Message} Restart the node once the disk is repaired; no acknowledged write is lost.");
 
     public void Dispose()
     {
@@ -66,20 +82,21 @@ internal sealed partial class LoopThread : IDisposable
         IsCurrent = true;
         try
         {
-            var pause = TimeSpan.Zero;
+            var timeout = TimeSpan.Zero;
             while (!_isStopping)
             {
-                var startedAt = _time.GetTimestamp();
-                _signal.Wait(pause);
-                var isLate = _time.GetElapsedTime(startedAt) > pause + LateBy; // This machine stood still.
-                _turnSeconds = -1; // The first one has begun before.
+                var waitStartedAt = _time.GetTimestamp();
+                _signal.Wait(timeout);
+                var wasProcessPaused = _time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
+
+                _iterationSeconds = -1; // The first tick comes after less than a full second, so it does not count.
                 foreach (var peer in _peers)
                 {
-                    peer.Connection?.CheckKeepAlive(isLate);
+                    peer.Connection?.CheckKeepAlive(wasProcessPaused);
                 }
 
-                pause = _replica.RunIteration();
-                _turnSeconds = BetweenTurns;
+                timeout = _replica.RunIteration();
+                _iterationSeconds = Idle;
             }
         }
         catch (StorageException e)
@@ -88,33 +105,43 @@ internal sealed partial class LoopThread : IDisposable
         }
         catch (Exception e)
         {
-            FailFast($"the replica failed: {e}");
+            FailFast($"the replication loop failed: {e}");
         }
     }
 
-    private void CountSecond()
+    private void OnWatchdogTick()
     {
-        if (Interlocked.Increment(ref _turnSeconds) == SecondsMax)
+        if (Interlocked.Increment(ref _iterationSeconds) == MaxIterationSeconds)
         {
-            FailFast($"its disk has not answered for {SecondsMax} s.");
+            FailFast($"its disk has not responded for {MaxIterationSeconds} s.");
         }
     }
 
-    // As a crash would, which the others and the next start know how to handle: what is on disk is known only after a
-    // start, and an orderly end would wait for that disk. A process that waits for its disk is gone only when that
-    // answers; its clients need not wait so long.
+    // Exits like a crash, which the peers and the next startup already handle. A graceful shutdown would wait for the
+    // failed disk, and only a restart can establish what reached it.
     private void FailFast(string reason)
     {
-        const string Files = "/proc/self/fd";
-        Console.Error.WriteLine($"{_nodeId} ends itself, since {reason}");
-        foreach (var file in Directory.Exists(Files) ? Directory.GetFiles(Files) : [])
-        {
-            // What is no socket stays as it is.
-            _ = Shutdown(int.Parse(Path.GetFileName(file), CultureInfo.InvariantCulture), how: 2);
-        }
-
+        Console.Error.WriteLine($"{_nodeId} is exiting because {reason}");
+        ShutDownAllSockets();
         using var process = Process.GetCurrentProcess();
         process.Kill();
+    }
+
+    // A killed process lingers until its blocked disk I/O returns. Clients and peers should not have to wait that long.
+    private static void ShutDownAllSockets()
+    {
+        const string DescriptorDirectory = "/proc/self/fd";
+        const int BothDirections = 2; // SHUT_RDWR
+        if (!Directory.Exists(DescriptorDirectory))
+        {
+            return;
+        }
+
+        foreach (var path in Directory.GetFiles(DescriptorDirectory))
+        {
+            // The call fails harmlessly for a descriptor that is not a socket.
+            _ = Shutdown(int.Parse(Path.GetFileName(path), CultureInfo.InvariantCulture), BothDirections);
+        }
     }
 
     [LibraryImport("libc", EntryPoint = "shutdown")]

@@ -4,83 +4,87 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What a client wants done at the end of the leader's log, until it is answered: it decides, waits for its turn, and
-/// may change nothing. In the log it is a <see cref="LoggedWrite"/>.
+/// A command from its submission until its result is published. It is executed (<see cref="CommandExecutor"/>), queued
+/// (<see cref="CommandQueue"/>) and validated (<see cref="Proposer"/>). If it writes anything, it then waits for its
+/// quorum as a <see cref="LoggedWrite"/>.
 /// </summary>
-/// <param name="key">The key, or the first of several; for reports.</param>
-/// <param name="arrivedAt">The timestamp of its arrival; 0 when it is the leader's own, and nobody waits.</param>
+/// <param name="key">The command's first key, for diagnostics.</param>
+/// <param name="arrivedAt">The timestamp of its arrival; 0 for an internal command, which has no client.</param>
 internal sealed class PendingCommand(byte[] key, long arrivedAt)
 {
-    // Whoever waits sends the answer and nothing more, so it goes on in the thread that answers.
-    private readonly TaskCompletionSource<WriteResult> _answer = new();
+    // Continuations run synchronously on purpose: they only write the reply, which is cheaper than a thread switch.
+    private readonly TaskCompletionSource<WriteResult> _completion = new();
 
     /// <summary>
-    /// Decides what changes: one entry of the log. Called again if what it read has changed. Null for settings.
+    /// The handler, whose writes become one log entry. It can be called several times and on different threads, but
+    /// never concurrently. Null for a settings change.
     /// </summary>
     public Action<Transaction>? Execute { get; init; }
 
-    /// <summary>Makes new settings out of the newest ones in the log; null for a write.</summary>
+    /// <summary>Computes new cluster settings from the latest ones in the log; null for a write.</summary>
     public Func<ClusterSettings, ClusterSettings>? UpdateSettings { get; init; }
 
-    /// <summary>What the client's session has seen: the command comes after it, or not at all.</summary>
+    /// <summary>The latest position that the client's session has seen. The log must contain it.</summary>
     public LogPosition SessionPosition { get; init; }
 
-    /// <summary>What the client names the write by; null for nothing.</summary>
+    /// <summary>The client's idempotency key for this write; null if it sent none.</summary>
     public string? IdempotencyKey { get; init; }
 
-    /// <summary>With such a key: tells this write from another one.</summary>
+    /// <summary>A hash of the request, which detects the reuse of an idempotency key for a different write.</summary>
     public ulong Fingerprint { get; init; }
 
     /// <inheritdoc cref="Entry.Writer"/>
     public object? Writer { get; init; }
 
-    /// <summary>Whether only a committed write is a success.</summary>
+    /// <summary>Whether the write succeeds only once it is committed, even if the write quorum is met.</summary>
     public bool RequiresCommit { get; init; }
 
-    /// <summary>The request's span, if it is sampled.</summary>
+    /// <summary>The context of the request's span; <c>default</c> if the request is not sampled.</summary>
     public ActivityContext Trace { get; init; }
 
     /// <summary>
-    /// Whether whoever waits for it sends a short answer, and leaves the thread where it came before anything else.
+    /// Whether the continuation of <see cref="Completion"/> can run on the replication loop: it writes one short reply,
+    /// and switches to another thread before it does anything else.
     /// </summary>
     public bool HasShortReply { get; set; }
 
     /// <summary>
-    /// If it has <see cref="HasEmptyResult"/>, it waits until one of these keys gets a value. Null when it does not
-    /// wait, or no longer.
+    /// The keys on which the command blocks while it <see cref="HasEmptyResult"/>. Null if it is not a blocking command
+    /// or blocking was canceled.
     /// </summary>
     public IReadOnlyList<ByteString>? BlockingKeys { get; set; }
 
-    /// <summary>What they must hold; null when any change counts, also that one is gone.</summary>
+    /// <summary>The data type that unblocks the command; null if any change does, including a deletion.</summary>
     public DataType? BlockingType { get; init; }
 
-    /// <summary>What it has decided last: that there is nothing for it yet.</summary>
+    /// <summary>Whether the latest execution found nothing to return.</summary>
     public bool HasEmptyResult { get; set; }
 
-    /// <summary>Its place among those who wait for keys; 0 when it does not.</summary>
+    /// <summary>The command's position in the FIFO order of blocked commands; 0 while it is not blocked.</summary>
     public long BlockSequence { get; set; }
 
-    /// <summary>What it has read and changes; null before it has decided, and when that is logged.</summary>
+    /// <summary>The latest execution's reads and writes. Null before execution and once they are logged.</summary>
     public Transaction? Transaction { get; set; }
 
-    /// <summary>Whether to decide takes so long that the loop must not do it.</summary>
+    /// <summary>Whether the handler is too slow for a shared thread, so that it runs on a dedicated one.</summary>
     public bool IsLongRunning { get; set; }
 
-    /// <summary>How often it has decided.</summary>
+    /// <summary>The number of completed executions since the command was submitted or last blocked.</summary>
     public int ExecutionCount { get; set; }
 
     public byte[] Key => key;
 
+    /// <summary>The timestamp from which latency is measured: the arrival, or the latest unblocking.</summary>
     public long ArrivedAt { get; set; } = arrivedAt;
 
     public bool HasClient => ArrivedAt != 0;
 
-    /// <summary>What its client is told; null while that is open.</summary>
+    /// <summary>The result; null until it is determined.</summary>
     public WriteResult? Result { get; set; }
 
-    /// <summary>Ends with <see cref="Result"/>.</summary>
-    public Task<WriteResult> Completion => _answer.Task;
+    /// <summary>A task that completes with <see cref="Result"/> when the result is published.</summary>
+    public Task<WriteResult> Completion => _completion.Task;
 
-    /// <summary>Tells whoever waits, on this thread.</summary>
-    public void PublishResult() => _answer.SetResult(Result!);
+    /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
+    public void PublishResult() => _completion.SetResult(Result!);
 }

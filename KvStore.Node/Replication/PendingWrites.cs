@@ -1,42 +1,39 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>
-/// A command that has its place in the log, where nobody changes it any more, and whose client waits for followers.
-/// </summary>
-/// <param name="IsDuplicate">Whether it was in the log already, under its idempotency key.</param>
-/// <param name="Deadline">When its client is told that it is unknown what becomes of it.</param>
-internal sealed record LoggedWrite(
-    PendingCommand Command, LogPosition Position, int WriteQuorum, bool IsDuplicate, TimeSpan Deadline)
-{
-    /// <summary>Who waited for the same place before; null for nobody.</summary>
-    public LoggedWrite? Previous { get; init; }
-}
-
-/// <summary>
-/// The writes that clients wait for, and when they are answered (Rule 10): when W followers have acknowledged them and
-/// they are committed. Where nothing can be committed, the leader's disk and W acknowledgements are enough, and the
-/// answer says so. A leader that is replaced goes on waiting: the next one tells it how its entries fare.
-/// </summary>
-/// <param name="commands">Takes the answers.</param>
+/// <summary>Tracks logged writes and completes each one when its outcome is known (Rule 10).</summary>
+/// <remarks>
+/// A write succeeds when it is committed and W followers have acknowledged it. While the leader cannot commit, its own
+/// fsync and W acknowledgements are enough unless the write <see cref="PendingCommand.RequiresCommit"/>, and the result
+/// says that the write is not committed. A deposed leader keeps waiting, because the new leader's heartbeats report the
+/// progress of the followers. Used only on the replication loop.
+/// </remarks>
+/// <param name="commands">Receives the results.</param>
 internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteStatistics statistics)
 {
-    private readonly Dictionary<long, LoggedWrite> _byIndex = []; // The newest at each.
-    private readonly Queue<LoggedWrite> _byDeadline = new(); // All wait equally long, so they are in order.
-    private long _decidedIndex; // Up to here commits and fsyncs are looked at.
+    private readonly Dictionary<long, LoggedWrite> _byIndex = []; // The most recent request for each log index.
+    private readonly Queue<LoggedWrite> _byDeadline = new(); // Sorted, because all writes have the same timeout.
+    private long _checkedIndex; // Writes up to here have been checked since they became committed and durable.
     private bool _couldCommit = true;
 
+    /// <summary>The time at which the next write times out; <see cref="TimeSpan.MaxValue"/> if none waits.</summary>
     public TimeSpan NextDeadline => _byDeadline.TryPeek(out var first) ? first.Deadline : TimeSpan.MaxValue;
 
-    /// <summary>
-    /// A client waits for an entry: a new one, or one that is there already, since it sent its write again.
-    /// </summary>
+    /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
+    public static string DescribeLostQuorum(RaftNode raft)
+    {
+        var inactive = raft.Peers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
+        return $"Only {raft.Peers.Count - inactive.Count} of {raft.Peers.Count} followers respond to this leader, "
+            + $"so another node may have been elected: try {string.Join(", ", inactive)}.";
+    }
+
+    /// <summary>Starts waiting for a new entry, or for an existing one if the client has retried its write.</summary>
     public void Add(LoggedWrite write)
     {
         var index = write.Position.Index;
-        if (_byIndex.TryGetValue(index, out var earlier))
+        if (_byIndex.TryGetValue(index, out var previous))
         {
-            // They are answered together, so none may have to wait for more followers than the newest (QUORUM).
-            write = write with { Previous = earlier, WriteQuorum = Math.Max(write.WriteQuorum, earlier.WriteQuorum) };
+            // Requests for one entry complete together, so the largest of their quorums applies (Write Quorum).
+            write = write with { Previous = previous, WriteQuorum = Math.Max(write.WriteQuorum, previous.WriteQuorum) };
         }
 
         _byIndex[index] = write;
@@ -44,7 +41,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         statistics.OnLogged(write);
         if (BugInjection.IsActive(InjectedBug.RespondsBeforeFsync))
         {
-            Answer(write, unknownBecause: null);
+            Complete(write, unknownReason: null);
         }
         else if (write.IsDuplicate)
         {
@@ -52,93 +49,98 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
         }
     }
 
-    /// <summary>A follower has acknowledged entries.</summary>
-    public void CompleteAcknowledged(long from, long to)
+    /// <summary>Completes the writes in an inclusive range of indexes that have succeeded.</summary>
+    public void CompleteAcknowledged(long firstIndex, long lastIndex)
     {
-        for (var index = from; index <= to && _byIndex.Count > 0; index++)
+        for (var index = firstIndex; index <= lastIndex && _byIndex.Count > 0; index++)
         {
-            if (_byIndex.TryGetValue(index, out var write) && IsDone(write))
+            if (_byIndex.TryGetValue(index, out var write) && HasSucceeded(write))
             {
-                Answer(write, unknownBecause: null);
+                Complete(write, unknownReason: null);
             }
         }
     }
 
-    /// <summary>Answers what a step has decided, and what waits no longer.</summary>
+    /// <summary>Completes the writes whose outcome this iteration determined or whose deadline has passed.</summary>
     public void CompleteReady(TimeSpan now)
     {
-        var decidedIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
+        var durableCommitIndex = Math.Min(raft.CommitIndex, raft.PersistedIndex);
         var canCommit = raft.CanCommit;
-        CompleteAcknowledged(_decidedIndex + 1, decidedIndex);
+        CompleteAcknowledged(_checkedIndex + 1, durableCommitIndex);
         if (_byIndex.Count > 0 && (canCommit != _couldCommit || raft.Role != Role.Leader))
         {
-            Answer(IsDone, unknownBecause: null);
+            CompleteWhere(HasSucceeded, unknownReason: null);
         }
 
         if (_byIndex.Count > 0 && raft.IsIsolated)
         {
-            // It does not let its clients wait to be told so.
-            var answering = raft.Peers.Count(raft.IsActive);
-            Answer(write => write.Command.RequiresCommit || write.WriteQuorum > answering, DescribeLostQuorum(raft));
+            // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
+            var activeFollowers = raft.Peers.Count(raft.IsActive);
+            CompleteWhere(
+                write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers, DescribeLostQuorum(raft));
         }
 
-        _decidedIndex = decidedIndex;
+        _checkedIndex = durableCommitIndex;
         _couldCommit = canCommit;
+
+        // This also drops completed writes from the head of the queue; completing them again has no effect.
         while (_byDeadline.TryPeek(out var first) && (first.Command.Result is not null || first.Deadline <= now))
         {
-            Answer(_byDeadline.Dequeue(), "The followers did not confirm it in time.");
+            Complete(_byDeadline.Dequeue(), "The followers did not acknowledge the write in time.");
         }
     }
 
-    /// <summary>What stands behind an index is cut off: another node leads, and lacks it.</summary>
-    public void Truncate(long lastIndex) =>
-        Answer(write => write.Position.Index > lastIndex, "Another node leads now, and lacks it.");
+    /// <summary>Completes the writes after <paramref name="lastIndex"/>, which were truncated, as unknown.</summary>
+    public void Truncate(long lastIndex) => CompleteWhere(
+        write => write.Position.Index > lastIndex, "A new leader was elected, and its log does not contain the write.");
 
-    /// <summary>Answers all with *unknown*, at once.</summary>
-    public void CompleteAllAsUnknown(string reason) => Answer(static _ => true, reason);
+    /// <summary>Completes all pending writes with <see cref="WriteResult.Unknown"/>.</summary>
+    public void CompleteAllAsUnknown(string reason) => CompleteWhere(static _ => true, reason);
 
-    /// <summary>What a leader says that cannot know whether it still leads.</summary>
-    public static string DescribeLostQuorum(RaftNode raft)
-    {
-        var silent = raft.Peers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
-        return $"Only {raft.Peers.Count - silent.Count} of {raft.Peers.Count} followers answer this leader, "
-            + $"so another node may lead by now: try {string.Join(", ", silent)}.";
-    }
-
-    private void Answer(Func<LoggedWrite, bool> isMeant, string? unknownBecause) =>
-        _byIndex.Values
-            .Where(isMeant)
-            .OrderBy(write => write.Position.Index)
-            .ToList()
-            .ForEach(write => Answer(write, unknownBecause));
-
-    private bool IsDone(LoggedWrite write)
+    private bool HasSucceeded(LoggedWrite write)
     {
         var (term, index) = write.Position;
         var isCommitted = (index <= raft.CommitIndex || BugInjection.IsActive(InjectedBug.RespondsBeforeCommit))
             && raft.Terms.TermAt(index) == term;
         return index <= raft.PersistedIndex
-            && (isCommitted || (raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit))
+            && (isCommitted || CanSucceedUncommitted(write))
             && raft.CountAcknowledgements(index) >= write.WriteQuorum;
     }
 
-    // HONEST: whatever has an index is a success or unknown, never rejected. All are answered who wait for it.
-    private void Answer(LoggedWrite newest, string? unknownBecause)
+    private bool CanSucceedUncommitted(LoggedWrite write) =>
+        raft.Role == Role.Leader && !raft.CanCommit && !write.Command.RequiresCommit;
+
+    private void CompleteWhere(Func<LoggedWrite, bool> predicate, string? unknownReason)
     {
-        var (term, index) = newest.Position;
-        var count = raft.CountAcknowledgements(index);
-        if (ReferenceEquals(_byIndex.GetValueOrDefault(index), newest))
+        foreach (var write in _byIndex.Values.Where(predicate).OrderBy(write => write.Position.Index).ToList())
         {
-            _byIndex.Remove(index); // Else somebody waits who came later.
+            Complete(write, unknownReason);
+        }
+    }
+
+    /// <summary>
+    /// Completes a request and all earlier requests for the same entry. A write that has a log index is never reported
+    /// as rejected, because it can still take effect (Accurate Outcomes).
+    /// </summary>
+    /// <param name="unknownReason">Why the outcome is unknown; null for success.</param>
+    private void Complete(LoggedWrite latest, string? unknownReason)
+    {
+        var (term, index) = latest.Position;
+        var acknowledgements = raft.CountAcknowledgements(index);
+        var isCommitted = index <= raft.CommitIndex;
+        if (ReferenceEquals(_byIndex.GetValueOrDefault(index), latest))
+        {
+            _byIndex.Remove(index); // Otherwise the slot belongs to a later request, which keeps waiting.
         }
 
-        for (var write = newest; write is { Command.Result: null }; write = write.Previous)
+        for (var write = latest; write is { Command.Result: null }; write = write.Previous)
         {
-            var lag = statistics.OnCompleted(write, unknownBecause);
-            commands.Complete(write.Command, unknownBecause is null
-                ? new WriteResult.Success(
-                    index, term, count, write.WriteQuorum, index <= raft.CommitIndex, write.IsDuplicate, lag)
-                : new WriteResult.Unknown(index, term, count, write.WriteQuorum, unknownBecause));
+            var lag = statistics.OnCompleted(write, unknownReason);
+            var quorum = write.WriteQuorum;
+            WriteResult result = unknownReason is null
+                ? new WriteResult.Success(index, term, acknowledgements, quorum, isCommitted, write.IsDuplicate, lag)
+                : new WriteResult.Unknown(index, term, acknowledgements, quorum, unknownReason);
+            commands.Complete(write.Command, result);
         }
     }
 }

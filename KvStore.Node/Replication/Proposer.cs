@@ -1,80 +1,51 @@
 using KvStore.Node.Configuration;
-using KvStore.Node.Telemetry;
 using KvStore.Storage;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Takes the commands whose turn it is, looks whether what they have decided still holds, and puts what they change
-/// into the log. This is the one way there. Of the loop alone.
+/// Dequeues executed commands, validates them against the log tail, and proposes their writes to Raft in batches. Every
+/// write enters the log through this class. Used only on the replication loop.
 /// </summary>
-/// <param name="writes">Takes what is in the log, and waits for its followers.</param>
+/// <param name="executor">Re-executes the commands that fail validation.</param>
+/// <param name="writes">Receives the commands that are appended to the log.</param>
+/// <param name="reads">Confirms the results of commands that wrote nothing.</param>
 internal sealed class Proposer(
     ReplicaOptions options,
     NodeStore store,
     RaftNode raft,
     CommandQueue commands,
+    CommandExecutor executor,
     PendingWrites writes,
     PendingReads reads,
-    ClusterTime clock,
-    ILogger log)
+    ClusterTime clock)
 {
-    private const int ExpiredMax = 1_000;
-    private const int DecisionsMax = 20;
-    private const int LateMs = 10; // By so much a lifetime may be too short.
-    private const int LongLateMs = 1_000;
+    // The number of executions after which a long-running command that keeps failing validation is rejected.
+    private const int MaxExecutions = 20;
 
-    // Commands that read much must not keep a leader from saying that it lives.
-    private static readonly TimeSpan TakingMax = TimeSpan.FromMilliseconds(100);
+    // How old the clock value that a command used can be at validation. A TTL can be too short by this much.
+    private const int ClockToleranceMs = 10;
+    private const int LongRunningClockToleranceMs = 1_000;
 
-    private PendingCommand? _ending; // The newest that deletes what has ended.
-    private volatile bool _isMoreEnded; // Than it could delete.
+    // Expensive commands must not keep the leader from sending heartbeats.
+    private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
+
     private bool _isStopping;
 
-    /// <summary>Whether there is something to take.</summary>
-    public bool HasPending => commands.QueuedCount > 0 || HaveAwaited;
+    /// <summary>Whether a command is queued, or a blocked command is ready to be retried.</summary>
+    public bool HasPending => commands.QueuedCount > 0 || CanRetryBlocked;
 
-    // Who waits for a key is not refused for what others write.
-    private bool HaveAwaited => commands.Blocked.HasReadyKeys && !IsFull;
+    // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
+    private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
 
-    // Rule 12.
-    private bool IsFull =>
-        raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
+    // Rule 12: the uncommitted part of the log is bounded.
+    private bool IsLogFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
         || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
-    /// <summary>Takes no more: whoever comes is refused.</summary>
+    /// <summary>Rejects all commands from now on.</summary>
     public void Stop() => _isStopping = true;
 
-    /// <summary>
-    /// Has the leader delete what has ended, which nobody shows any more. It reads the disk; any one thread.
-    /// </summary>
-    /// <param name="isLeader">
-    /// Whether this node leads, as its status says: what <c>raft</c> knows is the loop's alone.
-    /// </param>
-    /// <returns>Whether there is more.</returns>
-    public bool SweepExpiredKeys(bool isLeader)
-    {
-        if (_ending is { Completion.IsCompleted: false })
-        {
-            return true; // One after another, so that other writes come between.
-        }
-
-        _ending = null;
-        var keys = store.FindExpired(clock.NowMs, ExpiredMax);
-        if (keys.Count > 0 && isLeader)
-        {
-            _ending = new PendingCommand(keys[0], arrivedAt: 0)
-            {
-                Execute = transaction => _isMoreEnded = ActiveExpiration.DeleteExpired(transaction, keys),
-            };
-            _ = commands.SubmitAsync(_ending);
-        }
-
-        return keys.Count == ExpiredMax || (keys.Count > 0 && _isMoreEnded);
-    }
-
-    /// <summary>Puts those into the log whose turn it is, in batches.</summary>
+    /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
     {
         if (commands.Blocked.Count > 0 && (raft.Role != Role.Leader || raft.IsIsolated || _isStopping))
@@ -82,219 +53,263 @@ internal sealed class Proposer(
             commands.UnblockAll();
         }
 
-        var endsAt = clock.Elapsed + TakingMax;
-        while (HasPending && clock.Elapsed < endsAt)
+        var deadline = clock.Elapsed + MaxTimePerIteration;
+        while (HasPending && clock.Elapsed < deadline)
         {
-            var batch = new EntryBatch();
-            var first = raft.LastIndex + 1;
-            var bytes = 0;
-            var isFull = IsFull;
-            while (bytes < options.Limits.MaxMessageBytes
-                && clock.Elapsed < endsAt
-                && Next(isFirst: batch.Entries.Count == 0) is { } command)
-            {
-                switch (Validate(command, isFull))
-                {
-                    case Decision.Log when command.UpdateSettings is { } configure:
-                        first = raft.Propose(configure(raft.LatestSettings!));
-                        store.AppendConfig(first, raft.Term, clock.NowMs);
-                        Await(command, new LogPosition(raft.Term, first), writeQuorum: 0);
-                        first++;
-                        break;
-                    case Decision.Log:
-                        var entry = MakeEntry(command, first + batch.Entries.Count);
-                        batch.Entries.Add(entry);
-                        bytes += entry.Mutations.Count == 0
-                            ? entry.Key.Length + entry.Value.Length
-                            : entry.CalculateSize();
-                        break;
-                    case Decision.Repeat { Index: var index }:
-                        // Of what is cut from the log nobody knows the quorum any more: it waits as a new write would.
-                        var quorum = index < raft.FirstIndex
-                            ? raft.Settings!.WriteQuorum
-                            : store.ReadEntry(index)!.WriteQuorum;
-                        Await(command, new LogPosition(raft.Terms.TermAt(index), index), quorum, isRepetition: true);
-                        break;
-                    case Decision.Wait:
-                        commands.Blocked.Add(command); // Nothing has come between the look and this.
-                        break;
-                    case Decision.DecideElsewhere
-                        when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
-                        _ = commands.ExecuteOnWorkerAsync(command);
-                        break;
-                    case Decision.Answer answer:
-                        Answer(command, answer);
-                        break;
-                }
-            }
-
-            if (batch.Entries.Count > 0)
-            {
-                var slice = new LogSlice(first, batch.Entries.Count, batch.ToByteString());
-                store.AppendRow(slice);
-                raft.Propose(slice.Count, slice.Batch.Length);
-            }
+            ProposeBatch(deadline);
         }
     }
 
-    // Who waits for a key that has a value now is served before anybody who comes later.
-    private PendingCommand? Next(bool isFirst) =>
-        (HaveAwaited ? commands.Blocked.DequeueReady() : null) ?? commands.Dequeue(isSettingsTurn: isFirst);
+    private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
 
-    private Decision Validate(PendingCommand command, bool isFull)
+    private static int EstimateBytes(Entry entry) =>
+        entry.Mutations.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
+
+    private void ProposeBatch(TimeSpan deadline)
+    {
+        var batch = new EntryBatch();
+        var firstIndex = raft.LastIndex + 1;
+        var batchBytes = 0;
+        var isLogFull = IsLogFull;
+        while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
+        {
+            var command = DequeueNext(isBatchEmpty: batch.Entries.Count == 0);
+            if (command is null)
+            {
+                break;
+            }
+
+            switch (CheckAdmission(command, isLogFull) ?? Validate(command))
+            {
+                case Verdict.Append when command.UpdateSettings is not null:
+                    firstIndex = AppendSettings(command) + 1;
+                    break;
+                case Verdict.Append:
+                    var entry = AppendWrite(command, firstIndex + batch.Entries.Count);
+                    batch.Entries.Add(entry);
+                    batchBytes += EstimateBytes(entry);
+                    break;
+                case Verdict.Duplicate duplicate:
+                    TrackDuplicate(command, duplicate.Index);
+                    break;
+                case Verdict.Block:
+                    commands.Blocked.Add(command); // No write can come between validation and this, so none is missed.
+                    break;
+                case Verdict.ReexecuteOnWorker when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
+                    _ = executor.ExecuteOnWorkerAsync(command);
+                    break;
+                case Verdict.Respond response:
+                    Respond(command, response);
+                    break;
+            }
+        }
+
+        if (batch.Entries.Count > 0)
+        {
+            var slice = new LogSlice(firstIndex, batch.Entries.Count, batch.ToByteString());
+            store.AppendRow(slice);
+            raft.Propose(slice.Count, slice.Batch.Length);
+        }
+    }
+
+    // A blocked command whose key is ready goes first, so that a later command cannot take its value. A settings change
+    // is proposed on its own, so it cannot follow entries that are still being collected.
+    private PendingCommand? DequeueNext(bool isBatchEmpty)
+    {
+        var unblocked = CanRetryBlocked ? commands.Blocked.DequeueReady() : null;
+        return unblocked ?? commands.Dequeue(allowSettingsChange: isBatchEmpty);
+    }
+
+    /// <summary>Checks whether this node can accept a command at all.</summary>
+    /// <returns>Null if the command proceeds to validation.</returns>
+    private Verdict? CheckAdmission(PendingCommand command, bool isLogFull)
     {
         if (_isStopping)
         {
-            return Refuse("The node is stopping.");
+            return Reject("The node is stopping.");
         }
 
-        switch (reads.CheckLeaderAccess(command.SessionPosition))
+        var accessError = reads.CheckLeaderAccess(command.SessionPosition);
+        if (accessError == ReadOutcome.SessionLost)
         {
-            case ReadOutcome.SessionLost:
-                // When what stands here is committed.
-                return new Decision.Answer(new WriteResult.SessionLost(), raft.LastIndex);
-            case not null:
-                return new Decision.Answer(
-                    new WriteResult.NotLeader(raft.Role == Role.Leader ? null : raft.ActiveLeaderId));
+            // The loss is certain only once the entries that replaced the session's position are committed.
+            return new Verdict.Respond(new WriteResult.SessionLost(), ReadIndex: raft.LastIndex);
         }
 
-        // Before the limit: a write that is in the log already must not be told that it was rejected.
-        if (command.IdempotencyKey is { } key && store.Idempotency.Find(key) is { } row)
+        if (accessError is not null)
         {
-            return row.Fingerprint == command.Fingerprint
-                ? new Decision.Repeat(row.Index)
-                : new Decision.Answer(new WriteResult.IdempotencyConflict(), row.Index);
+            var leaderId = raft.Role == Role.Leader ? null : raft.ActiveLeaderId;
+            return new Verdict.Respond(new WriteResult.NotLeader(leaderId));
+        }
+
+        // This precedes the checks below: a retry of a write that is already in the log must not be rejected.
+        if (command.IdempotencyKey is { } key && store.Idempotency.Find(key) is { } original)
+        {
+            return original.Fingerprint == command.Fingerprint
+                ? new Verdict.Duplicate(original.Index)
+                : new Verdict.Respond(new WriteResult.IdempotencyConflict(), ReadIndex: original.Index);
         }
 
         if (command.RequiresCommit && raft.IsIsolated)
         {
-            return Refuse(PendingWrites.DescribeLostQuorum(raft));
+            return Reject(PendingWrites.DescribeLostQuorum(raft));
         }
 
-        if (isFull)
+        if (isLogFull)
         {
-            return Refuse($"{raft.LastIndex - raft.CommitIndex} writes wait for enough followers to have them on disk; "
-                + "no more are taken until some are committed.");
+            return Reject($"{raft.LastIndex - raft.CommitIndex} writes are waiting to be committed; "
+                + "new writes are rejected until the followers catch up.");
         }
 
-        if (command.Transaction is not { } transaction)
-        {
-            return Decision.Logged; // Settings.
-        }
-
-        if (!transaction.Validate(clock.NowMs, command.IsLongRunning ? LongLateMs : LateMs)
-            && !BugInjection.IsActive(InjectedBug.SkipsValidation))
-        {
-            if (command.IsLongRunning)
-            {
-                return command.ExecutionCount < DecisionsMax
-                    ? Decision.Elsewhere
-                    : Refuse("What the command reads changes faster than it can decide.");
-            }
-
-            if (Reexecute(command, transaction) is { } fault)
-            {
-                return Refuse(fault);
-            }
-        }
-
-        return transaction.Writes.Count > 0 ? Decision.Logged
-            : command is { HasEmptyResult: true, BlockingKeys: not null } ? Decision.Waits
-            : new Decision.Answer(new WriteResult.Unchanged(transaction.ReadPosition), transaction.ReadPosition.Index);
-
-        static Decision Refuse(string reason) => new Decision.Answer(new WriteResult.Rejected(reason));
+        return null;
     }
 
-    private string? Reexecute(PendingCommand command, Transaction transaction)
+    /// <summary>Checks that what a command read is unchanged, and re-executes the command if it is not.</summary>
+    private Verdict Validate(PendingCommand command)
     {
-        transaction.BeginReexecution(clock.NowMs);
-        try
+        if (command.Transaction is not { } txn)
         {
-            command.Execute!(transaction);
-            transaction.PackWrites();
-            return null;
+            return Verdict.Append.Instance; // A settings change reads no keys.
         }
-        catch (OffloadRequiredException)
+
+        var toleranceMs = command.IsLongRunning ? LongRunningClockToleranceMs : ClockToleranceMs;
+        var isValid = txn.Validate(clock.NowMs, toleranceMs) || BugInjection.IsActive(InjectedBug.SkipsValidation);
+        if (!isValid && command.IsLongRunning)
         {
-            return "What the command reads has changed, and it takes long now.";
+            return command.ExecutionCount < MaxExecutions
+                ? Verdict.ReexecuteOnWorker.Instance
+                : Reject("The command kept conflicting with concurrent writes to the keys that it reads.");
         }
-        catch (Exception e) when (e is not StorageException)
+
+        if (!isValid)
         {
-            log.CommandFailed(e);
-            return "The command failed; the leader's log says why.";
+            switch (executor.Reexecute(command))
+            {
+                case ExecutionOutcome.NeedsOffload:
+                    return Reject("The command conflicted with a concurrent write and is too expensive to re-execute.");
+                case ExecutionOutcome.Failed:
+                    return Reject(CommandExecutor.FailureReason);
+            }
         }
+
+        if (txn.Writes.Count > 0)
+        {
+            return Verdict.Append.Instance;
+        }
+
+        if (command is { HasEmptyResult: true, BlockingKeys: not null })
+        {
+            return Verdict.Block.Instance;
+        }
+
+        return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
     }
 
-    // Rule 14: what is answered because of what was read is checked like a *latest* read.
-    private void Answer(PendingCommand command, Decision.Answer answer)
+    // Rule 14: a result that depends on what the command read is confirmed like a linearizable read.
+    private void Respond(PendingCommand command, Verdict.Respond response)
     {
-        if (answer.ReadIndex is not { } index)
+        if (response.ReadIndex is not { } index)
         {
-            commands.Complete(command, answer.Result);
+            commands.Complete(command, response.Result);
             return;
         }
 
-        reads.AddLinearizableRead(index, clock.Elapsed, outcome => commands.Complete(command, outcome switch
+        reads.AddLinearizableRead(index, clock.Elapsed, OnConfirmed);
+
+        void OnConfirmed(ReadOutcome outcome)
         {
-            ReadOutcome.Ready => answer.Result,
-            ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
-            _ => new WriteResult.Rejected("Too few followers have said that this node still leads."),
-        }));
+            var result = outcome switch
+            {
+                ReadOutcome.Ready => response.Result,
+                ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
+                _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader."),
+            };
+            commands.Complete(command, result);
+        }
     }
 
-    private Entry MakeEntry(PendingCommand command, long index)
+    /// <returns>The index of the new configuration entry.</returns>
+    private long AppendSettings(PendingCommand command)
     {
-        var changes = command.Transaction!.Writes;
-        var dropped = command.Transaction.DroppedCollectionIds;
-        var entry = command.Transaction.PackedWrites is { } rows ? new Entry { PackedRows = rows }
-            : changes.Count == 1 ? changes.First()
-            : new Entry { Mutations = { changes } };
-        entry.Index = index;
-        entry.Term = raft.Term;
-        foreach (var part in entry.Mutations)
-        {
-            part.Index = index;
-            part.Term = raft.Term;
-        }
+        var index = raft.Propose(command.UpdateSettings!(raft.LatestSettings!));
+        store.AppendConfig(index, raft.Term, clock.NowMs);
+        Track(command, new LogPosition(raft.Term, index), writeQuorum: 0);
+        return index;
+    }
 
-        entry.DroppedCollectionIds.AddRange(dropped);
-        entry.WriteQuorum = raft.Settings!.WriteQuorum;
-        // A clock that is put right may have gone back since it decided.
-        entry.TimeMs = Math.Max(clock.NowMs, command.Transaction.NowMs);
-        entry.IdempotencyKey = command.IdempotencyKey ?? "";
-        entry.Fingerprint = command.Fingerprint;
-        entry.Writer = command.Writer;
+    // The entry joins the log tail immediately, so the next command of the batch is validated against it.
+    private Entry AppendWrite(PendingCommand command, long index)
+    {
+        var entry = CreateEntry(command, index);
         store.Add(entry);
-        commands.Blocked.SignalKeys(changes);
-        command.Transaction = null; // What it has read need not live as long as its client waits.
-        Await(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
+        commands.Blocked.SignalKeys(command.Transaction!.Writes);
+        command.Transaction = null; // Frees the read set while the client waits for replication.
+        Track(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
         return entry;
     }
 
-    private void Await(PendingCommand command, LogPosition at, int writeQuorum, bool isRepetition = false) =>
-        writes.Add(new LoggedWrite(command, at, writeQuorum, isRepetition, clock.Elapsed + options.WriteTimeout));
-
-    /// <summary>What becomes of a command whose turn has come.</summary>
-    private abstract record Decision
+    private Entry CreateEntry(PendingCommand command, long index)
     {
-        public static readonly Decision Logged = new Log();
-        public static readonly Decision Waits = new Wait();
-        public static readonly Decision Elsewhere = new DecideElsewhere();
+        var txn = command.Transaction!;
+        var entry = txn switch
+        {
+            { PackedWrites: { } rows } => new Entry { PackedRows = rows },
+            { Writes.Count: 1 } => txn.Writes.First(),
+            _ => new Entry { Mutations = { txn.Writes } },
+        };
+        entry.Index = index;
+        entry.Term = raft.Term;
+        foreach (var mutation in entry.Mutations)
+        {
+            mutation.Index = index;
+            mutation.Term = raft.Term;
+        }
 
-        /// <summary>It changes something, and gets its place in the log.</summary>
-        public sealed record Log : Decision;
+        entry.DroppedCollectionIds.AddRange(txn.DroppedCollectionIds);
+        entry.WriteQuorum = raft.Settings!.WriteQuorum;
+        entry.TimeMs = Math.Max(clock.NowMs, txn.NowMs); // A clock correction can move time back after execution.
+        entry.IdempotencyKey = command.IdempotencyKey ?? "";
+        entry.Fingerprint = command.Fingerprint;
+        entry.Writer = command.Writer;
+        return entry;
+    }
 
-        /// <summary>It is in the log already.</summary>
-        public sealed record Repeat(long Index) : Decision;
+    private void TrackDuplicate(PendingCommand command, long index)
+    {
+        // The original quorum of a compacted entry is unknown, so the current setting applies.
+        var writeQuorum = index < raft.FirstIndex ? raft.Settings!.WriteQuorum : store.ReadEntry(index)!.WriteQuorum;
+        Track(command, new LogPosition(raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
+    }
 
-        /// <summary>It waits until one of its keys gets a value.</summary>
-        public sealed record Wait : Decision;
+    private void Track(PendingCommand command, LogPosition position, int writeQuorum, bool isDuplicate = false) =>
+        writes.Add(new LoggedWrite(command, position, writeQuorum, isDuplicate, clock.Elapsed + options.WriteTimeout));
 
-        /// <summary>What it has read has changed, and it takes long to decide anew.</summary>
-        public sealed record DecideElsewhere : Decision;
+    /// <summary>What to do with a dequeued command, as determined by admission and validation.</summary>
+    private abstract record Verdict
+    {
+        /// <summary>Append the command's writes or settings to the log.</summary>
+        public sealed record Append : Verdict
+        {
+            public static readonly Verdict Instance = new Append();
+        }
 
-        /// <summary>It never has an index (HONEST).</summary>
-        /// <param name="ReadIndex">What must be committed for the answer to be right; null for nothing.</param>
-        public sealed record Answer(WriteResult Result, long? ReadIndex = null) : Decision;
+        /// <summary>Wait for the existing entry that has the command's idempotency key.</summary>
+        public sealed record Duplicate(long Index) : Verdict;
+
+        /// <summary>Block the command until one of its keys receives a value.</summary>
+        public sealed record Block : Verdict
+        {
+            public static readonly Verdict Instance = new Block();
+        }
+
+        /// <summary>Re-execute the command on a dedicated thread, because it is too slow for the loop.</summary>
+        public sealed record ReexecuteOnWorker : Verdict
+        {
+            public static readonly Verdict Instance = new ReexecuteOnWorker();
+        }
+
+        /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>
+        /// <param name="ReadIndex">The index that must be committed for the result to be correct, if any.</param>
+        public sealed record Respond(WriteResult Result, long? ReadIndex = null) : Verdict;
     }
 }

@@ -2,65 +2,43 @@ using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>A connection to another node. Sending is the loop's alone.</summary>
-internal interface IPeerConnection
-{
-    /// <summary>Adds a message to those that leave next, or drops it: the core sends again.</summary>
-    void Send(Message message);
-
-    /// <summary>Adds what clients publish, or drops it: nobody sends it again.</summary>
-    /// <param name="publications">As they travel.</param>
-    void Publish(ReadOnlySpan<byte> publications);
-
-    /// <summary>Lets go what waits, in one write.</summary>
-    void Flush();
-
-    /// <summary>Says that this node lives, and gives up a connection on which nothing has come for long.</summary>
-    /// <param name="isLate">The loop itself was held up, so that what has come may not have been read.</param>
-    void CheckKeepAlive(bool isLate);
-
-    /// <summary>Ends it; any thread.</summary>
-    void Abort();
-}
-
-/// <summary>Another node of the cluster, as this one reaches it.</summary>
+/// <summary>A peer's addresses and the state of this node's connection to it.</summary>
 internal sealed class RemoteNode(NodeAddress node)
 {
     private volatile string? _publicUrl;
 
     public string Id => node.Id;
 
-    /// <summary>Where it is: its name in <c>NODES</c>, once service discovery has resolved it.</summary>
+    /// <summary>The address to connect to: the one in <c>NODES</c>, as resolved by service discovery.</summary>
     public Uri Address { get; set; } = node.Address;
 
-    /// <summary>How clients reach it: what it has said itself, and before that its address.</summary>
+    /// <summary>The URL for HTTP clients that the peer advertised, or its <see cref="Address"/> until then.</summary>
     public string Url => _publicUrl ?? Address.GetLeftPart(UriPartial.Authority);
 
-    /// <summary>How Redis clients reach it; null when it has said nothing of that.</summary>
+    /// <summary>The URL for Redis clients that the peer advertised; null if it advertised none.</summary>
     public Uri? RedisUrl { get; private set; }
 
-    /// <summary>The newest format that it can read; version 1.0 does not say it.</summary>
+    /// <summary>The newest format version that the peer can read; 0 for release 1.0, which does not send it.</summary>
     public int Format { get; private set; }
 
-    /// <summary>
-    /// Why there is no connection, in words; null when there is one, or when nothing is known of that.
-    /// </summary>
+    /// <summary>Why the last connection attempt failed; null if it succeeded or none has been made.</summary>
     public string? ConnectionError { get; set; }
 
     /// <summary>
-    /// Whether that is a fault in somebody's settings, which does not pass when the other node is started.
+    /// Whether <see cref="ConnectionError"/> is a configuration error, which starting the peer does not resolve.
     /// </summary>
     public bool IsRefused { get; set; }
 
-    /// <summary>Whether it was connected since this node's start.</summary>
+    /// <summary>Whether the peer has been connected at any time since this node started.</summary>
     public bool WasConnected { get; set; }
 
-    /// <summary>The process that is connected: another one may have the same name.</summary>
+    /// <summary>The random ID of the process that connected. It detects two processes with one node ID.</summary>
     public string? ProcessId { get; set; }
 
-    /// <summary>The connection that counts; the loop's alone.</summary>
+    /// <summary>The current connection, or null. Only the replication loop sets it and sends on it.</summary>
     public IPeerConnection? Connection { get; set; }
 
+    /// <summary>Stores what the peer advertised in the connection handshake.</summary>
     public void ApplyHandshake(string? publicUrl, string? redisUrl, int format)
     {
         Format = format;

@@ -1,55 +1,63 @@
 namespace KvStore.Node.Replication;
 
-/// <content>When what is committed and visible moves from the log into the state.</content>
+/// <content>
+/// Schedules the application of committed, visible entries to the state machine. Readers see unapplied entries in
+/// memory, so applying is not on the path of any request and is done in bulk.
+/// </content>
 internal sealed partial class Replica
 {
-    private const int BytesForEntry = 8 << 10; // So many of one with many rows count as much as a small one.
+    // Towards the apply threshold, this many bytes of row blocks count as one entry.
+    private const int BlockBytesPerEntry = 8 << 10;
 
-    private static readonly TimeSpan ApplyPause = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(500);
 
-    // Many rows come as files, which are merged later: the fewer there are, the less often.
-    private static readonly TimeSpan BlocksPause = TimeSpan.FromSeconds(3);
+    // Row blocks are ingested as SST files. Fewer, larger files cause less compaction.
+    private static readonly TimeSpan BlockApplyInterval = TimeSpan.FromSeconds(3);
 
-    private TimeSpan _appliedAt;
-    private int _applyFrom;
-    private bool _isApplying; // On another thread.
+    private TimeSpan _lastAppliedAt;
+    private int _applyThreshold; // The number of entries that triggers an apply before the interval has elapsed.
+    private bool _isApplyingOnWorker;
 
-    // In bulk: now and then, or when enough has come together. How much that is differs each time: if all nodes were
-    // busy with it at once, the writes of that moment would wait for their quorum.
-    private TimeSpan Apply()
+    /// <summary>Applies entries if enough of them have accumulated or the interval has elapsed.</summary>
+    /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
+    private TimeSpan ApplyIfDue()
     {
-        var target = _raft.ApplicableIndex;
-        var now = Now;
-        var waiting = target - _store.AppliedIndex;
-        if (waiting <= 0 || _isApplying)
+        var targetIndex = _raft.ApplicableIndex;
+        var backlog = targetIndex - _store.AppliedIndex;
+        if (backlog <= 0 || _isApplyingOnWorker)
         {
             return TimeSpan.MaxValue;
         }
 
+        var now = Now;
         var blockBytes = _store.BlockBytes;
-        var pause = blockBytes > 0 ? BlocksPause : ApplyPause;
-        if (waiting < _applyFrom && blockBytes < _applyFrom * BytesForEntry && now - _appliedAt < pause)
+        var dueAt = _lastAppliedAt + (blockBytes > 0 ? BlockApplyInterval : ApplyInterval);
+        if (backlog < _applyThreshold && blockBytes < _applyThreshold * BlockBytesPerEntry && now < dueAt)
         {
-            return _appliedAt + pause - now;
+            return dueAt - now;
         }
 
-        (_appliedAt, _applyFrom) = (now, _random.Next(_options.MaxApplyEntries / 4, _options.MaxApplyEntries));
-        var write = _store.BeginApply(target, _options.MaxApplyEntries, out _isApplying);
-        if (_isApplying)
+        // The threshold is random, because writes would wait for their quorum if all nodes applied at the same time.
+        _applyThreshold = _random.Next(_options.MaxApplyEntries / 4, _options.MaxApplyEntries);
+        _lastAppliedAt = now;
+
+        var write = _store.BeginApply(targetIndex, _options.MaxApplyEntries, out var isBulk);
+        if (isBulk)
         {
+            _isApplyingOnWorker = true;
             RunOnWorker(write, EndApply);
             return TimeSpan.MaxValue;
         }
 
         write();
         EndApply();
-        return _store.AppliedIndex < target ? TimeSpan.Zero : TimeSpan.MaxValue;
+        return _store.AppliedIndex < targetIndex ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
 
     private void EndApply()
     {
         _store.EndApply();
         _raft.AppliedTo(_store.AppliedIndex);
-        _isApplying = false;
+        _isApplyingOnWorker = false;
     }
 }

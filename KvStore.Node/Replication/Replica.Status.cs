@@ -2,198 +2,206 @@ using KvStore.Node.Telemetry;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>
-/// What a node knows of itself and the others, as of one instant: the members of <see cref="ReplicationInfo"/>.
-/// </summary>
-/// <param name="HasLostQuorum">It leads, but too few answer for it to know whether another does by now.</param>
-/// <param name="Problem">Why it cannot do its job, as a sentence that says what to do; null when it can.</param>
-/// <param name="IsExcluded">Whether it cannot take part, whatever the others do.</param>
-internal sealed record ReplicaStatus(
-    string NodeId,
-    string Role,
-    bool HasLostQuorum,
-    string? LeaderId,
-    long Term,
-    DateTimeOffset? LeaderSince,
-    string? ClusterId,
-    string StoreId,
-    long LastIndex,
-    long CommitIndex,
-    long AppliedIndex,
-    long FirstIndex,
-    ClusterSettings? Settings,
-    string? Problem,
-    bool IsExcluded,
-    IReadOnlyList<PeerStatus> Peers)
-{
-    public bool IsLeader => Role == "leader";
-
-    /// <summary>Whether it leads, and can commit what it is given.</summary>
-    public bool IsWritableLeader => IsLeader && !HasLostQuorum;
-}
-
-/// <summary>What a node knows of another; positions and lags only while it leads.</summary>
-internal sealed record PeerStatus(
-    string NodeId, bool IsConnected, string State, string? Cause, string? StoreId,
-    long MatchIndex, long VisibleIndex, long LagEntries, TimeSpan? SinceContact, bool IsPaused);
-
-/// <content>What a node tells of itself and the others.</content>
+/// <content>Builds and publishes the <see cref="ReplicaStatus"/>, including its diagnoses for the operator.</content>
 internal sealed partial class Replica
 {
-    private static readonly string[] RoleNames = ["follower", "candidate", "leader"]; // In the order of Role.
-    private static readonly TimeSpan StatusPause = TimeSpan.FromMilliseconds(20);
+    private static readonly string[] RoleNames = ["follower", "candidate", "leader"]; // Indexed by Role.
+    private static readonly TimeSpan StatusInterval = TimeSpan.FromMilliseconds(20);
 
     private volatile ReplicaStatus _status;
+    private TimeSpan _statusPublishedAt;
     private DateTimeOffset? _leaderSince;
-    private TimeSpan _statusAt;
-    private string? _exclusion;
+    private string? _loggedExclusion;
 
+    /// <summary>The most recently published status. Thread-safe.</summary>
     public ReplicaStatus Status => _status;
 
     /// <summary>
-    /// When this node heard of the newest leader, before anybody heard of it from here; a timestamp. Called on the
-    /// loop.
+    /// The timestamp at which this node learned of the current leader. It precedes every message and response in which
+    /// this node names that leader.
     /// </summary>
     public long LeaderKnownAt { get; private set; }
 
-    /// <summary>The status as of now. Called on the loop.</summary>
-    public ReplicaStatus RefreshStatus() => _status = MakeStatus();
-
-    /// <summary>The age of the oldest entry in the log that a follower does not show. Called on the loop.</summary>
-    /// <returns>What reads it, on any thread, since that takes a disk's time.</returns>
-    public Func<TimeSpan> CreateLagReader(PeerStatus follower)
+    /// <summary>Publishes and returns an up-to-date status.</summary>
+    public ReplicaStatus RefreshStatus()
     {
-        var oldest = follower.LagEntries > 0
-            ? _store.PrepareEntryRead(Math.Max(follower.VisibleIndex + 1, _raft.FirstIndex))
-            : () => null;
-        return () =>
-            oldest()?.FirstOrDefault() is { } entry ? TimeSpan.FromMilliseconds(NowMs - entry.TimeMs) : TimeSpan.Zero;
+        _status = CreateStatus();
+        return _status;
     }
 
-    /// <summary>
-    /// How far each follower is behind, while this node leads: in entries, and in time. Called on the loop.
-    /// </summary>
+    /// <summary>Prepares to measure the age of the oldest log entry that is not visible on a follower.</summary>
+    /// <returns>A function that reads the disk to compute the age, to be called off the loop.</returns>
+    public Func<TimeSpan> CreateLagReader(PeerStatus follower)
+    {
+        if (follower.LagEntries <= 0)
+        {
+            return static () => TimeSpan.Zero;
+        }
+
+        var readEntries = _store.PrepareEntryRead(Math.Max(follower.VisibleIndex + 1, _raft.FirstIndex));
+        return () => readEntries()?.FirstOrDefault() is { } oldest
+            ? TimeSpan.FromMilliseconds(NowMs - oldest.TimeMs)
+            : TimeSpan.Zero;
+    }
+
+    /// <summary>Returns each follower's lag in entries and in time; empty unless this node is the leader.</summary>
     public IReadOnlyList<(string Follower, long Entries, Func<TimeSpan> Age)> GetFollowerLags() =>
         _status.IsLeader
             ? [.. _status.Peers.Select(follower => (follower.NodeId, follower.LagEntries, CreateLagReader(follower)))]
             : [];
 
-    private TimeSpan PublishStatus()
+    /// <summary>Publishes a change of leadership immediately, and other changes at a limited rate.</summary>
+    /// <returns>The time until a postponed update is due; <see cref="TimeSpan.MaxValue"/> if there is none.</returns>
+    private TimeSpan PublishStatusIfDue()
     {
-        var status = _status;
-        var isNewRole = status.Term != _raft.Term
-            || status.LeaderId != _raft.ActiveLeaderId
-            || status.Role != RoleNames[(int)_raft.Role]
-            || status.HasLostQuorum != _raft.IsIsolated;
-        var isOld = status.LastIndex != _raft.PersistedIndex || status.CommitIndex != _raft.CommitIndex
-            || status.AppliedIndex != _store.AppliedIndex;
+        var published = _status;
+        var hasLeadershipChanged = published.Term != _raft.Term
+            || published.LeaderId != _raft.ActiveLeaderId
+            || published.Role != RoleNames[(int)_raft.Role]
+            || published.HasLostQuorum != _raft.IsIsolated;
         var now = Now;
-        if (!isNewRole && now - _statusAt < StatusPause)
+        var dueAt = _statusPublishedAt + StatusInterval;
+        if (hasLeadershipChanged || now >= dueAt)
         {
-            return isOld ? _statusAt + StatusPause - now : TimeSpan.MaxValue;
+            _status = CreateStatus();
+            _statusPublishedAt = now;
+            return TimeSpan.MaxValue;
         }
 
-        _status = MakeStatus();
-        _statusAt = now;
-        return TimeSpan.MaxValue;
+        var hasLogAdvanced = published.LastIndex != _raft.PersistedIndex
+            || published.CommitIndex != _raft.CommitIndex
+            || published.AppliedIndex != _store.AppliedIndex;
+        return hasLogAdvanced ? dueAt - now : TimeSpan.MaxValue;
     }
 
-    private ReplicaStatus MakeStatus()
+    private ReplicaStatus CreateStatus()
     {
-        var refusals = _raft.ActiveLeaderId is null
-            ? _raft.Peers.Select(peer => _output.GetRefusal(peer.Id)).OfType<string>().ToList()
-            : [];
-        var exclusion = _raft.ExclusionReason ?? (refusals.Count > 0 ? string.Join(' ', refusals) : null);
-        if (exclusion is not null && exclusion != _exclusion)
+        var exclusion = _raft.ExclusionReason ?? DescribeRefusedConnections();
+        if (exclusion is not null && exclusion != _loggedExclusion)
         {
             _log.NodeExcluded(_options.NodeId, exclusion);
         }
 
-        _exclusion = exclusion;
-        return new(
-            _options.NodeId,
-            RoleNames[(int)_raft.Role],
-            _raft.IsIsolated,
-            _raft.ActiveLeaderId,
-            _raft.Term,
-            _raft.ActiveLeaderId is null ? null : _leaderSince,
-            _raft.ClusterId.Length > 0 ? _raft.ClusterId : null,
-            _store.StoreId,
-            _raft.PersistedIndex,
-            _raft.CommitIndex,
-            _store.AppliedIndex,
-            _raft.FirstIndex,
-            _raft.Settings,
-            exclusion ?? FindProblem(),
-            exclusion is not null,
-            [.. _raft.Peers.Select(StatusOf)]);
+        _loggedExclusion = exclusion;
+        return new ReplicaStatus(
+            NodeId: _options.NodeId,
+            Role: RoleNames[(int)_raft.Role],
+            HasLostQuorum: _raft.IsIsolated,
+            LeaderId: _raft.ActiveLeaderId,
+            Term: _raft.Term,
+            LeaderSince: _raft.ActiveLeaderId is null ? null : _leaderSince,
+            ClusterId: _raft.ClusterId.Length > 0 ? _raft.ClusterId : null,
+            StoreId: _store.StoreId,
+            LastIndex: _raft.PersistedIndex,
+            CommitIndex: _raft.CommitIndex,
+            AppliedIndex: _store.AppliedIndex,
+            FirstIndex: _raft.FirstIndex,
+            Settings: _raft.Settings,
+            Problem: exclusion ?? DescribeProblem(),
+            IsExcluded: exclusion is not null,
+            Peers: [.. _raft.Peers.Select(CreatePeerStatus)]);
     }
 
-    private string? FindProblem()
+    // While this node has a leader, a refused connection is the other node's problem.
+    private string? DescribeRefusedConnections()
     {
-        var nodes = _options.Nodes.Count;
-        var there = _raft.Peers.Count(peer => peer.IsConnected) + 1;
-        var rejection = _raft.Peers.FirstOrDefault(peer =>
-            peer is { RejectionReason: not null, IsConnected: true })?.RejectionReason;
-        if (_raft.ActiveLeaderId is null && rejection is not null)
-        {
-            return rejection;
-        }
-
-        if (_raft.Role == Role.Leader)
-        {
-            var quorum = _raft.Settings!.WriteQuorum;
-            return _raft.IsIsolated ? PendingWrites.DescribeLostQuorum(_raft)
-                : there > quorum ? null
-                : $"{there - 1} of {nodes - 1} followers answer; {quorum} are needed to confirm a write. "
-                    + $"Start {Missing()}, or lower the write quorum.";
-        }
-
         if (_raft.ActiveLeaderId is not null)
         {
             return null;
         }
 
-        var needed = Quorums.ForClusterSize(nodes).Election;
-        return _raft.ClusterId.Length == 0 && there < nodes
-            ? $"{there} of {nodes} nodes answer; a new cluster begins when all of them do. Start {Missing()}."
-            : there < needed
-                ? $"{there} of {nodes} nodes answer; {needed} are needed to elect a leader. Start {Missing()}."
-                : "Nobody leads; an election is under way.";
-
-        string Missing() => string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected).Select(peer => peer.Id));
+        var refusals = _raft.Peers.Select(peer => _output.GetRefusal(peer.Id)).OfType<string>().ToList();
+        return refusals.Count > 0 ? string.Join(' ', refusals) : null;
     }
 
-    private PeerStatus StatusOf(Peer peer)
+    private string? DescribeProblem()
     {
-        var follower = _raft.Followers?.FirstOrDefault(follower => follower.Peer == peer);
-        var (state, cause) = peer switch
+        if (_raft.Role == Role.Leader)
         {
-            { IsConnected: false } => ("unreachable", $"There is no connection to {peer.Id}."),
-            { RejectionReason: not null } => ("refused", peer.RejectionReason),
-            _ when !_raft.IsActive(peer) =>
-                ("unreachable",
-                    $"{peer.Id} is connected, but says nothing: its disk hangs, or its machine is too busy."),
-            _ when follower is null => ("healthy", null),
-            _ when follower.IsPaused => ("paused", $"{peer.Id} is paused by hand."),
-            { SnapshotIndex: > 0 } =>
-                ("snapshot", $"{peer.Id} is taking in the state at version {peer.SnapshotIndex}."),
-            _ when !follower.IsProbed => ("catching-up", $"{peer.Id} has not said yet what it has."),
-            _ when follower.MatchIndex < Math.Min(follower.CatchUpIndex, _raft.LastIndex) =>
-                ("catching-up", $"{peer.Id} gets what it missed."),
-            _ when !follower.IsVoter => ("new-disk", $"{peer.Id} has a new disk, which does not vote yet."),
-            _ => ("healthy", null),
-        };
-        return new PeerStatus(
-            peer.Id,
-            peer.IsConnected,
-            state,
-            cause,
-            peer.StoreId.Length > 0 ? peer.StoreId : null,
-            follower?.MatchIndex ?? 0,
-            follower?.Visible.UpTo ?? 0,
-            follower is null ? 0 : _raft.LastIndex - follower.Visible.UpTo,
-            Now - peer.LastContactAt,
-            follower?.IsPaused ?? false);
+            return DescribeLeaderProblem();
+        }
+
+        return _raft.ActiveLeaderId is null ? DescribeMissingLeader() : null;
     }
+
+    private string? DescribeLeaderProblem()
+    {
+        if (_raft.IsIsolated)
+        {
+            return PendingWrites.DescribeLostQuorum(_raft);
+        }
+
+        var connected = _raft.Peers.Count(peer => peer.IsConnected);
+        var writeQuorum = _raft.Settings!.WriteQuorum;
+        if (connected >= writeQuorum)
+        {
+            return null;
+        }
+
+        return $"{connected} of {_raft.Peers.Count} followers are reachable; {writeQuorum} are needed to confirm a "
+            + $"write. Start {ListDisconnectedPeers()}, or lower the write quorum.";
+    }
+
+    private string DescribeMissingLeader()
+    {
+        var rejecting = _raft.Peers.FirstOrDefault(peer => peer is { RejectionReason: not null, IsConnected: true });
+        if (rejecting is not null)
+        {
+            return rejecting.RejectionReason!;
+        }
+
+        var nodes = _options.Nodes.Count;
+        var reachable = _raft.Peers.Count(peer => peer.IsConnected) + 1;
+        if (_raft.ClusterId.Length == 0 && reachable < nodes)
+        {
+            return $"{reachable} of {nodes} nodes are reachable; all are needed to bootstrap a new cluster. "
+                + $"Start {ListDisconnectedPeers()}.";
+        }
+
+        var electionQuorum = Quorums.ForClusterSize(nodes).Election;
+        if (reachable < electionQuorum)
+        {
+            return $"{reachable} of {nodes} nodes are reachable; {electionQuorum} are needed to elect a leader. "
+                + $"Start {ListDisconnectedPeers()}.";
+        }
+
+        return "The cluster has no leader; an election is in progress.";
+    }
+
+    private string ListDisconnectedPeers() =>
+        string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected).Select(peer => peer.Id));
+
+    private PeerStatus CreatePeerStatus(Peer peer)
+    {
+        var progress = _raft.Followers?.FirstOrDefault(follower => follower.Peer == peer);
+        var (state, cause) = DiagnosePeer(peer, progress);
+        return new PeerStatus(
+            NodeId: peer.Id,
+            IsConnected: peer.IsConnected,
+            State: state,
+            Cause: cause,
+            StoreId: peer.StoreId.Length > 0 ? peer.StoreId : null,
+            MatchIndex: progress?.MatchIndex ?? 0,
+            VisibleIndex: progress?.Visible.UpTo ?? 0,
+            LagEntries: progress is null ? 0 : _raft.LastIndex - progress.Visible.UpTo,
+            SinceContact: Now - peer.LastContactAt,
+            IsPaused: progress?.IsPaused ?? false);
+    }
+
+    /// <param name="progress">The peer's replication progress; null unless this node is the leader.</param>
+    private (string State, string? Cause) DiagnosePeer(Peer peer, Progress? progress) => peer switch
+    {
+        { IsConnected: false } => ("unreachable", $"There is no connection to {peer.Id}."),
+        { RejectionReason: not null } => ("refused", peer.RejectionReason),
+        _ when !_raft.IsActive(peer) =>
+            ("unreachable", $"{peer.Id} is connected but not responding: its disk hangs or its machine is overloaded."),
+        _ when progress is null => ("healthy", null),
+        _ when progress.IsPaused => ("paused", $"The operator has paused replication to {peer.Id}."),
+        { SnapshotIndex: > 0 } => ("snapshot", $"{peer.Id} is installing a snapshot at version {peer.SnapshotIndex}."),
+        _ when !progress.IsProbed => ("catching-up", $"{peer.Id} has not reported its log position yet."),
+        _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, _raft.LastIndex) =>
+            ("catching-up", $"{peer.Id} is receiving the entries that it missed."),
+        _ when !progress.IsVoter => ("new-disk", $"{peer.Id} has a new store and is a learner until it is promoted."),
+        _ => ("healthy", null),
+    };
 }

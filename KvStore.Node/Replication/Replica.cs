@@ -5,32 +5,35 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The body of a node's loop: takes commands and messages, and works them off turn by turn. What <see cref="RaftNode"/>
-/// decides is carried out here, on the store and for whoever waits. It has no thread, clock or waiting of its own, so
-/// the simulation runs the same code.
+/// The body of the replication loop. Each iteration feeds commands and messages to <see cref="RaftNode"/>, carries out
+/// the resulting <see cref="Ready"/> against the store and the network, and completes the requests that are done.
 /// </summary>
+/// <remarks>
+/// The class has no thread and never waits for an event, and its clock and randomness are injected, so the simulation
+/// runs the same code as a real node. Members must be used on the loop unless they are documented as thread-safe.
+/// </remarks>
 internal sealed partial class Replica
 {
-    // Many long questions must not keep a leader from saying that it lives.
-    private static readonly TimeSpan PostedMax = TimeSpan.FromMilliseconds(100);
+    // A backlog of posted actions must not keep the leader from sending heartbeats.
+    private static readonly TimeSpan MaxPostedActionTime = TimeSpan.FromMilliseconds(100);
 
     private readonly ReplicaOptions _options;
     private readonly NodeStore _store;
     private readonly IReplicaOutput _output;
     private readonly TimeProvider _time;
+    private readonly Random _random;
     private readonly ILogger _log;
     private readonly RaftNode _raft;
-    private readonly ConcurrentQueue<Action<Replica>> _posted = new();
-    private readonly List<Action> _heard = []; // Tell the core, in the next step.
+    private readonly ClusterTime _clock;
+    private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
-    private readonly ClusterTime _clock;
-    private readonly Dictionary<string, SnapshotSender> _snapshots = [];
     private readonly FollowerSpans _spans;
-    private readonly Random _random;
+    private readonly ConcurrentQueue<Action<Replica>> _posted = new();
+    private readonly List<Action> _raftInputs = []; // Messages and connection changes for the next iteration.
 
-    /// <summary>Begins on what the store holds.</summary>
-    /// <exception cref="ArgumentException">The store's cluster consists of other nodes than NODES names.</exception>
+    /// <summary>Restores the replica from the state in a store.</summary>
+    /// <exception cref="ArgumentException">The stored cluster has different members than the options list.</exception>
     public Replica(
         ReplicaOptions options, NodeStore store, IReplicaOutput output, TimeProvider time, Random random, ILogger log)
     {
@@ -40,38 +43,48 @@ internal sealed partial class Replica
         _time = time;
         _random = random;
         _log = log;
-        CheckNodes(store.Saved.Configs is [.., var newest] ? newest.Config : null);
+        if (store.Saved.Configs is [.., var latest])
+        {
+            ThrowIfMembersDiffer(latest.Config);
+        }
+
         _raft = new RaftNode(options, store.StoreId, store.Saved, store.Bounds, random);
         _clock = new ClusterTime(time);
         _spans = new FollowerSpans(time);
         Statistics = new WriteStatistics([.. options.Nodes.Where(node => node != options.NodeId)], time);
-        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output, log);
+        Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output);
+        Executor = new CommandExecutor(store.LogTail, Commands, _clock, output, log);
+        Expiration = new ExpirationSweeper(store, Executor, _clock);
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
-        Proposer = new Proposer(options, _store, _raft, Commands, _writes, _reads, _clock, log);
+        _proposer = new Proposer(options, store, _raft, Commands, Executor, _writes, _reads, _clock);
         Tick();
-        _status = MakeStatus();
+        _status = CreateStatus();
     }
 
-    /// <summary>What decides. Others read it, and ask it to pause a follower or to transfer its leadership.</summary>
+    /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
     public RaftNode Raft => _raft;
 
-    /// <summary>What clients want done.</summary>
+    /// <summary>The entry point for client commands. Thread-safe.</summary>
+    public CommandExecutor Executor { get; }
+
+    /// <summary>The executed commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
 
-    /// <summary>Puts that into the log.</summary>
-    public Proposer Proposer { get; }
+    /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
+    public ExpirationSweeper Expiration { get; }
 
-    /// <summary>What became of the writes; the loop's alone.</summary>
+    /// <summary>The counters and timelines of the writes that this node has proposed.</summary>
     public WriteStatistics Statistics { get; }
 
-    /// <summary>The cluster's time, in milliseconds since 1970; any thread.</summary>
+    /// <summary>The cluster time, in milliseconds since the Unix epoch. Thread-safe.</summary>
     public long NowMs => _clock.NowMs;
 
     private TimeSpan Now => _clock.Elapsed;
 
     /// <summary>
-    /// Has the next <see cref="RunIteration"/> begin with something; any thread. If that fails, the node does.
+    /// Queues an action to run on the loop at the start of an iteration. An exception from the action kills the
+    /// process. Thread-safe.
     /// </summary>
     public void Post(Action<Replica> action)
     {
@@ -79,157 +92,156 @@ internal sealed partial class Replica
         _output.Wake();
     }
 
-    /// <summary>Takes a message, which is worked off in the next <see cref="RunIteration"/>.</summary>
-    public void Receive(string from, Message message) => _heard.Add(() => _raft.Step(from, message));
+    /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
+    public void Receive(string from, Message message) => _raftInputs.Add(() => _raft.Step(from, message));
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
     public void SetConnected(string peer, bool isConnected, int? format = null) =>
-        _heard.Add(() => _raft.SetConnected(peer, isConnected, format));
+        _raftInputs.Add(() => _raft.SetConnected(peer, isConnected, format));
 
-    /// <summary>Works off what has come in, with one fsync at most, and hands out messages and answers.</summary>
+    /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
-    /// After how long it must be called again, unless <see cref="IReplicaOutput.Wake"/> asks for it earlier.
+    /// The time until the next call is due, unless <see cref="IReplicaOutput.Wake"/> requests an earlier one.
     /// </returns>
-    /// <exception cref="StorageException">The disk failed: the process must end.</exception>
+    /// <exception cref="StorageException">The disk failed; the process must exit.</exception>
     public TimeSpan RunIteration()
     {
-        for (var endsAt = Now + PostedMax; Now < endsAt && _posted.TryDequeue(out var action);)
-        {
-            action(this);
-        }
-
+        RunPostedActions();
         Tick();
-        var delay = Commands.GetBatchDelay();
-        var takesCommands = delay == TimeSpan.Zero
+
+        // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
+        var batchDelay = Commands.GetBatchDelay(Executor.OffloadedCount);
+        var shouldPropose = batchDelay == TimeSpan.Zero
             && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
-        if (takesCommands)
+        if (shouldPropose)
         {
-            Proposer.ProposePending();
+            _proposer.ProposePending();
         }
 
-        _heard.ForEach(static tell => tell());
-        _heard.Clear();
+        _raftInputs.ForEach(static deliver => deliver());
+        _raftInputs.Clear();
         ProcessReady(_raft.Ready());
+
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
         Flush();
-        var wait = Shorter(Apply(), PublishStatus());
-        wait = Shorter(wait, Shorter(_raft.NextTimer, Shorter(_writes.NextDeadline, _reads.NextDeadline)) - Now);
-        wait = delay > TimeSpan.Zero ? Shorter(wait, delay) : wait;
-        return wait < TimeSpan.Zero || !_posted.IsEmpty || (takesCommands && Proposer.HasPending)
-            ? TimeSpan.Zero
-            : wait;
+
+        var untilApply = ApplyIfDue();
+        var untilStatus = PublishStatusIfDue();
+        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending))
+        {
+            return TimeSpan.Zero;
+        }
+
+        var nextDeadline = Min(_raft.NextTimer, Min(_writes.NextDeadline, _reads.NextDeadline));
+        var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
+        if (batchDelay > TimeSpan.Zero)
+        {
+            wait = Min(wait, batchDelay);
+        }
+
+        return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
     }
 
     /// <summary>
-    /// Waits until a session may read here: what it reads in <paramref name="complete"/> holds what it has seen.
+    /// Calls <paramref name="complete"/> once every entry up to a session's position is visible, or the wait fails.
     /// </summary>
     public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) =>
         _reads.AddSessionRead(after, Now, complete);
 
     /// <summary>
-    /// Waits until what was read at the end of the log is certain: it is committed, and this node still leads (Rule
-    /// 14).
+    /// Confirms a linearizable read (Rule 14): calls <paramref name="complete"/> once what was read is committed and
+    /// this node is confirmed as the leader, or the wait fails.
     /// </summary>
-    /// <param name="read">Up to here the log was read, in this step of the loop.</param>
+    /// <param name="after">The latest position that the client's session has seen.</param>
+    /// <param name="read">The position that the read depends on. It must have been validated in this iteration.</param>
     public void ConfirmLatest(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
     {
-        var refusal = _reads.CheckLeaderAccess(after);
-        if (refusal == ReadOutcome.NotLeader)
+        switch (_reads.CheckLeaderAccess(after))
         {
-            complete(ReadOutcome.NotLeader);
-            return;
+            case null:
+                _reads.AddLinearizableRead(read.Index, Now, complete);
+                break;
+            case ReadOutcome.SessionLost:
+                // The loss is certain only once the entries that replaced the session's position are committed.
+                _reads.AddLinearizableRead(
+                    _raft.LastIndex,
+                    Now,
+                    outcome => complete(outcome == ReadOutcome.Ready ? ReadOutcome.SessionLost : outcome));
+                break;
+            default:
+                complete(ReadOutcome.NotLeader);
+                break;
         }
-
-        // What a session has seen is lost when what stands in its place is committed.
-        _reads.AddLinearizableRead(
-            refusal is null ? read.Index : _raft.LastIndex, Now,
-            outcome => complete(outcome == ReadOutcome.Ready ? refusal ?? outcome : outcome));
     }
 
-    /// <summary>Waits until something is so, or for so long. Called on the loop.</summary>
-    /// <param name="condition">Asked after each step.</param>
+    /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
+    /// <param name="condition">Evaluated after each iteration.</param>
     public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
         _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
 
     /// <summary>
-    /// The next changes from an index on, in the order of the log, as far as they are committed and everything up to
-    /// there is visible here. Called on the loop.
+    /// Prepares to read the next log entries from an index on, limited to the prefix that is committed and visible.
     /// </summary>
     /// <returns>
-    /// What reads them, on any other thread. It returns null when the log does not reach back so far.
+    /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
     /// </returns>
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
-        var last = _raft.ApplicableIndex;
-        if (from < _raft.FirstIndex || from > last)
+        var lastIndex = _raft.ApplicableIndex;
+        if (from > lastIndex)
         {
-            return () => from > last ? [] : null;
+            return static () => [];
+        }
+
+        if (from < _raft.FirstIndex)
+        {
+            return static () => null;
         }
 
         var read = _store.PrepareEntryRead(from);
-        return () => read() is { } entries ? [.. entries.TakeWhile(entry => entry.Index <= last)] : null;
+        return () => read() is { } entries ? [.. entries.TakeWhile(entry => entry.Index <= lastIndex)] : null;
     }
 
-    /// <summary>Everything that is visible here now. Called on the loop, read by any one thread.</summary>
+    /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
     /// <param name="isPrefix">
-    /// Whether it ends before the first hidden entry, and so is one beginning of the log.
+    /// Whether the view stops before the first entry that is not visible, so that it reflects a prefix of the log.
     /// </param>
     public StateView OpenView(bool isPrefix) => _store.OpenView(_raft.VisibleIndex, isPrefix, _clock.NowMs);
 
     /// <summary>
-    /// Everything in the log, committed or not: what another cluster can be founded with. Called on the loop.
+    /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
     /// </summary>
     public SnapshotReader OpenBackup() => _store.OpenBackup(_clock.NowMs);
 
     /// <summary>
-    /// The state at <see cref="ReplicaStatus.AppliedIndex"/>: equal on all nodes at equal indexes. Called on the loop.
+    /// Opens a view of the state machine at <see cref="ReplicaStatus.AppliedIndex"/>. It is identical on all nodes that
+    /// have applied the same index.
     /// </summary>
     public StateView OpenAppliedView() => _store.OpenAppliedView();
 
-    /// <summary>
-    /// The write at an index; null when there is none, or the log no longer has it. Called on the loop.
-    /// </summary>
+    /// <summary>Reads the write at a log index; null for a missing, compacted or configuration entry.</summary>
     public Entry? ReadWrite(long index) =>
         index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;
 
-    /// <summary>The process ends: whoever waits is answered, and no more writes are taken.</summary>
+    /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()
     {
-        Proposer.Stop();
+        _proposer.Stop();
         _writes.CompleteAllAsUnknown("The node is stopping.");
         _reads.Stop();
     }
 
-    /// <summary>
-    /// After the last <see cref="RunIteration"/>: ends the snapshots that are on their way, which would keep the store
-    /// open.
-    /// </summary>
-    public void CloseSnapshots() => Array.ForEach([.. _snapshots.Keys], CloseSnapshot);
+    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
 
-    private void Flush()
+    private void RunPostedActions()
     {
-        _output.Flush();
-        Commands.FlushCompletions();
-    }
-
-    // If the work fails, the disk has: the node ends.
-    private void RunOnWorker(Action work, Action then) => _ = _output.RunOnWorkerAsync(
-        () =>
+        var deadline = Now + MaxPostedActionTime;
+        while (Now < deadline && _posted.TryDequeue(out var action))
         {
-            try
-            {
-                work();
-                Post(_ => then());
-            }
-            catch (Exception e)
-            {
-                Post(_ => ExceptionDispatchInfo.Throw(e));
-            }
-        },
-        isLongRunning: false);
-
-    private static TimeSpan Shorter(TimeSpan a, TimeSpan b) => a < b ? a : b;
+            action(this);
+        }
+    }
 
     private void Tick()
     {
@@ -237,158 +249,41 @@ internal sealed partial class Replica
         _clock.Offset = _raft.ClockOffset;
     }
 
-    private void CheckNodes(ClusterConfig? config)
+    private void Flush()
     {
-        var nodes = config?.Voters.Select(voter => voter.NodeId).ToHashSet();
-        if (nodes?.SetEquals(_options.Nodes) == false)
+        _output.Flush();
+        Commands.FlushCompletions();
+    }
+
+    // Runs disk work on the thread pool and its continuation on the loop. A failure means that the disk has failed, so
+    // it is rethrown on the loop, which kills the process.
+    private void RunOnWorker(Action work, Action continuation)
+    {
+        _ = _output.RunOnWorkerAsync(Run, isLongRunning: false);
+
+        void Run()
+        {
+            try
+            {
+                work();
+                Post(_ => continuation());
+            }
+            catch (Exception e)
+            {
+                Post(_ => ExceptionDispatchInfo.Throw(e));
+            }
+        }
+    }
+
+    private void ThrowIfMembersDiffer(ClusterConfig config)
+    {
+        var members = config.Voters.Select(voter => voter.NodeId).ToHashSet();
+        if (!members.SetEquals(_options.Nodes))
         {
             throw new ArgumentException(
-                $"NODES names {string.Join(", ", _options.Nodes)}, and the cluster consists of {string.Join(", ", nodes)}. "
-                + "It has these nodes as long as its data: name them for every node, or begin anew with an empty DATA_DIR on each.");
+                $"NODES names {string.Join(", ", _options.Nodes)}, but the stored cluster consists of "
+                + $"{string.Join(", ", members)}. A cluster's members cannot change: list the original ones on every "
+                + "node, or start a new cluster with an empty DATA_DIR on every node.");
         }
-    }
-
-    // The log is changed, messages leave while it is written, and what says that it is on disk leaves after the fsync
-    // (DURABLE).
-    private void ProcessReady(Ready ready)
-    {
-        _clock.Offset = _raft.ClockOffset;
-        foreach (var (what, text) in ready.Events)
-        {
-            if (what is RaftEvent.Leading or RaftEvent.Following)
-            {
-                (_leaderSince, LeaderKnownAt) = (_time.GetUtcNow(), _time.GetTimestamp());
-            }
-
-            var isWarning = what is RaftEvent.StoppedLeading or RaftEvent.Truncated or RaftEvent.TransferFailed
-                or RaftEvent.DiskRenewed or RaftEvent.CommittedLost;
-            _log.Log(
-                isWarning ? LogLevel.Warning : LogLevel.Information,
-                new EventId(200 + (int)what, $"{what}"),
-                text,
-                null,
-                static (text, _) => text);
-        }
-
-        PublishStatus(); // Before other nodes hear of a new leader: their clients come at once.
-        foreach (var change in ready.LogChanges)
-        {
-            Change(change);
-        }
-
-        if (ready.FirstIndex is { } firstIndex)
-        {
-            _store.Compact(firstIndex);
-        }
-
-        var now = _time.GetTimestamp();
-        foreach (var progress in ready.ProgressUpdates)
-        {
-            Statistics.OnProgress(progress, now);
-        }
-
-        foreach (var (_, from, to, _) in ready.ProgressUpdates.Where(static progress => progress.IsVisible))
-        {
-            _writes.CompleteAcknowledged(from, to); // Now that the story of each write says who has acknowledged it.
-        }
-
-        foreach (var (to, message) in ready.Messages)
-        {
-            Send(to, message);
-        }
-
-        Flush();
-        if (ready.NewStoreId is { } storeId)
-        {
-            _store.SetStoreId(storeId);
-        }
-
-        var committedAt = Now;
-        var isSynced = _store.Commit(
-            ready.HardState,
-            sync: !(BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader));
-        var syncTime = Now - committedAt;
-        _spans.OnPersisted();
-        var persistedAt = _time.GetTimestamp();
-        foreach (var index in ready.NewlyVisible)
-        {
-            _store.MakeVisible(index);
-            Statistics.FindByIndex(index)?.OnPersisted(persistedAt);
-            _spans.OnVisible(index);
-        }
-
-        foreach (var (to, message) in ready.MessagesAfterSync)
-        {
-            Send(to, message);
-        }
-
-        _raft.Advance(isSynced ? syncTime : null, _store.DurableIndex);
-        foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
-        {
-            CloseSnapshot(peer.Id);
-        }
-    }
-
-    private void Change(LogChange change)
-    {
-        switch (change)
-        {
-            case LogChange.Truncate cut:
-                _store.Truncate(cut.LastIndex);
-                _writes.Truncate(cut.LastIndex);
-                _spans.Truncate(cut.LastIndex);
-                break;
-            case LogChange.AppendConfig own:
-                _store.AppendConfig(own.Index, own.Term, _clock.NowMs);
-                break;
-            case LogChange.Append { Message: var message, FirstIndex: var first }:
-                // Decoded once, and stored as it came.
-                var sent = (EntriesPayload)message.Payload!;
-                foreach (var entry in EntryBatch.Parser.ParseFrom(sent.Batch)
-                    .Entries.Skip((int)(first - message.FirstIndex)))
-                {
-                    _store.Add(entry);
-                }
-
-                _store.AppendRow(
-                    new LogSlice(message.FirstIndex, message.Count, sent.Batch).Slice(first, message.LastIndex));
-                _spans.OnEntriesReceived(sent.Traced, message as AppendEntries, first);
-                break;
-            case LogChange.InstallChunk install:
-                _store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
-                break;
-        }
-    }
-
-    // What the core leaves out of its messages, since it knows no values, is put in here.
-    private void Send(string to, Message message)
-    {
-        if (message is EntriesMessage { Count: > 0 } entries)
-        {
-            var batch = _store.ReadLog(entries.FirstIndex, entries.LastIndex);
-            var traced = message is AppendEntries append ? Statistics.OnSent(to, append) : [];
-            entries.Payload = new EntriesPayload { Batch = batch, Traced = { traced } };
-            entries.PayloadBytes = batch.Length;
-        }
-        else if (message is InstallSnapshot part)
-        {
-            if (part.ChunkNumber == 0)
-            {
-                CloseSnapshot(to);
-                _snapshots[to] = new(
-                    _store.OpenSnapshot(_options.Limits.MaxMessageBytes), RunOnWorker, read => _output.Send(to, read));
-            }
-
-            _snapshots[to].Send(part);
-            return;
-        }
-
-        _output.Send(to, message);
-    }
-
-    private void CloseSnapshot(string to)
-    {
-        _snapshots.Remove(to, out var snapshot);
-        snapshot?.Dispose();
     }
 }

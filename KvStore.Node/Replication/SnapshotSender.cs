@@ -3,73 +3,80 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The state on its way to another node. Another thread reads the parts, one after another, so that no write waits for
-/// them. Of the loop alone.
+/// Sends the chunks of one snapshot to one peer, as the Raft core requests them. Chunks are read one at a time on a
+/// worker thread, so that writes never wait for them. Members must be called on the replication loop.
 /// </summary>
-/// <param name="runElsewhere">Does its first action on another thread, and then its second on the loop.</param>
-/// <param name="send">Takes a part that has its rows.</param>
+/// <param name="reader">The snapshot, which this instance disposes.</param>
+/// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
+/// <param name="send">Sends a message to the peer.</param>
 internal sealed class SnapshotSender(
-    SnapshotReader reader, Action<Action, Action> runElsewhere, Action<InstallSnapshot> send) : IDisposable
+    SnapshotReader reader, Action<Action, Action> runOnWorker, Action<InstallSnapshot> send) : IDisposable
 {
-    private readonly Queue<InstallSnapshot> _parts = new(); // The first is being read.
-    private readonly Lock _reading = new();
-    private bool _isOver;
+    private readonly Queue<SendRequest.Chunk> _requests = new(); // The chunk for the first request is being read.
+    private readonly Lock _readerGate = new(); // Keeps the reader from being disposed during a read.
+    private bool _isDisposed;
 
-    /// <summary>Sends the next part, if there is one: the core does not know how many there are.</summary>
-    public void Send(InstallSnapshot part)
+    /// <summary>
+    /// Queues a request for the next chunk. Requests beyond the last chunk are ignored: the Raft core pipelines them
+    /// without knowing how many chunks there are.
+    /// </summary>
+    public void Send(SendRequest.Chunk request)
     {
-        if (_isOver)
+        if (_isDisposed)
         {
             return;
         }
 
-        _parts.Enqueue(part);
-        if (_parts.Count == 1)
+        _requests.Enqueue(request);
+        if (_requests.Count == 1)
         {
-            Read(part);
+            ReadNextChunk();
         }
     }
 
-    /// <summary>Sends nothing more, and lets go of the state. It waits for a part that is being read.</summary>
+    /// <summary>Stops sending and releases the snapshot. It waits for a read that is in progress.</summary>
     public void Dispose()
     {
-        lock (_reading)
+        lock (_readerGate)
         {
-            if (!_isOver)
+            if (!_isDisposed)
             {
-                _isOver = true;
+                _isDisposed = true;
                 reader.Dispose();
             }
         }
     }
 
-    private void Read(InstallSnapshot part) => runElsewhere(
-        () =>
-        {
-            lock (_reading)
-            {
-                part.Payload = _isOver ? null : reader.ReadChunk();
-            }
-        },
-        SendOldest);
-
-    private void SendOldest()
+    private void ReadNextChunk()
     {
-        if (_isOver)
+        SnapshotChunk? chunk = null;
+        runOnWorker(() => chunk = ReadChunk(), () => OnChunkRead(chunk));
+    }
+
+    // Runs on a worker thread. Returns null if the transfer has been canceled.
+    private SnapshotChunk? ReadChunk()
+    {
+        lock (_readerGate)
+        {
+            return _isDisposed ? null : reader.ReadChunk();
+        }
+    }
+
+    private void OnChunkRead(SnapshotChunk? chunk)
+    {
+        if (_isDisposed || chunk is null)
         {
             return;
         }
 
-        var part = _parts.Dequeue();
-        part.IsLast = ((SnapshotChunk)part.Payload!).IsLast;
-        send(part);
-        if (part.IsLast)
+        send(_requests.Dequeue().CreateMessage(chunk, chunk.IsLast));
+        if (chunk.IsLast)
         {
             Dispose();
         }
-        else if (_parts.TryPeek(out var next))
+        else if (_requests.Count > 0)
         {
-            Read(next);
+            ReadNextChunk();
         }
     }
 }

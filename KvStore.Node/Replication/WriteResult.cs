@@ -1,9 +1,12 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>What became of a write (HONEST).</summary>
+/// <summary>
+/// The result of a submitted command. Only a <see cref="Logged"/> result can take effect; every other result guarantees
+/// that nothing was written (Accurate Outcomes).
+/// </summary>
 internal abstract record WriteResult
 {
-    /// <summary>As telemetry names it.</summary>
+    /// <summary>The value of the <c>kvstore.outcome</c> tag in metrics and traces.</summary>
     public string Outcome => this switch
     {
         Success => "success",
@@ -12,35 +15,37 @@ internal abstract record WriteResult
         _ => "rejected",
     };
 
-    /// <summary>It was put into the leader's log.</summary>
+    /// <summary>The write was appended to the leader's log.</summary>
+    /// <param name="Version">The entry's log index, which the HTTP API calls its version.</param>
+    /// <param name="ReplicatedTo">The number of followers that had acknowledged the entry.</param>
     internal abstract record Logged(long Version, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
 
-    /// <summary>W followers have acknowledged it. When committed, it survives every failover.</summary>
-    /// <param name="IsDuplicate">Whether it was in the log already, under its idempotency key.</param>
-    /// <param name="Lag">The simulated lag that it had to wait for.</param>
+    /// <summary>The write quorum has acknowledged the write.</summary>
+    /// <param name="IsCommitted">Whether the write is committed, so that it survives any failover.</param>
+    /// <param name="IsDuplicate">Whether the request was a retry of an entry with the same idempotency key.</param>
+    /// <param name="Lag">The simulated lag that the write had to wait for.</param>
     internal sealed record Success(
         long Version, long Term, int ReplicatedTo, int WriteQuorum, bool IsCommitted, bool IsDuplicate, TimeSpan Lag)
         : Logged(Version, Term, ReplicatedTo, WriteQuorum);
 
-    /// <summary>It may stay or vanish.</summary>
+    /// <summary>The write was logged but not confirmed. It might take effect or be lost.</summary>
     internal sealed record Unknown(long Version, long Term, int ReplicatedTo, int WriteQuorum, string Reason)
         : Logged(Version, Term, ReplicatedTo, WriteQuorum);
 
-    /// <summary>It never had an index: it is safe to send it again.</summary>
+    /// <summary>The command was refused, and can safely be retried.</summary>
     internal sealed record Rejected(string Reason) : WriteResult;
 
-    /// <summary>Another node leads; null while nobody does. It never had an index.</summary>
+    /// <summary>This node is not the leader.</summary>
+    /// <param name="LeaderId">The current leader; null if none is known.</param>
     internal sealed record NotLeader(string? LeaderId) : WriteResult;
 
-    /// <summary>The command decided to change nothing, because of what it read; nothing was logged.</summary>
-    /// <param name="At">The place in the log up to which it read.</param>
+    /// <summary>The command ran but had nothing to write, for example because its condition was not met.</summary>
+    /// <param name="At">The log position that the command's reads depend on.</param>
     internal sealed record Unchanged(LogPosition At) : WriteResult;
 
-    /// <summary>The idempotency key names another write; nothing was logged.</summary>
+    /// <summary>The idempotency key has already been used for a different write.</summary>
     internal sealed record IdempotencyConflict : WriteResult;
 
-    /// <summary>
-    /// What the client's session has seen is not in the log: it was lost in a failover. Nothing was logged.
-    /// </summary>
+    /// <summary>The session's position is not in the log, because it was lost in a failover.</summary>
     internal sealed record SessionLost : WriteResult;
 }

@@ -3,118 +3,124 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// What became of all writes since this node's start, and the stories of the newest thousands: counted for every write,
-/// where traces show some of them. The loop writes and reads it, so it has no lock.
+/// Counters for all client writes since the node started, and timelines of the most recent ones. Unlike traces, they
+/// are not sampled. Used only on the replication loop, so there is no lock.
 /// </summary>
-/// <param name="followers">All other nodes, by whose places here a write's story names them.</param>
+/// <param name="followers">The IDs of all peers. A timeline identifies a follower by its index in this array.</param>
 internal sealed class WriteStatistics(string[] followers, TimeProvider time)
 {
-    private const int NewestMax = 4096; // A power of two.
-    private const int SlowestMax = 20;
+    private const int TimelineCapacity = 4096; // Must be a power of two.
+    private const int SlowestCount = 20;
 
-    private readonly WriteTimeline?[] _newest = new WriteTimeline?[NewestMax];
-    private LogPosition _last;
+    private readonly WriteTimeline?[] _timelines = new WriteTimeline?[TimelineCapacity]; // A ring, by log index.
+    private LogPosition _lastSuccess;
 
     public IReadOnlyList<string> Followers => followers;
 
-    /// <summary>How many were answered with success or with "unknown".</summary>
+    /// <summary>The number of writes that completed as a success or with an unknown outcome.</summary>
     public long WriteCount { get; private set; }
 
-    /// <summary>The newest with success; null before the first.</summary>
-    public WriteTimeline? Last => Find(_last);
+    /// <summary>The timeline of the latest successful write; null if there is none.</summary>
+    public WriteTimeline? Last => Find(_lastSuccess);
 
-    /// <summary>The successful ones, by their W.</summary>
+    /// <summary>The totals of successful writes, indexed by write quorum.</summary>
     public QuorumLatency[] ByQuorum { get; } = new QuorumLatency[followers.Length + 1];
 
-    /// <summary>The slowest of the newest thousands, slowest first.</summary>
-    public IEnumerable<WriteTimeline> Slowest =>
-        _newest
-            .OfType<WriteTimeline>()
-            .Where(write => write.CompletedAt > 0)
-            .OrderByDescending(GetLatency)
-            .Take(SlowestMax);
+    /// <summary>The slowest of the recent writes, in descending order of latency.</summary>
+    public IEnumerable<WriteTimeline> Slowest => _timelines
+        .OfType<WriteTimeline>()
+        .Where(write => write.CompletedAt > 0)
+        .OrderByDescending(GetLatency)
+        .Take(SlowestCount);
 
+    /// <summary>Returns the time from a write's arrival to its completion.</summary>
     public TimeSpan GetLatency(WriteTimeline write) => GetElapsed(write, write.CompletedAt);
 
-    /// <summary>From a write's arrival to a timestamp.</summary>
-    public TimeSpan GetElapsed(WriteTimeline write, long at) => time.GetElapsedTime(write.ArrivedAt, at);
+    /// <summary>Returns the time from a write's arrival to a timestamp.</summary>
+    public TimeSpan GetElapsed(WriteTimeline write, long timestamp) => time.GetElapsedTime(write.ArrivedAt, timestamp);
 
-    /// <summary>A command has its place in the log.</summary>
+    /// <summary>Starts the timeline of a write that was appended to the log.</summary>
     public void OnLogged(LoggedWrite write)
     {
-        if (IsCounted(write))
+        if (IsClientWrite(write))
         {
-            (_newest[write.Position.Index & (NewestMax - 1)] ??= new WriteTimeline(followers)).Begin(write);
+            ref var timeline = ref _timelines[GetSlot(write.Position.Index)];
+            timeline ??= new WriteTimeline(followers);
+            timeline.Begin(write);
         }
     }
 
-    /// <summary>Entries leave for a follower.</summary>
-    /// <returns>For those that are sampled, the spans under which the follower's own are to hang.</returns>
-    public IEnumerable<TracedEntry> OnSent(string follower, AppendEntries entries)
+    /// <summary>Records that entries are being sent to a follower. The result must be enumerated.</summary>
+    /// <returns>The trace context of each sampled entry, to be sent with the message.</returns>
+    public IEnumerable<TracedEntry> OnSent(string followerId, AppendEntries message)
     {
-        var number = Array.IndexOf(followers, follower);
+        var follower = Array.IndexOf(followers, followerId);
         var now = time.GetTimestamp();
-        for (var i = 0; i < entries.Count; i++)
+        for (var i = 0; i < message.Count; i++)
         {
-            var span = FindByIndex(entries.FirstIndex + i)?.OnSent(number, entries.LagMs?[i] ?? 0, now) ?? default;
+            var index = message.FirstIndex + i;
+            var span = FindByIndex(index)?.OnSent(follower, message.LagMs?[i] ?? 0, now) ?? default;
             if (span != default)
             {
-                yield return FollowerSpans.Encode(entries.FirstIndex + i, span);
+                yield return FollowerSpans.Encode(index, span);
             }
         }
     }
 
-    /// <summary>A follower has entries on disk, or shows them.</summary>
-    /// <param name="now">The same for all that a step has learnt.</param>
-    public void OnProgress(ProgressUpdate entries, long now)
+    /// <summary>Records that a follower has persisted entries or made them visible.</summary>
+    /// <param name="now">The timestamp, which all updates of one iteration share.</param>
+    public void OnProgress(ProgressUpdate update, long now)
     {
-        var (follower, from, to, isVisible) = entries;
-        var number = Array.IndexOf(followers, follower);
-        for (var index = Math.Max(from, to - NewestMax + 1); index <= to; index++)
+        var follower = Array.IndexOf(followers, update.FollowerId);
+        var firstIndex = Math.Max(update.FirstIndex, update.LastIndex - TimelineCapacity + 1);
+        for (var index = firstIndex; index <= update.LastIndex; index++)
         {
-            FindByIndex(index)?.OnProgress(number, isVisible, now);
+            FindByIndex(index)?.OnProgress(follower, update.IsVisible, now);
         }
     }
 
-    /// <summary>It is decided what its client is told.</summary>
-    /// <param name="unknownBecause">Null for success.</param>
-    /// <returns>The simulated lag that it had to wait for.</returns>
-    public TimeSpan OnCompleted(LoggedWrite write, string? unknownBecause)
+    /// <summary>Records the outcome of a write.</summary>
+    /// <param name="unknownReason">Why the outcome is unknown; null for success.</param>
+    /// <returns>The simulated lag that a successful write had to wait for; otherwise zero.</returns>
+    public TimeSpan OnCompleted(LoggedWrite write, string? unknownReason)
     {
-        if (!IsCounted(write))
+        if (!IsClientWrite(write))
         {
             return TimeSpan.Zero;
         }
 
         WriteCount++;
         var now = time.GetTimestamp();
-        var story = Find(write.Position);
-        story?.OnCompleted(unknownBecause, now);
-        if (unknownBecause is not null)
+        var timeline = Find(write.Position);
+        timeline?.OnCompleted(unknownReason, now);
+        if (unknownReason is not null)
         {
             return TimeSpan.Zero;
         }
 
-        var (lag, (count, sum, lagSum)) = (story?.GetQuorumLag() ?? default, ByQuorum[write.WriteQuorum]);
-        ByQuorum[write.WriteQuorum] =
-            new QuorumLatency(count + 1, sum + time.GetElapsedTime(write.Command.ArrivedAt, now), lagSum + lag);
-        _last = _last.IsOlderThan(write.Position) ? write.Position : _last;
+        var lag = timeline?.GetQuorumLag() ?? TimeSpan.Zero;
+        var latency = time.GetElapsedTime(write.Command.ArrivedAt, now);
+        var totals = ByQuorum[write.WriteQuorum];
+        ByQuorum[write.WriteQuorum] = new QuorumLatency(totals.Count + 1, totals.Sum + latency, totals.LagSum + lag);
+        if (_lastSuccess.IsOlderThan(write.Position))
+        {
+            _lastSuccess = write.Position;
+        }
+
         return lag;
     }
 
-    /// <summary>The story of a write; null when it is none of the newest that were written through this node.</summary>
-    public WriteTimeline? Find(LogPosition at) =>
-        FindByIndex(at.Index) is { } write && write.Position == at ? write : null;
+    /// <summary>Returns a write's timeline; null unless it is a recent write that this node proposed.</summary>
+    public WriteTimeline? Find(LogPosition position) =>
+        FindByIndex(position.Index) is { } write && write.Position == position ? write : null;
 
-    /// <summary>The same, of whatever was written last at an index.</summary>
+    /// <summary>Returns the timeline of the write that this node last proposed at an index, in any term.</summary>
     public WriteTimeline? FindByIndex(long index) =>
-        _newest[index & (NewestMax - 1)] is { } write && write.Position.Index == index ? write : null;
+        _timelines[GetSlot(index)] is { } write && write.Position.Index == index ? write : null;
 
-    private static bool IsCounted(LoggedWrite write) =>
+    private static long GetSlot(long index) => index & (TimelineCapacity - 1);
+
+    // Retries, internal commands and settings changes are not counted.
+    private static bool IsClientWrite(LoggedWrite write) =>
         write is { IsDuplicate: false, Command: { HasClient: true, UpdateSettings: null } };
 }
-
-/// <summary>
-/// Successful writes with one quorum: how many, the sum of their latencies, and that of the lags that they waited for.
-/// </summary>
-internal readonly record struct QuorumLatency(long Count, TimeSpan Sum, TimeSpan LagSum);

@@ -3,19 +3,20 @@ using KvStore.Node.Telemetry;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// When a write came, was on disk, answered, and seen by each follower, for statistics and for
-/// <c>GET /writes/{version}</c>: timestamps, 0 for not yet. Of the loop alone, which uses it again for a later write.
+/// The timestamps of one write's stages on the leader and on each follower, for statistics and
+/// <c>GET /writes/{version}</c>. A timestamp is 0 until its stage is reached.
 /// </summary>
 /// <remarks>
-/// A sampled write has spans as well, all under its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>, and for
-/// each follower <c>replicate followerN</c>, under which that follower's own spans hang.
+/// A sampled write also gets spans, as children of its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>, and
+/// one <c>replicate followerN</c> per follower, which is the parent of that follower's own spans. Instances are used
+/// only on the replication loop, which reuses them for later writes.
 /// </remarks>
 internal sealed class WriteTimeline(string[] followers)
 {
-    private readonly FollowerTimes[] _parts = new FollowerTimes[followers.Length];
+    private readonly FollowerTimes[] _followerTimes = new FollowerTimes[followers.Length];
     private ActivityContext _request;
-    private Activity? _wait;
-    private Activity? _commit;
+    private Activity? _quorumSpan;
+    private Activity? _commitSpan;
 
     public byte[] Key { get; private set; } = [];
 
@@ -23,113 +24,128 @@ internal sealed class WriteTimeline(string[] followers)
 
     public int WriteQuorum { get; private set; }
 
-    /// <summary>Null when it is not sampled.</summary>
+    /// <summary>The ID of the write's trace; null if the write is not sampled.</summary>
     public string? TraceId => IsSampled ? _request.TraceId.ToHexString() : null;
 
     public long ArrivedAt { get; private set; }
 
-    /// <summary>When the leader had it on disk.</summary>
+    /// <summary>When the leader's fsync completed.</summary>
     public long PersistedAt { get; private set; }
 
+    /// <summary>When the write's result was determined.</summary>
     public long CompletedAt { get; private set; }
 
     private bool IsSampled => _request.TraceFlags.HasFlag(ActivityTraceFlags.Recorded);
 
-    /// <summary>A follower's part, by its place among the other nodes.</summary>
-    public ref readonly FollowerTimes this[int follower] => ref _parts[follower];
+    /// <summary>The timestamps of a follower, by its index in <see cref="WriteStatistics.Followers"/>.</summary>
+    public ref readonly FollowerTimes this[int follower] => ref _followerTimes[follower];
 
-    /// <summary>Begins the story of a write that has its place in the log, and ends the one before.</summary>
+    /// <summary>Resets this instance for a write that was just appended to the log.</summary>
     public void Begin(LoggedWrite write)
     {
-        foreach (var part in _parts)
+        foreach (var times in _followerTimes)
         {
-            if (part.Span is { IsStopped: false } span) // Else nobody would ever see it.
+            // A span of the previous write is exported only if it is stopped.
+            if (times.Span is { IsStopped: false } span)
             {
-                span.SetStatus(ActivityStatusCode.Error, "It was not confirmed as long as anybody looked.").Dispose();
+                span.SetStatus(ActivityStatusCode.Error, "The follower did not acknowledge the write in time.");
+                span.Dispose();
             }
         }
 
-        Array.Clear(_parts);
-        ((Key, ArrivedAt), Position, WriteQuorum) =
-            ((write.Command.Key, write.Command.ArrivedAt), write.Position, write.WriteQuorum);
+        Array.Clear(_followerTimes);
+        Key = write.Command.Key;
+        Position = write.Position;
+        WriteQuorum = write.WriteQuorum;
+        ArrivedAt = write.Command.ArrivedAt;
         PersistedAt = 0;
         CompletedAt = 0;
         _request = write.Command.Trace;
-        _wait = null;
-        _commit = null;
+        _quorumSpan = null;
+        _commitSpan = null;
         if (IsSampled)
         {
-            _wait = NodeTracing.Start(
+            _quorumSpan = NodeTracing.Start(
                 $"wait for {WriteQuorum} of {followers.Length} followers", ActivityKind.Internal, _request);
-            _commit = NodeTracing.Start("commit", ActivityKind.Internal, _request)
-                ?.SetTag("kvstore.version", Position.Index);
+            _commitSpan = NodeTracing.Start("commit", ActivityKind.Internal, _request);
+            _commitSpan?.SetTag("kvstore.version", Position.Index);
         }
     }
 
-    /// <summary>The followers that had acknowledged it when it was answered, in the order in which they did.</summary>
+    /// <summary>Returns the followers that acknowledged the write before it completed, fastest first.</summary>
     public IEnumerable<int> GetAcknowledgingFollowers() => Enumerable.Range(0, followers.Length)
-        .Where(follower => this[follower].AcknowledgedAt is > 0 and var at && at <= CompletedAt)
+        .Where(follower => this[follower].AcknowledgedAt > 0 && this[follower].AcknowledgedAt <= CompletedAt)
         .OrderBy(follower => this[follower].AcknowledgedAt);
 
-    /// <summary>It is being sent to a follower, perhaps once more.</summary>
-    /// <returns>For a sampled write, the span under which the follower's own spans are to hang; else default.</returns>
+    /// <summary>Records that the write is being sent, or sent again, to a follower.</summary>
+    /// <returns>The parent for the follower's spans; <c>default</c> if the write is not sampled.</returns>
     public ActivityContext OnSent(int follower, int lagMs, long now)
     {
-        ref var part = ref _parts[follower];
-        (part.SentAt, part.Lag) = (now, TimeSpan.FromMilliseconds(lagMs));
+        ref var times = ref _followerTimes[follower];
+        times.SentAt = now;
+        times.Lag = TimeSpan.FromMilliseconds(lagMs);
         if (IsSampled)
         {
-            part.Span ??= NodeTracing.Start($"replicate {followers[follower]}", ActivityKind.Client, _request)
-                ?.SetTag("kvstore.follower", followers[follower]).SetTag("kvstore.lag_ms", part.Lag.TotalMilliseconds);
+            times.Span ??= NodeTracing.Start($"replicate {followers[follower]}", ActivityKind.Client, _request)
+                ?.SetTag("kvstore.follower", followers[follower])
+                .SetTag("kvstore.lag_ms", times.Lag.TotalMilliseconds);
         }
 
-        return part.Span?.Context ?? default;
+        return times.Span?.Context ?? default;
     }
 
+    /// <summary>Records that the write is on the leader's disk.</summary>
     public void OnPersisted(long now)
     {
         PersistedAt = now;
-        _commit?.Dispose();
+        _commitSpan?.Dispose();
     }
 
-    /// <summary>A follower has it on disk, or shows it.</summary>
+    /// <summary>Records that a follower has persisted the write, or acknowledged it as visible.</summary>
     public void OnProgress(int follower, bool isVisible, long now)
     {
-        ref var part = ref _parts[follower];
+        ref var times = ref _followerTimes[follower];
         if (!isVisible)
         {
-            part.PersistedAt = now;
+            times.PersistedAt = now;
         }
-        else if (part.AcknowledgedAt == 0)
+        else if (times.AcknowledgedAt == 0)
         {
-            part.AcknowledgedAt = now;
-            part.Span?.Dispose();
+            times.AcknowledgedAt = now;
+            times.Span?.Dispose();
         }
     }
 
-    /// <summary>It is decided what its client is told.</summary>
-    /// <param name="unknownBecause">Null for success.</param>
-    public void OnCompleted(string? unknownBecause, long now)
+    /// <summary>Records that the write's result is determined.</summary>
+    /// <param name="unknownReason">Why the outcome is unknown; null for success.</param>
+    public void OnCompleted(string? unknownReason, long now)
     {
         CompletedAt = now;
-        _ = unknownBecause is null ? _wait : _wait?.SetStatus(ActivityStatusCode.Error, unknownBecause);
-        _wait?.Dispose();
+        if (unknownReason is not null)
+        {
+            _quorumSpan?.SetStatus(ActivityStatusCode.Error, unknownReason);
+        }
+
+        _quorumSpan?.Dispose();
     }
 
-    /// <summary>The W-th smallest simulated lag drawn for it; zero when it was sent to fewer followers.</summary>
+    /// <summary>
+    /// Returns the simulated lag that the write had to wait for: the W-th smallest of its followers' lags. Returns zero
+    /// if the write was sent to fewer than W followers.
+    /// </summary>
     public TimeSpan GetQuorumLag()
     {
-        Span<TimeSpan> lags = stackalloc TimeSpan[_parts.Length];
-        for (var i = 0; i < _parts.Length; i++)
+        Span<TimeSpan> lags = stackalloc TimeSpan[_followerTimes.Length];
+        for (var i = 0; i < _followerTimes.Length; i++)
         {
-            lags[i] = _parts[i].SentAt > 0 ? _parts[i].Lag : TimeSpan.MaxValue;
+            lags[i] = _followerTimes[i].SentAt > 0 ? _followerTimes[i].Lag : TimeSpan.MaxValue;
         }
 
         lags.Sort();
         return WriteQuorum > 0 && lags[WriteQuorum - 1] < TimeSpan.MaxValue ? lags[WriteQuorum - 1] : TimeSpan.Zero;
     }
 
-    /// <summary>What a follower had to do with it.</summary>
+    /// <summary>A write's stages on one follower, as the leader observed them.</summary>
     internal struct FollowerTimes
     {
         public long SentAt;

@@ -1,7 +1,8 @@
 namespace KvStore.Node.Telemetry;
 
 /// <summary>
-/// The log messages of what stands around the replica: 1xx start and stop, 2xx clients, 3xx other nodes.
+/// The node's log messages. Event IDs are unique: 1xx for startup and configuration, 2xx for clients and commands, and
+/// 3xx for peers and membership. IDs from 1000 belong to Raft events.
 /// </summary>
 internal static partial class Log
 {
@@ -11,7 +12,7 @@ internal static partial class Log
     [LoggerMessage(
         101,
         LogLevel.Warning,
-        "No CLUSTER_SECRET is set: whoever reaches this node can replicate to it and administer it")]
+        "CLUSTER_SECRET is not set: anyone who can reach this node can replicate to it and administer it")]
     public static partial void NoClusterSecret(this ILogger logger);
 
     [LoggerMessage(102, LogLevel.Information, "Listening on {Addresses}")]
@@ -21,37 +22,37 @@ internal static partial class Log
     public static partial void ListeningForRedis(this ILogger logger, string address);
 
     [LoggerMessage(
-        104, LogLevel.Information, "Up to {Clients} clients are served at once: the process may open {Files} files")]
-    public static partial void ClientLimit(this ILogger logger, int clients, int files);
+        104, LogLevel.Information, "Accepting up to {MaxClients} clients; the limit of open files is {MaxOpenFiles}")]
+    public static partial void ClientLimit(this ILogger logger, int maxClients, int maxOpenFiles);
 
-    [LoggerMessage(105, LogLevel.Error, "The new certificates cannot be used. {Reason}")]
+    [LoggerMessage(105, LogLevel.Error, "Failed to reload the TLS certificates. {Reason}")]
     public static partial void CertificateReloadFailed(this ILogger logger, string reason);
 
-    [LoggerMessage(200, LogLevel.Error, "The connection of a Redis client failed in a way that nobody foresaw")]
+    [LoggerMessage(200, LogLevel.Error, "Unhandled exception on a Redis client connection")]
     public static partial void RedisConnectionFailed(this ILogger logger, Exception exception);
 
-    [LoggerMessage(214, LogLevel.Error, "A client could not be accepted; the next one may be")]
-    public static partial void AcceptFailed(this ILogger logger, Exception exception);
-
-    [LoggerMessage(201, LogLevel.Error, "A command failed in a way that nobody foresaw; nothing was written")]
+    [LoggerMessage(201, LogLevel.Error, "Unhandled exception in a command; nothing was written")]
     public static partial void CommandFailed(this ILogger logger, Exception exception);
 
-    [LoggerMessage(202, LogLevel.Error, "{NodeId} cannot take part: {Reason}")]
-    public static partial void NodeExcluded(this ILogger logger, string nodeId, string reason);
+    [LoggerMessage(203, LogLevel.Error, "Failed to accept a client connection; the listener continues")]
+    public static partial void AcceptFailed(this ILogger logger, Exception exception);
 
-    [LoggerMessage(300, LogLevel.Error, "No connection to {Peer}: {Refusal}")]
-    public static partial void PeerConnectionRefused(this ILogger logger, string peer, string refusal);
+    [LoggerMessage(300, LogLevel.Error, "Cannot connect to {PeerId}: {Reason}")]
+    public static partial void PeerConnectionRefused(this ILogger logger, string peerId, string reason);
 
-    [LoggerMessage(301, LogLevel.Error, "The connection to {Peer} was ended: {Reason}")]
-    public static partial void PeerProtocolError(this ILogger logger, string peer, string reason);
+    [LoggerMessage(301, LogLevel.Error, "Closed the connection to {PeerId} after a protocol error: {Reason}")]
+    public static partial void PeerProtocolError(this ILogger logger, string peerId, string reason);
 
-    [LoggerMessage(304, LogLevel.Error, "Connecting to {Peer} failed in a way that nobody foresaw; it is tried again")]
-    public static partial void PeerConnectFailed(this ILogger logger, string peer, Exception exception);
-
-    [LoggerMessage(302, LogLevel.Warning, "The replication to {Follower} was {Change}")]
-    public static partial void ReplicationPaused(this ILogger logger, string follower, string change);
+    [LoggerMessage(302, LogLevel.Warning, "Replication to {FollowerId} was {Change} by the operator")]
+    public static partial void ReplicationPaused(this ILogger logger, string followerId, string change);
 
     [LoggerMessage(
-        303, LogLevel.Warning, "{NodeId} is cut off from the other nodes for {Seconds} s, as somebody has asked for")]
+        303, LogLevel.Warning, "{NodeId} is isolated from the other nodes for {Seconds} s at the operator's request")]
     public static partial void NodeIsolated(this ILogger logger, string nodeId, long seconds);
+
+    [LoggerMessage(304, LogLevel.Error, "Unhandled exception while connecting to {PeerId}; retrying")]
+    public static partial void PeerConnectFailed(this ILogger logger, string peerId, Exception exception);
+
+    [LoggerMessage(305, LogLevel.Error, "{NodeId} cannot participate in the cluster: {Reason}")]
+    public static partial void NodeExcluded(this ILogger logger, string nodeId, string reason);
 }

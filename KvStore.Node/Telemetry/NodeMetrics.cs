@@ -2,10 +2,10 @@ using System.Diagnostics.Metrics;
 
 namespace KvStore.Node.Telemetry;
 
-/// <summary>The node's instruments. Durations are in seconds.</summary>
+/// <summary>The node's metrics. Durations are in seconds.</summary>
 internal sealed class NodeMetrics(IMeterFactory factory)
 {
-    private static readonly InstrumentAdvice<double> Seconds = new()
+    private static readonly InstrumentAdvice<double> DurationBuckets = new()
     {
         HistogramBucketBoundaries =
             [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 10],
@@ -15,40 +15,44 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     private Histogram<double>? _duration;
     private Histogram<double>? _overhead;
 
-    /// <summary>Begins to measure.</summary>
-    /// <param name="term">The node's term, and whether it leads.</param>
-    /// <param name="lags">
-    /// By follower, while this node leads: how many entries it does not show yet, and the age of the oldest.
+    /// <summary>Creates the instruments. Nothing is recorded before this call.</summary>
+    /// <param name="getRole">Returns the node's term and whether it is the leader.</param>
+    /// <param name="getLags">
+    /// Returns, for each follower, the number of entries that are not visible there and the age of the oldest one. It
+    /// returns nothing unless this node is the leader.
     /// </param>
     public void CreateInstruments(
-        Func<(long Term, bool IsLeader)> term, Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> lags)
+        Func<(long Term, bool IsLeader)> getRole,
+        Func<IEnumerable<(string Follower, long Entries, TimeSpan Age)>> getLags)
     {
         _duration = _meter.CreateHistogram(
             "kvstore.write.duration",
-            "s",
-            "From a write's arrival to its answer, by kvstore.outcome.",
-            advice: Seconds);
+            unit: "s",
+            description: "Time from a write's arrival to its response, by kvstore.outcome.",
+            advice: DurationBuckets);
         _overhead = _meter.CreateHistogram(
             "kvstore.write.overhead",
-            "s",
-            "Write duration less the W-th smallest simulated lag drawn for the write.",
-            advice: Seconds);
+            unit: "s",
+            description: "Write duration minus the simulated lag that the write had to wait for.",
+            advice: DurationBuckets);
         _meter.CreateObservableGauge(
-            "kvstore.leader",
-            () => term().IsLeader ? 1 : 0,
-            description: "1 on the node that leads, 0 on every other.");
+            "kvstore.leader", () => getRole().IsLeader ? 1 : 0, description: "1 on the leader, 0 on all other nodes.");
         _meter.CreateObservableGauge(
-            "kvstore.term", () => term().Term, description: "The term: it goes up with each election.");
+            "kvstore.term", () => getRole().Term, description: "The Raft term, which increases with each election.");
         _meter.CreateObservableGauge(
-            "kvstore.replication.lag.entries", () => lags().Select(lag => Of(lag.Follower, lag.Entries)), "{entry}",
-            "Entries that a follower does not show yet.");
+            "kvstore.replication.lag.entries",
+            () => getLags().Select(lag => ForFollower(lag.Follower, lag.Entries)),
+            unit: "{entry}",
+            description: "Number of entries that are not yet visible on a follower.");
         _meter.CreateObservableGauge(
-            "kvstore.replication.lag.time", () => lags().Select(lag => Of(lag.Follower, lag.Age.TotalSeconds)), "s",
-            "Age of the oldest entry that a follower does not show yet.");
+            "kvstore.replication.lag.time",
+            () => getLags().Select(lag => ForFollower(lag.Follower, lag.Age.TotalSeconds)),
+            unit: "s",
+            description: "Age of the oldest entry that is not yet visible on a follower.");
     }
 
-    /// <summary>A write has its answer. Called in its request, whose trace becomes the figures' example.</summary>
-    /// <param name="lag">Of a successful one: the simulated lag that it had to wait for.</param>
+    /// <summary>Records a completed write. Call it within the request, whose trace becomes the exemplar.</summary>
+    /// <param name="lag">The simulated lag that a successful write had to wait for.</param>
     public void RecordWrite(string outcome, TimeSpan duration, TimeSpan lag)
     {
         _duration?.Record(duration.TotalSeconds, new KeyValuePair<string, object?>("kvstore.outcome", outcome));
@@ -58,6 +62,6 @@ internal sealed class NodeMetrics(IMeterFactory factory)
         }
     }
 
-    private static Measurement<T> Of<T>(string follower, T value)
+    private static Measurement<T> ForFollower<T>(string follower, T value)
         where T : struct => new(value, new KeyValuePair<string, object?>("kvstore.follower", follower));
 }

@@ -1,25 +1,36 @@
 namespace KvStore.Node.Telemetry;
 
-/// <summary>The node's trace source. Its spans belong to writes, and not to the loop that they are made on.</summary>
+/// <summary>
+/// Creates the node's spans. The replication loop works on many writes at once, so these spans have an explicit parent
+/// and neither use nor change <see cref="Activity.Current"/>.
+/// </summary>
 internal static class NodeTracing
 {
     private static readonly ActivitySource Source = new("KvStore.Node");
 
-    /// <summary>Starts a span under another.</summary>
-    /// <returns>Null when the parent is not sampled or nobody listens.</returns>
+    /// <summary>Starts a child span.</summary>
+    /// <returns>Null if the parent is not sampled or there is no listener.</returns>
     public static Activity? Start(
         string name, ActivityKind kind, ActivityContext parent, DateTimeOffset startedAt = default) =>
-        parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded) ? StartApart(name, kind, parent, startedAt) : null;
+        parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded) ? StartDetached(name, kind, parent, startedAt) : null;
 
-    /// <summary>Starts the span of a request that came by another way than HTTP.</summary>
-    /// <returns>Null when it is not sampled.</returns>
-    public static Activity? StartRequest(string name) =>
-        Source.HasListeners() && StartApart(name, ActivityKind.Server) is { IsAllDataRequested: true } span
-            ? span
-            : null;
+    /// <summary>Starts the root span of a Redis command. ASP.NET Core does this for HTTP requests.</summary>
+    /// <returns>Null if the command is not sampled.</returns>
+    public static Activity? StartRequest(string name)
+    {
+        var span = Source.HasListeners() ? StartDetached(name, ActivityKind.Server) : null;
+        return span is { IsAllDataRequested: true } ? span : null;
+    }
 
-    // With no influence from, or on, what the calling thread runs in.
-    private static Activity? StartApart(
+    /// <summary>Records a child span that has already finished, for the log entry at an index.</summary>
+    public static void Record(
+        string name, ActivityContext parent, DateTimeOffset endedAt, TimeSpan duration, long index)
+    {
+        using var span = Start(name, ActivityKind.Internal, parent, endedAt - duration);
+        span?.SetTag("kvstore.version", index).SetEndTime(endedAt.UtcDateTime);
+    }
+
+    private static Activity? StartDetached(
         string name, ActivityKind kind, ActivityContext parent = default, DateTimeOffset startedAt = default)
     {
         var ambient = Activity.Current;
@@ -27,11 +38,5 @@ internal static class NodeTracing
         var span = Source.StartActivity(name, kind, parent, startTime: startedAt);
         Activity.Current = ambient;
         return span;
-    }
-
-    public static void Record(string name, ActivityContext parent, DateTimeOffset endedAt, TimeSpan took, long version)
-    {
-        using var span = Start(name, ActivityKind.Internal, parent, endedAt - took);
-        span?.SetTag("kvstore.version", version).SetEndTime(endedAt.UtcDateTime);
     }
 }

@@ -5,7 +5,8 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// A connection as a stream, for what takes nothing else, and reads and writes asynchronously. It ends with the stream.
+/// Adapts a connection to an asynchronous-only <see cref="Stream"/>, for APIs such as <c>SslStream</c> and
+/// <see cref="SocketsHttpHandler"/>. Disposing the stream aborts the connection.
 /// </summary>
 internal sealed class ConnectionStream(ConnectionContext connection) : Stream
 {
@@ -28,8 +29,8 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         set => throw new NotSupportedException();
     }
 
-    /// <summary>Connects to another node.</summary>
-    /// <param name="poller">Waits for the socket from then on; null where the runtime does.</param>
+    /// <summary>Opens a TCP connection to a peer.</summary>
+    /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
     public static async ValueTask<Stream> ConnectAsync(
         EndPoint endpoint, Poller? poller, CancellationToken cancellationToken)
     {
@@ -42,7 +43,7 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
                 return new NetworkStream(socket, ownsSocket: true);
             }
 
-            // On a thread of its own: to have the runtime wait for the socket would bind it to the runtime.
+            // Connects synchronously, because ConnectAsync would register the socket with the runtime's own epoll.
             await using var cancel =
                 cancellationToken.UnsafeRegister(static socket => ((Socket)socket!).Dispose(), socket);
             await Task.Factory.StartNew(

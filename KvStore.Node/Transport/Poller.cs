@@ -5,69 +5,73 @@ using System.Runtime.InteropServices;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Waits for many sockets at once, and runs whatever waited for them right there, one after another: what they have
-/// brought is one batch, and no thread changes in between. One thread waits; any other may wake it and hand it work.
-/// (Linux alone: epoll.)
+/// An epoll event loop. One thread calls <see cref="Wait"/>, which runs the continuations of all ready sockets on that
+/// thread, one after another. Any other thread can wake it or post work to it. Linux only.
 /// </summary>
 internal sealed unsafe class Poller
 {
     private const int MaxEvents = 256;
+
+    // The values of _state.
     private const int Awake = 0;
     private const int Asleep = 1;
-    private const int WakePending = 2; // While it was awake: it may have looked already for what it is called for.
+    private const int WakePending = 2; // The thread might have checked for work already, so it must not sleep next.
 
     private readonly int _epoll = ThrowIfError(Linux.CreateEpoll());
     private readonly int _eventFd = ThrowIfError(Linux.CreateEventFd());
     private readonly byte[] _events =
         GC.AllocateUninitializedArray<byte>(MaxEvents * Linux.EpollEventLayout.Bytes, pinned: true);
-    private readonly ConcurrentDictionary<long, SocketConnection> _sockets = []; // By their numbers, which come once.
+    private readonly ConcurrentDictionary<long, SocketConnection> _socketsById = [];
     private readonly ConcurrentQueue<IThreadPoolWorkItem> _work = new();
     private int _state;
 
-    public Poller() =>
-        ThrowIfError(
-            Linux.EpollControl(_epoll, Linux.EpollAdd, _eventFd, Linux.Readable | Linux.EdgeTriggered, data: 0));
+    public Poller()
+    {
+        const uint Events = Linux.Readable | Linux.EdgeTriggered;
+        ThrowIfError(Linux.EpollControl(_epoll, Linux.EpollAdd, _eventFd, Events, data: 0)); // No socket has ID 0.
+    }
 
-    // Only when neither a thread nor a connection knows it any more: the system gives the files' numbers to others.
+    // A finalizer instead of Dispose: the kernel reuses descriptor numbers, so they must stay open for as long as any
+    // thread or connection references this poller.
     ~Poller()
     {
         _ = Linux.Close(_epoll);
         _ = Linux.Close(_eventFd);
     }
 
-    /// <summary>The one for which this thread waits; null on all other threads.</summary>
+    /// <summary>The poller that the calling thread runs; null if it runs none.</summary>
     [field: ThreadStatic]
     public static Poller? Current { get; private set; }
 
     /// <summary>
-    /// Waits until a socket is ready, somebody calls, or so much time has passed, and carries out what there is to do.
+    /// Waits until a socket is ready, the poller is woken or the timeout elapses. Then handles the socket events and
+    /// runs the posted work.
     /// </summary>
     public void Wait(TimeSpan timeout)
     {
         Current = this;
-        var mayWait = Interlocked.CompareExchange(ref _state, Asleep, Awake) == Awake && _work.IsEmpty;
-        var milliseconds = !mayWait ? 0
-            : timeout == Timeout.InfiniteTimeSpan ? -1
-            : (int)Math.Ceiling(Math.Max(0, timeout.TotalMilliseconds));
+        var canSleep = Interlocked.CompareExchange(ref _state, Asleep, Awake) == Awake && _work.IsEmpty;
         var events = (byte*)Unsafe.AsPointer(ref MemoryMarshal.GetArrayDataReference(_events));
-        var count = Linux.EpollWait(_epoll, events, MaxEvents, milliseconds);
+        var count = Linux.EpollWait(_epoll, events, MaxEvents, canSleep ? ToMilliseconds(timeout) : 0);
         Interlocked.Exchange(ref _state, Awake);
         for (var i = 0; i < count; i++)
         {
-            var change = events + (i * Linux.EpollEventLayout.Bytes);
-            if (_sockets.TryGetValue(*(long*)(change + Linux.EpollEventLayout.DataAt), out var socket))
+            var epollEvent = events + (i * Linux.EpollEventLayout.Bytes);
+            var socketId = *(long*)(epollEvent + Linux.EpollEventLayout.DataOffset);
+            if (_socketsById.TryGetValue(socketId, out var socket))
             {
-                socket.OnEvents(*(uint*)change);
+                socket.OnEvents(*(uint*)epollEvent);
             }
         }
 
-        for (var left = _work.Count; left > 0 && _work.TryDequeue(out var work); left--)
+        // Work that is posted meanwhile waits for the next call, so that it cannot starve the sockets.
+        for (var remaining = _work.Count; remaining > 0 && _work.TryDequeue(out var work); remaining--)
         {
             work.Execute();
         }
     }
 
-    /// <summary>Ends the wait, or has the next one end at once; any thread.</summary>
+    /// <summary>Interrupts the current wait, or makes the next one return immediately. Thread-safe.</summary>
     public void Wake()
     {
         if (Interlocked.Exchange(ref _state, WakePending) == Asleep)
@@ -76,7 +80,7 @@ internal sealed unsafe class Poller
         }
     }
 
-    /// <summary>Has the thread do something between two waits; any thread.</summary>
+    /// <summary>Queues work to run on the poller's thread. Thread-safe.</summary>
     public void Post(IThreadPoolWorkItem work)
     {
         _work.Enqueue(work);
@@ -86,20 +90,23 @@ internal sealed unsafe class Poller
         }
     }
 
-    /// <summary>Waits for a socket from now on. What it has brought already counts as new.</summary>
+    /// <summary>Registers a socket. Data that it has already received raises an event.</summary>
     public void Add(SocketConnection socket)
     {
-        _sockets[socket.Id] = socket;
-        const uint Changes = Linux.Readable | Linux.Writable | Linux.HungUp | Linux.EdgeTriggered;
-        ThrowIfError(Linux.EpollControl(_epoll, Linux.EpollAdd, socket.FileDescriptor, Changes, socket.Id));
+        const uint Events = Linux.Readable | Linux.Writable | Linux.HungUp | Linux.EdgeTriggered;
+        _socketsById[socket.Id] = socket;
+        ThrowIfError(Linux.EpollControl(_epoll, Linux.EpollAdd, socket.FileDescriptor, Events, socket.Id));
     }
 
-    /// <summary>Waits for it no longer, though an event may be on its way.</summary>
+    /// <summary>Unregisters a socket. An event that is already being dispatched can still reach it.</summary>
     public void Remove(SocketConnection socket)
     {
         _ = Linux.EpollControl(_epoll, Linux.EpollDelete, socket.FileDescriptor);
-        _sockets.TryRemove(socket.Id, out _);
+        _socketsById.TryRemove(socket.Id, out _);
     }
+
+    private static int ToMilliseconds(TimeSpan timeout) =>
+        timeout == Timeout.InfiniteTimeSpan ? -1 : (int)Math.Ceiling(Math.Max(0, timeout.TotalMilliseconds));
 
     private static int ThrowIfError(int result) =>
         result >= 0 ? result : throw new Win32Exception(Marshal.GetLastPInvokeError());

@@ -4,7 +4,10 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>A connection whose socket is read and written by the thread that has something to do with it.</summary>
+/// <summary>
+/// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that
+/// flushes, without an intermediate pipe.
+/// </summary>
 internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, IThreadPoolWorkItem
 {
     private static long _lastId;
@@ -16,18 +19,19 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     private int _isClosed;
     private volatile Poller _poller;
 
-    /// <summary>
-    /// Takes a connected socket, on which the runtime has waited for nothing: it would go on looking at it.
-    /// </summary>
-    /// <param name="poller">Waits for it, and runs what has waited for it.</param>
-    /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
+    /// <summary>Takes ownership of a connected socket and registers it with a poller.</summary>
+    /// <param name="socket">
+    /// A socket on which no asynchronous operation has run. Otherwise the runtime would keep polling it as well.
+    /// </param>
+    /// <param name="maxUnsentBytes">The number of unsent bytes above which a flush waits.</param>
     public SocketConnection(Socket socket, Poller poller, int maxUnsentBytes)
     {
         _socket = socket;
         _poller = poller;
         FileDescriptor = (int)socket.Handle;
         socket.NoDelay = true;
-        // Who is silent for days may be gone.
+
+        // TCP keep-alive detects a client that vanished while its connection was idle.
         socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
         LocalEndPoint = socket.LocalEndPoint;
         RemoteEndPoint = socket.RemoteEndPoint;
@@ -44,22 +48,21 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
 
     public PipeWriter Output => _output;
 
-    /// <summary>The socket, as the system knows it.</summary>
     public int FileDescriptor { get; }
 
     /// <summary>
-    /// Names it for ever. Another may get the same <see cref="FileDescriptor"/> while an event of this one is on its
-    /// way.
+    /// A unique ID that identifies the connection in epoll events. The <see cref="FileDescriptor"/> cannot serve,
+    /// because it can be reused while an event is pending.
     /// </summary>
     public long Id { get; } = Interlocked.Increment(ref _lastId);
 
     /// <summary>
-    /// Whether this thread may go on with what has come: it is the connection's own, or one that waits for no other
-    /// sockets. Else it has only sent something, and its own sockets wait.
+    /// Whether the calling thread can process this connection's input. The thread of a different poller cannot: it came
+    /// here only to write a reply, and its own sockets are waiting.
     /// </summary>
-    public bool CanContinueInline => Poller.Current is not { } here || here == _poller;
+    public bool CanContinueInline => Poller.Current is not { } current || current == _poller;
 
-    /// <summary>Has another thread wait for it from now on.</summary>
+    /// <summary>Moves the connection to another poller, and thus to another thread.</summary>
     public void MoveTo(Poller poller)
     {
         _poller.Remove(this);
@@ -67,12 +70,12 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         poller.Add(this);
     }
 
-    /// <summary>Has the connection's thread look whether there is something to read.</summary>
+    /// <summary>Makes the poller's thread try to complete the pending read.</summary>
     public void ScheduleRead() => _poller.Post(this);
 
     void IThreadPoolWorkItem.Execute() => _input.TryCompleteRead();
 
-    /// <summary>Something has changed: on the connection's own thread.</summary>
+    /// <summary>Handles an epoll event mask. Called on the poller's thread.</summary>
     public void OnEvents(uint events)
     {
         if ((events & Linux.Writable) != 0)
@@ -88,7 +91,9 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         _input.OnReadable((events & Linux.HungUp) != 0);
     }
 
-    /// <summary>Ends it at once. Whoever waits for it hears of that on its own thread.</summary>
+    /// <summary>
+    /// Shuts the socket down and discards unsent data. Pending reads and flushes complete on the poller's thread.
+    /// </summary>
     public override void Abort(ConnectionAbortedException abortReason)
     {
         lock (_closed)
@@ -101,7 +106,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         }
     }
 
-    /// <summary>Ends it once everything is sent.</summary>
+    /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
         _input.Complete();
@@ -118,7 +123,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
             Shutdown();
             _input.Close();
             _output.Abort();
-            _socket.Dispose(); // From here on the system may give the file's number to another.
+            _socket.Dispose(); // From here on, the kernel can reuse the descriptor.
         }
 
         await base.DisposeAsync();
@@ -132,7 +137,7 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         }
         catch (SocketException)
         {
-            // The other side has ended it.
+            // The remote end has already closed the connection.
         }
     }
 }

@@ -5,10 +5,11 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>
-/// Reads a socket when somebody wants to read, into memory that the connection has only while there is something in it.
-/// It reads once and then lets the thread's other sockets have their turn.
-/// </summary>
+/// <summary>A <see cref="PipeReader"/> that receives directly from a non-blocking socket.</summary>
+/// <remarks>
+/// It receives only while a read is pending, and calls <c>recv</c> once per read so that the poller's other sockets are
+/// not starved. The pooled buffer is held only while it contains data, so an idle connection has none.
+/// </remarks>
 internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValueTaskSource<ReadResult>
 {
     private const int BufferBytes = 16 << 10;
@@ -16,37 +17,40 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     private readonly Lock _gate = new();
     private ManualResetValueTaskSourceCore<ReadResult> _pendingRead;
     private byte[]? _buffer;
-    private int _start; // Of what is not consumed.
+    private int _start; // The unconsumed data is _buffer[_start.._end].
     private int _end;
-    private ReadOnlySequence<byte> _lastResultBuffer; // What the reader has seen last.
+    private ReadOnlySequence<byte> _lastResultBuffer; // The positions passed to AdvanceTo refer to it.
     private Exception? _error;
     private bool _isReadPending;
-    private bool _hasUnexaminedData; // Something that the reader has not examined.
-    private bool _isReadable; // There may be more in the socket.
+    private bool _hasUnexaminedData;
+    private bool _isReadable; // The socket might have more data.
     private bool _isCanceled;
     private bool _isHungUp;
     private bool _isCompleted;
     private bool _isClosed;
 
-    /// <summary>An event has come for the socket.</summary>
+    // Whether a read can complete without receiving from the socket.
+    private bool HasResult => _hasUnexaminedData || _isCanceled || _isCompleted;
+
+    /// <summary>Handles an epoll event for the socket.</summary>
     public void OnReadable(bool isHungUp)
     {
         lock (_gate)
         {
             _isReadable = true;
-            _isHungUp = _isHungUp || isHungUp;
+            _isHungUp |= isHungUp;
         }
 
         TryCompleteRead();
     }
 
-    /// <summary>Reads if somebody waits for it, who then goes on in this thread.</summary>
+    /// <summary>Completes the pending read if possible. Its continuation runs on the calling thread.</summary>
     public void TryCompleteRead()
     {
         ReadResult result;
         lock (_gate)
         {
-            if (!_isReadPending || !(TryReceive() || _hasUnexaminedData || _isCanceled || _isCompleted))
+            if (!_isReadPending || !(TryReceive() || HasResult))
             {
                 return;
             }
@@ -70,31 +74,30 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         cancellationToken.ThrowIfCancellationRequested();
         lock (_gate)
         {
-            if (socket.CanContinueInline && (_isCanceled || _hasUnexaminedData || _isCompleted))
+            if (socket.CanContinueInline && HasResult)
             {
                 return _error is null ? new(CreateResult()) : ValueTask.FromException<ReadResult>(_error);
             }
 
             _pendingRead.Reset();
             _isReadPending = true;
-            if (_isCanceled || _hasUnexaminedData || _isCompleted || _isReadable)
+            if (HasResult || _isReadable)
             {
-                socket.ScheduleRead(); // After this thread's other sockets, or on another thread.
+                socket.ScheduleRead(); // Runs on the connection's poller, after its other ready sockets.
             }
         }
 
-        return cancellationToken.CanBeCanceled
-            ? ReadAsync(new(this, _pendingRead.Version), cancellationToken)
-            : new(this, _pendingRead.Version);
+        var read = new ValueTask<ReadResult>(this, _pendingRead.Version);
+        return cancellationToken.CanBeCanceled ? WithCancellationAsync(read, cancellationToken) : read;
     }
 
     public override bool TryRead(out ReadResult result)
     {
         lock (_gate)
         {
-            var isThere = _hasUnexaminedData || _isCanceled || _isCompleted;
-            result = isThere && _error is null ? CreateResult() : default;
-            return isThere && _error is null;
+            var succeeded = HasResult && _error is null;
+            result = succeeded ? CreateResult() : default;
+            return succeeded;
         }
     }
 
@@ -129,7 +132,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         }
         else
         {
-            TryCompleteRead(); // Whoever answers in a thread that waits for sockets goes on there, for one short reply.
+            // A poller thread that cancels a read has a reply to send, and writes it without a thread switch.
+            TryCompleteRead();
         }
     }
 
@@ -141,7 +145,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         }
     }
 
-    /// <summary>The socket is about to go. Whoever still waits for it hears that nothing more comes.</summary>
+    /// <summary>Releases the buffer before the socket is disposed. A pending read sees the end of the stream.</summary>
     public void Close()
     {
         lock (_gate)
@@ -164,7 +168,8 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _pendingRead.OnCompleted(continuation, state, token, flags);
 
-    private async ValueTask<ReadResult> ReadAsync(ValueTask<ReadResult> read, CancellationToken cancellationToken)
+    private async ValueTask<ReadResult> WithCancellationAsync(
+        ValueTask<ReadResult> read, CancellationToken cancellationToken)
     {
         await using var cancel =
             cancellationToken.UnsafeRegister(static reader => ((SocketReader)reader!).CancelPendingRead(), this);
@@ -181,7 +186,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         return result;
     }
 
-    // Whether something came, or the end of it.
+    // Returns whether data, the end of the stream or an error was received.
     private bool TryReceive()
     {
         if (!_isReadable || _isCompleted || _isClosed)
@@ -193,9 +198,10 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         var count = Linux.Receive(socket.FileDescriptor, _buffer.AsSpan(_end));
         if (count > 0)
         {
-            _end = _end + count;
+            _end += count;
             _hasUnexaminedData = true;
-            // If it had more room, the socket was empty: the next will be told.
+
+            // If the buffer was not filled, the socket is drained and new data raises a new event. A hang-up does not.
             _isReadable = _isHungUp || _end == _buffer!.Length;
             return true;
         }
@@ -213,9 +219,11 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         }
 
         _isCompleted = true;
-        _error = error == 0
-            ? null
-            : new ConnectionResetException($"The connection has broken: {Marshal.GetPInvokeErrorMessage(error)}.");
+        if (error != 0)
+        {
+            _error = new ConnectionResetException($"The connection failed: {Marshal.GetPInvokeErrorMessage(error)}.");
+        }
+
         return true;
     }
 

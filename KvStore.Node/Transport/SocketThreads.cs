@@ -1,40 +1,37 @@
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// The threads that wait for clients' sockets. A request is read, carried out and answered on one of them, so whatever
-/// runs there must not block and must be short: all other clients of the thread wait for it. What takes longer goes on
-/// in the thread pool.
+/// The threads that poll client sockets. A request is read, executed and answered on one of them. Code that runs there
+/// must be short and must not block, because the thread's other clients wait; slower work moves to the thread pool.
 /// </summary>
 internal sealed class SocketThreads : IDisposable
 {
     private const int MaxThreads = 8;
-    private const int MaxInlineBytes = 64 << 10; // Decoded in a fraction of a millisecond.
+    private const int MaxInlineBytes = 64 << 10; // Parsing this much takes well under a millisecond.
 
     private readonly Poller[] _pollers;
     private volatile bool _isStopping;
     private int _next;
 
-    /// <param name="isEnabled">Whether there are any; without them the runtime's sockets call the thread pool.</param>
+    /// <summary>Starts one thread per two processors.</summary>
+    /// <param name="isEnabled">False to start none, when the runtime's sockets and the thread pool are used.</param>
     public SocketThreads(bool isEnabled)
     {
-        _pollers =
-        [
-            .. Enumerable.Range(0, isEnabled ? Math.Clamp(Environment.ProcessorCount / 2, 1, MaxThreads) : 0)
-                .Select(_ => new Poller())
-        ];
+        var count = isEnabled ? Math.Clamp(Environment.ProcessorCount / 2, 1, MaxThreads) : 0;
+        _pollers = [.. Enumerable.Range(0, count).Select(_ => new Poller())];
         foreach (var poller in _pollers)
         {
             new Thread(() => Run(poller)) { Name = "sockets", IsBackground = true }.UnsafeStart();
         }
     }
 
-    /// <summary>Whether it takes so long to read so many bytes that it must not be done on one of them.</summary>
+    /// <summary>Returns whether an input of this size is too large to parse on a socket thread.</summary>
     public static bool ExceedsInlineLimit(long bytes) => bytes > MaxInlineBytes;
 
-    /// <summary>The one that waits for the next connection.</summary>
+    /// <summary>Returns the next poller in round-robin order.</summary>
     public Poller NextPoller() => _pollers[(uint)Interlocked.Increment(ref _next) % (uint)_pollers.Length];
 
-    /// <summary>Has one of them do something, such as to answer the clients of one batch.</summary>
+    /// <summary>Runs work on one of the socket threads, or on the thread pool if there are none.</summary>
     public void Post(IThreadPoolWorkItem work)
     {
         if (_pollers.Length == 0)
@@ -47,7 +44,7 @@ internal sealed class SocketThreads : IDisposable
         }
     }
 
-    /// <summary>Ends them, without waiting for that: it may be one of them that calls.</summary>
+    /// <summary>Signals the threads to exit. It does not join them, because the caller can be one of them.</summary>
     public void Dispose()
     {
         _isStopping = true;

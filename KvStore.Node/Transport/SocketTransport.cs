@@ -6,22 +6,22 @@ using Microsoft.AspNetCore.Connections.Features;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Takes connections whose sockets a few threads share, in place of the runtime's transport: a request costs two system
-/// calls, and no change of threads. (Linux alone.)
+/// The epoll transport, which replaces the runtime's socket transport for the HTTP and Redis listeners on Linux. A
+/// request costs two system calls and no thread switch.
 /// </summary>
-/// <param name="threads">Wait for the sockets.</param>
-/// <param name="maxUnsentBytes">
-/// What may wait to be sent on a connection before a flush waits for the other side to read.
-/// </param>
-/// <param name="pools">Makes the memory that Kestrel writes its answers to.</param>
+/// <param name="threads">The threads that poll the accepted sockets.</param>
+/// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a flush waits.</param>
+/// <param name="pools">Creates the memory pool that Kestrel uses for responses.</param>
 internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes, IMemoryPoolFactory<byte> pools)
     : IConnectionListenerFactory, IConnectionListenerFactorySelector, IMemoryPoolFeature
 {
+    private const int ListenBacklog = 512;
+
     public MemoryPool<byte> MemoryPool { get; } = pools.Create(new MemoryPoolOptions { Owner = "kvstore" });
 
     public bool CanBind(EndPoint endpoint) => endpoint is IPEndPoint;
 
-    /// <exception cref="AddressInUseException">Somebody else listens there.</exception>
+    /// <exception cref="AddressInUseException">Another socket is already bound to the endpoint.</exception>
     public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
     {
         var socket = new Socket(endpoint.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
@@ -31,13 +31,13 @@ internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes,
         }
         catch (NotSupportedException)
         {
-            // It is no socket of IPv6.
+            // Only IPv6 sockets have a dual mode.
         }
 
         try
         {
             socket.Bind(endpoint);
-            socket.Listen(512);
+            socket.Listen(ListenBacklog);
             return new(new Listener(socket, CreateConnection));
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.AddressAlreadyInUse)
@@ -54,7 +54,7 @@ internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes,
         return connection;
     }
 
-    private sealed class Listener(Socket socket, Func<Socket, ConnectionContext> serve) : IConnectionListener
+    private sealed class Listener(Socket socket, Func<Socket, ConnectionContext> createConnection) : IConnectionListener
     {
         private static readonly TimeSpan AcceptRetryDelay = TimeSpan.FromMilliseconds(10);
 
@@ -68,7 +68,7 @@ internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes,
                 try
                 {
                     client = await socket.AcceptAsync(cancellationToken);
-                    return serve(client);
+                    return createConnection(client);
                 }
                 catch (SocketException e) when (e.SocketErrorCode == SocketError.OperationAborted)
                 {
@@ -76,11 +76,11 @@ internal sealed class SocketTransport(SocketThreads threads, int maxUnsentBytes,
                 }
                 catch (ObjectDisposedException)
                 {
-                    return null; // It was unbound.
+                    return null; // The listener was unbound.
                 }
                 catch (SocketException)
                 {
-                    // It was gone before it was served; or this process has no files left, until another is gone.
+                    // The client has already disconnected, or the process is temporarily out of file descriptors.
                     client?.Dispose();
                     await Task.Delay(AcceptRetryDelay, cancellationToken);
                 }

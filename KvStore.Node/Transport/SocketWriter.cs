@@ -5,10 +5,12 @@ using System.Threading.Tasks.Sources;
 namespace KvStore.Node.Transport;
 
 /// <summary>
-/// Writes to a socket in the thread that flushes. What the system does not take at once waits, and leaves when it has
-/// room; a flush waits only while that is too much.
+/// A <see cref="PipeWriter"/> that sends to a non-blocking socket on the thread that flushes. Data that the kernel does
+/// not accept immediately is queued, and sent when the socket becomes writable.
 /// </summary>
-/// <param name="maxUnsentBytes">How much may wait.</param>
+/// <param name="maxUnsentBytes">
+/// The number of queued bytes above which a flush waits. It resumes when the queue has drained to half of that.
+/// </param>
 internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     : PipeWriter, IValueTaskSource<FlushResult>
 {
@@ -16,12 +18,16 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     private const int LargeBufferBytes = 64 << 10;
 
     private readonly Lock _gate = new();
-    private readonly Queue<ArraySegment<byte>> _unsent = new(); // Written before what is in the buffer.
+    private readonly Queue<ArraySegment<byte>> _unsent = new(); // This data precedes the data in _buffer.
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private ManualResetValueTaskSourceCore<FlushResult> _pendingFlush;
-    private byte[]? _buffer; // Of who writes; all else is under the lock.
+
+    // Owned by the writing thread.
+    private byte[]? _buffer;
     private int _written;
     private long _unflushed;
+
+    // Protected by _gate, like _unsent.
+    private ManualResetValueTaskSourceCore<FlushResult> _pendingFlush;
     private long _unsentBytes;
     private int _firstSegmentOffset;
     private bool _isFlushPending;
@@ -29,7 +35,7 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     private bool _isComplete;
     private bool _isBroken;
 
-    /// <summary>Ends when everything is sent that was written before the end, or the connection has broken.</summary>
+    /// <summary>Completes when the writer is complete and all data is sent, or when the connection fails.</summary>
     public Task Drained => _drained.Task;
 
     public override bool CanGetUnflushedBytes => true;
@@ -76,7 +82,7 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
         }
     }
 
-    /// <summary>The system has room again: on the connection's own thread.</summary>
+    /// <summary>Sends queued data after the socket has become writable. Called on the poller's thread.</summary>
     public void OnWritable()
     {
         FlushResult result;
@@ -99,7 +105,10 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
         _pendingFlush.SetResult(result);
     }
 
-    /// <summary>Nothing more can be sent. Whoever waits hears of it by the event that follows.</summary>
+    /// <summary>
+    /// Discards unsent data and stops sending. A pending flush completes with the epoll event that the socket's
+    /// shutdown raises.
+    /// </summary>
     public void Abort()
     {
         lock (_gate)
@@ -158,17 +167,17 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
         Send();
         if (_isBroken)
         {
-            MarkBroken(); // What some write all the same: no event would come for it.
+            MarkBroken(); // Discards data that was written after the failure, because no event would drain it.
         }
     }
 
-    // From here on what is written is not of who writes.
+    // Moves the current buffer from the writing thread's ownership to the send queue.
     private void EnqueueBuffer()
     {
         if (_buffer is { } buffer)
         {
             _buffer = null;
-            _unsentBytes = _unsentBytes + _written;
+            _unsentBytes += _written;
             _unsent.Enqueue(new(buffer, 0, _written));
             _written = 0;
         }
@@ -178,8 +187,8 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     {
         while (!_isBroken && _unsent.TryPeek(out var first))
         {
-            var left = first.AsSpan(_firstSegmentOffset);
-            var count = left.IsEmpty ? 0 : Linux.Send(socket.FileDescriptor, left);
+            var remaining = first.AsSpan(_firstSegmentOffset);
+            var count = remaining.IsEmpty ? 0 : Linux.Send(socket.FileDescriptor, remaining);
             if (count < 0)
             {
                 var error = Marshal.GetLastPInvokeError();
@@ -193,16 +202,16 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
                     MarkBroken();
                 }
             }
-            else if (count == left.Length)
+            else if (count == remaining.Length)
             {
                 ArrayPool<byte>.Shared.Return(_unsent.Dequeue().Array!);
                 _firstSegmentOffset = 0;
-                _unsentBytes = _unsentBytes - count;
+                _unsentBytes -= count;
             }
             else
             {
-                _firstSegmentOffset = _firstSegmentOffset + count;
-                _unsentBytes = _unsentBytes - count;
+                _firstSegmentOffset += count;
+                _unsentBytes -= count;
             }
         }
 

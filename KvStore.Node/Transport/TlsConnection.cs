@@ -4,18 +4,16 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
 
-/// <summary>
-/// A client's connection with TLS: what is written to it leaves encrypted on another one, and what that brings is
-/// decrypted.
-/// </summary>
+/// <summary>Server-side TLS over another connection, for Redis clients.</summary>
 /// <remarks>
-/// It reads ahead, since to give up a read of an <see cref="SslStream"/> costs an exception, and whoever is woken does
-/// so.
+/// Decrypted input is read ahead into a pipe. A Redis connection cancels its pending read whenever it has a reply to
+/// send; that is cheap on a pipe, but costs an exception on an <see cref="SslStream"/>.
 /// </remarks>
 internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
 {
     private const int MaxUnreadBytes = 64 << 10;
-    // How a record of that type begins (RFC 8446, section 5.1). No request in plain text begins so.
+
+    // The first byte of a TLS handshake record (RFC 8446, section 5.1). No plaintext request starts with it.
     private const byte HandshakeRecordType = 22;
 
     private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
@@ -26,9 +24,10 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
     private readonly Task _sending;
     private Task _receiving = Task.CompletedTask;
 
-    /// <param name="certificate">What the client is shown.</param>
-    /// <param name="plaintextError">What a client reads that does not begin with TLS.</param>
-    /// <param name="maxUnsentBytes">What may wait to be sent before a flush waits for the other side to read.</param>
+    /// <summary>Starts the TLS handshake on a connection, and takes ownership of that connection.</summary>
+    /// <param name="certificate">The server certificate.</param>
+    /// <param name="plaintextError">The reply that is sent, unencrypted, to a client that does not use TLS.</param>
+    /// <param name="maxUnsentBytes">The number of unsent bytes above which a flush waits.</param>
     public TlsConnection(
         ConnectionContext connection,
         SslStreamCertificateContext certificate,
@@ -41,7 +40,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         ConnectionClosed = connection.ConnectionClosed;
         LocalEndPoint = connection.LocalEndPoint;
         RemoteEndPoint = connection.RemoteEndPoint;
-        _sending = SendAsync(certificate, plaintextError);
+        _sending = HandshakeAndSendAsync(certificate, plaintextError);
     }
 
     public PipeReader Input => _received.Reader;
@@ -50,7 +49,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
 
     public override void Abort(ConnectionAbortedException abortReason) => _connection.Abort(abortReason);
 
-    /// <summary>Ends it once everything is sent.</summary>
+    /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
         await Input.CompleteAsync();
@@ -62,10 +61,13 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
     }
 
     private static Pipe CreatePipe(int maxBytes) => new(new PipeOptions(
-        readerScheduler: PipeScheduler.Inline, writerScheduler: PipeScheduler.Inline, useSynchronizationContext: false,
-        pauseWriterThreshold: maxBytes, resumeWriterThreshold: maxBytes / 2));
+        readerScheduler: PipeScheduler.Inline,
+        writerScheduler: PipeScheduler.Inline,
+        pauseWriterThreshold: maxBytes,
+        resumeWriterThreshold: maxBytes / 2,
+        useSynchronizationContext: false));
 
-    private async Task SendAsync(SslStreamCertificateContext certificate, byte[] plaintextError)
+    private async Task HandshakeAndSendAsync(SslStreamCertificateContext certificate, byte[] plaintextError)
     {
         try
         {
@@ -81,7 +83,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
             }
 
             await using var tls = new SslStream(new ConnectionStream(_connection), leaveInnerStreamOpen: true);
-            await Task.Yield(); // To sign takes long, and this thread has other clients.
+            await Task.Yield(); // The handshake's signature is too slow to compute on a socket thread.
             await tls.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, timeout.Token);
 
             _receiving = ReceiveAsync(tls);
@@ -90,8 +92,8 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         }
         catch (Exception e)
         {
-            // For whoever reads.
-            await _received.Writer.CompleteAsync(new IOException("There is no connection with TLS.", e));
+            // The reader of Input observes the failure.
+            await _received.Writer.CompleteAsync(new IOException("The TLS connection failed.", e));
         }
         finally
         {
@@ -108,7 +110,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         }
         catch (Exception e)
         {
-            await _received.Writer.CompleteAsync(new IOException("The client is gone.", e));
+            await _received.Writer.CompleteAsync(new IOException("The client disconnected.", e));
         }
     }
 }

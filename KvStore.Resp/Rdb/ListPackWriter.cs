@@ -1,9 +1,13 @@
 namespace KvStore.Resp.Rdb;
 
-/// <summary>Writes what <see cref="CompactEncodings.ReadListPack"/> reads.</summary>
+/// <summary>Builds a listpack, the encoding that <see cref="CompactEncodings.ReadListPack"/> reads.</summary>
 internal sealed class ListPackWriter
 {
-    private const int HeadBytes = sizeof(int) + sizeof(ushort);
+    private const int HeaderBytes = sizeof(int) + sizeof(ushort); // The total size and the element count.
+    private const byte ShortStringEncoding = 0x80;
+    private const byte LongStringEncoding = 0xF0;
+    private const byte Int64Encoding = 0xF4;
+    private const byte Terminator = 0xFF;
 
     private readonly ArrayBufferWriter<byte> _elements = new();
     private int _count;
@@ -12,44 +16,52 @@ internal sealed class ListPackWriter
     {
         if (number is >= 0 and < 0x80)
         {
-            Add([(byte)number], []);
+            AddElement([(byte)number], []);
             return;
         }
 
         Span<byte> bytes = stackalloc byte[sizeof(long)];
         BinaryPrimitives.WriteInt64LittleEndian(bytes, number);
-        Add([0xF4], bytes);
+        AddElement([Int64Encoding], bytes);
     }
 
     public void Add(ReadOnlySpan<byte> text)
     {
-        Span<byte> head = [0xF0, 0, 0, 0, 0];
-        BinaryPrimitives.WriteInt32LittleEndian(head[1..], text.Length);
-        Add(text.Length < 0x40 ? [(byte)(0x80 | text.Length)] : head, text);
+        if (text.Length < 0x40)
+        {
+            AddElement([(byte)(ShortStringEncoding | text.Length)], text);
+            return;
+        }
+
+        Span<byte> encoding = [LongStringEncoding, 0, 0, 0, 0];
+        BinaryPrimitives.WriteInt32LittleEndian(encoding[1..], text.Length);
+        AddElement(encoding, text);
     }
 
     public byte[] ToBytes()
     {
-        var bytes = new byte[HeadBytes + _elements.WrittenCount + 1];
+        var bytes = new byte[HeaderBytes + _elements.WrittenCount + 1];
         BinaryPrimitives.WriteInt32LittleEndian(bytes, bytes.Length);
         BinaryPrimitives.WriteUInt16LittleEndian(bytes.AsSpan(sizeof(int)), (ushort)Math.Min(_count, ushort.MaxValue));
-        _elements.WrittenSpan.CopyTo(bytes.AsSpan(HeadBytes));
-        bytes[^1] = 0xFF;
+        _elements.WrittenSpan.CopyTo(bytes.AsSpan(HeaderBytes));
+        bytes[^1] = Terminator;
         return bytes;
     }
 
-    // Behind each element stands how long it is, in 7 bits of each byte, for those who come from behind: all but the
-    // first go on.
-    private void Add(ReadOnlySpan<byte> head, ReadOnlySpan<byte> body)
+    private void AddElement(ReadOnlySpan<byte> encoding, ReadOnlySpan<byte> data)
     {
         _count++;
-        _elements.Write(head);
-        _elements.Write(body);
-        var length = head.Length + body.Length;
-        for (var left = CompactEncodings.GetBacklenSize(length) - 1; left >= 0; left--)
+        _elements.Write(encoding);
+        _elements.Write(data);
+
+        // The trailing "backlen" lets Redis traverse backward. It has 7 bits per byte, most significant first, and
+        // every byte but the first has its high bit set.
+        var length = encoding.Length + data.Length;
+        var backlenSize = CompactEncodings.GetBacklenSize(length);
+        for (var i = 0; i < backlenSize; i++)
         {
-            var isFirst = left == CompactEncodings.GetBacklenSize(length) - 1;
-            _elements.Write([(byte)(((length >> (7 * left)) & 0x7F) | (isFirst ? 0 : 0x80))]);
+            var bits = (length >> (7 * (backlenSize - 1 - i))) & 0x7F;
+            _elements.Write([(byte)(i == 0 ? bits : bits | 0x80)]);
         }
     }
 }

@@ -1,46 +1,50 @@
 namespace KvStore.Resp.Rdb;
 
-/// <summary>The packing of long strings: LZF, by Marc Lehmann.</summary>
+/// <summary>A decompressor for Marc Lehmann's LZF, which Redis uses for long strings.</summary>
 internal static class Lzf
 {
-    private const int CopiesFrom = 32; // Lower numbers say how many bytes follow as they are, less one.
+    // A lower control byte starts a literal run, and is the run's length minus one.
+    private const int MinBackReference = 32;
 
-    /// <exception cref="RdbException">It does not come to so many bytes.</exception>
-    public static byte[] Decompress(ReadOnlySpan<byte> packed, int length)
+    /// <param name="length">The expected size of the output.</param>
+    /// <exception cref="RdbException">The input is malformed or decompresses to a different size.</exception>
+    public static byte[] Decompress(ReadOnlySpan<byte> input, int length)
     {
-        var bytes = new byte[length];
-        var at = 0;
-        while (!packed.IsEmpty)
+        var output = new byte[length];
+        var position = 0;
+        while (!input.IsEmpty)
         {
-            var code = Take(ref packed, 1)[0];
-            if (code < CopiesFrom)
+            var control = Read(ref input, 1)[0];
+            if (control < MinBackReference)
             {
-                var plain = Take(ref packed, code + 1);
-                RdbException.ThrowIf(plain.Length > length - at);
-                plain.CopyTo(bytes.AsSpan(at));
-                at += plain.Length;
+                var literal = Read(ref input, control + 1);
+                RdbException.ThrowIf(literal.Length > length - position);
+                literal.CopyTo(output.AsSpan(position));
+                position += literal.Length;
                 continue;
             }
 
-            // Some bytes once more, which may reach into themselves.
-            var count = 2 + (code >> 5) + (code >> 5 == 7 ? Take(ref packed, 1)[0] : 0);
-            var from = at - 1 - (((code & 0x1F) << 8) | Take(ref packed, 1)[0]);
-            RdbException.ThrowIf(from < 0 || count > length - at);
-            for (; count > 0; count--)
+            var lengthBits = control >> 5;
+            var count = 2 + lengthBits + (lengthBits == 7 ? Read(ref input, 1)[0] : 0);
+            var distance = 1 + (((control & 0x1F) << 8) | Read(ref input, 1)[0]);
+            RdbException.ThrowIf(distance > position || count > length - position);
+
+            // Copy byte by byte, because a back reference may overlap its own output.
+            for (var end = position + count; position < end; position++)
             {
-                bytes[at++] = bytes[from++];
+                output[position] = output[position - distance];
             }
         }
 
-        RdbException.ThrowIf(at < length);
-        return bytes;
+        RdbException.ThrowIf(position < length);
+        return output;
     }
 
-    private static ReadOnlySpan<byte> Take(ref ReadOnlySpan<byte> packed, int count)
+    private static ReadOnlySpan<byte> Read(ref ReadOnlySpan<byte> input, int count)
     {
-        RdbException.ThrowIf(count > packed.Length);
-        var taken = packed[..count];
-        packed = packed[count..];
-        return taken;
+        RdbException.ThrowIf(count > input.Length);
+        var bytes = input[..count];
+        input = input[count..];
+        return bytes;
     }
 }

@@ -4,33 +4,37 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Resp.Rdb;
 
-/// <summary>The way between what keys hold and what Redis writes.</summary>
+/// <summary>Converts between stored values and <see cref="RdbValue"/>, for <c>DUMP</c> and <c>RESTORE</c>.</summary>
 internal static class RdbConverter
 {
-    /// <summary>What a key holds; null for nothing.</summary>
-    public static RdbValue? Dump(Transaction txn, ReadOnlyMemory<byte> key) => txn.Read(key.Span) switch
+    /// <summary>Reads a key's whole value into memory, or returns null if the key does not exist.</summary>
+    public static RdbValue? Dump(Transaction txn, ReadOnlyMemory<byte> key)
     {
-        { Value: null } => null,
-        { Type: DataType.String, Value: { } text } => new(DataType.String, [new(text)]),
-        { Type: DataType.Hash } => new(DataType.Hash,
-            [
-                .. RedisHash.Find(txn, key)!
-                    .Fields()
-                    .Select(field => new RdbElement(field.Field, field.Value, ExpiresAtMs: field.EndsAtMs))
-            ]),
-        { Type: DataType.SortedSet } => new(DataType.SortedSet,
-            [
-                .. RedisSortedSet.Find(txn, key)!
-                    .Members()
-                    .Select(member => new RdbElement(member.Member, Score: member.Score))
-            ]),
-        { Type: DataType.Stream } => new(DataType.Stream, [], Describe(RedisStream.Find(txn, key)!)),
-        { Type: var kind } =>
-            new(kind, [.. CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element))]),
-    };
+        var row = txn.Read(key.Span);
+        if (row.Value is not { } value)
+        {
+            return null;
+        }
 
-    /// <summary>Puts a value under a key, in place of what that holds.</summary>
-    /// <param name="expiresAtMs">0 for never.</param>
+        if (row.Type == DataType.Stream)
+        {
+            return new RdbValue(DataType.Stream, [], DumpStream(RedisStream.Find(txn, key)!));
+        }
+
+        IEnumerable<RdbElement> elements = row.Type switch
+        {
+            DataType.String => [new RdbElement(value)],
+            DataType.Hash => RedisHash.Find(txn, key)!.Fields()
+                .Select(field => new RdbElement(field.Field, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
+            DataType.SortedSet => RedisSortedSet.Find(txn, key)!.Members()
+                .Select(scored => new RdbElement(scored.Member, Score: scored.Score)),
+            _ => CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element)),
+        };
+        return new RdbValue(row.Type, [.. elements]);
+    }
+
+    /// <summary>Stores a value under a key, replacing whatever the key held.</summary>
+    /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static void Restore(Transaction txn, ReadOnlyMemory<byte> key, RdbValue value, long expiresAtMs)
     {
         if (value.Type == DataType.String)
@@ -39,77 +43,84 @@ internal static class RdbConverter
             return;
         }
 
-        var rows = StoredCollection.Create(txn, key, value.Type, expiresAtMs);
+        var collection = StoredCollection.Create(txn, key, value.Type, expiresAtMs);
         switch (value.Type)
         {
             case DataType.Hash:
-                Fill(
-                    new RedisHash(txn, key, rows),
-                    value.Elements.Where(field => field.ExpiresAtMs == 0 || field.ExpiresAtMs > txn.StartTimeMs));
-                rows.MarkModified(); // If all have ended, the key goes.
+                RestoreHash(new RedisHash(txn, key, collection), value.Elements, txn.StartTimeMs);
                 break;
             case DataType.List:
-                var list = new RedisList(rows);
+                var list = new RedisList(collection);
                 value.Elements.ForEach(element => list.Push(element.Name, isLeft: false));
                 break;
             case DataType.Set:
-                var set = new RedisSet(rows);
+                var set = new RedisSet(collection);
                 value.Elements.ForEach(member => set.AddNew(member.Name));
                 break;
             case DataType.SortedSet:
-                var scored = new RedisSortedSet(rows);
-                value.Elements.ForEach(member => scored.Put(member.Name.Span, member.Score, oldScore: null));
+                var sortedSet = new RedisSortedSet(collection);
+                value.Elements.ForEach(member => sortedSet.Put(member.Name.Span, member.Score, oldScore: null));
                 break;
             default:
-                Fill(new RedisStream(rows), value.Stream!);
+                RestoreStream(new RedisStream(collection), value.Stream!);
                 break;
         }
 
-        rows.Flush();
+        collection.Flush();
     }
 
-    private static RdbStream Describe(RedisStream stream) => new(
-        [.. stream.Entries().Select(entry => (entry.Id, entry.Entry!))],
+    private static RdbStream DumpStream(RedisStream stream) => new(
+        [.. stream.Entries().Select(item => (item.Id, item.Entry!))],
         stream.LastId,
         stream.MaxDeletedId,
         stream.Collection.Metadata.EntriesAdded,
-        [.. ConsumerGroup.GetAll(stream).Select(group => new RdbConsumerGroup(
-            group.Name,
-            group.State,
-            group.PendingEntries().ToDictionary(given => given.Id, given => given.Entry),
-            [.. group.Consumers()]))]);
+        [.. ConsumerGroup.GetAll(stream).Select(DumpGroup)]);
 
-    private static void Fill(RedisHash hash, IEnumerable<RdbElement> fields)
+    private static RdbConsumerGroup DumpGroup(ConsumerGroup group)
+    {
+        var pending = group.PendingEntries().ToDictionary(item => item.Id, item => item.Entry);
+        return new RdbConsumerGroup(group.Name, group.State, pending, [.. group.Consumers()]);
+    }
+
+    private static void RestoreHash(RedisHash hash, List<RdbElement> fields, long nowMs)
     {
         foreach (var field in fields)
         {
-            if (field.ExpiresAtMs > 0)
+            if (field.ExpiresAtMs == 0)
+            {
+                // The hash is new and its fields are distinct, so there is no need to read each one first.
+                hash.Collection.PutRow(field.Name.Span, field.Value);
+                hash.Collection.Metadata.Count++;
+            }
+            else if (field.ExpiresAtMs > nowMs)
             {
                 hash.Put(field.Name.Span, field.Value, field.ExpiresAtMs);
-                continue;
             }
-
-            hash.Collection.PutRow(field.Name.Span, field.Value); // It is new: nobody need look.
-            hash.Collection.Metadata.Count++;
         }
+
+        // If every field has expired, the flush must still delete the key.
+        hash.Collection.MarkModified();
     }
 
-    private static void Fill(RedisStream stream, RdbStream value)
+    private static void RestoreStream(RedisStream stream, RdbStream value)
     {
-        value.Entries.ForEach(entry => stream.Add(entry.Id, entry.Entry));
+        value.Entries.ForEach(item => stream.Add(item.Id, item.Entry));
         stream.LastId = value.LastId;
         stream.MaxDeletedId = value.MaxDeletedId;
         stream.Collection.Metadata.EntriesAdded = value.EntriesAdded ?? value.Entries.Count;
         stream.Collection.MarkModified();
-        foreach (var (name, state, given, consumers) in value.Groups)
+        foreach (var (name, state, pending, consumers) in value.Groups)
         {
             var group = ConsumerGroup.Create(stream, name, state);
-            group.State.EntriesRead = value.EntriesAdded is null
-                ? stream.CountUpTo(group.LastDeliveredId) ?? -1
-                : state.EntriesRead;
+            if (value.EntriesAdded is null)
+            {
+                // The encoding of Redis 5 and 6 has no read counters, so derive them where possible.
+                group.State.EntriesRead = stream.CountUpTo(group.LastDeliveredId) ?? -1;
+            }
+
             group.Save();
             consumers.ForEach(consumer => group.PutConsumer(consumer.Name, consumer.State));
-            foreach (var (id, entry) in given)
+            foreach (var (id, entry) in pending)
             {
                 group.PutPending(id, entry);
             }

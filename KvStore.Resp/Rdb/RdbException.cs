@@ -1,9 +1,11 @@
 namespace KvStore.Resp.Rdb;
 
-/// <summary>Something is not as Redis and Valkey write it.</summary>
-internal class RdbException(string message = "Bad data format") : Exception(message)
+/// <summary>RDB data is malformed, too large or unsupported. The default message is Redis's own.</summary>
+internal class RdbException(string message = RdbException.BadFormat) : Exception(message)
 {
-    public static void ThrowIf(bool condition, string message = "Bad data format")
+    private const string BadFormat = "Bad data format";
+
+    public static void ThrowIf(bool condition, string message = BadFormat)
     {
         if (condition)
         {
@@ -11,6 +13,3 @@ internal class RdbException(string message = "Bad data format") : Exception(mess
         }
     }
 }
-
-/// <summary>A value that was read to its end is of a type that the store lacks.</summary>
-internal sealed class UnsupportedRdbTypeException(string name) : RdbException($"The store has no {name}");

@@ -1,30 +1,47 @@
 namespace KvStore.Resp.Rdb;
 
-/// <summary>What modules have written. Only they understand it, but anybody can tell where it ends.</summary>
+/// <summary>Skips data written by Redis modules. Its meaning is opaque, but each item is tagged with a type.</summary>
 internal static class RdbModule
 {
-    private const string Letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    private const int LetterBits = 6;
-    private const int VersionBits = 10;
+    // A module type's 64-bit ID is its name (nine characters of six bits each) followed by a 10-bit version.
+    private const string NameAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    private const int NameLength = 9;
+    private const int BitsPerCharacter = 6;
 
-    /// <summary>Reads it to its end.</summary>
-    /// <returns>The name of the module's type.</returns>
+    private const ulong EndOpcode = 0;
+    private const ulong SignedOpcode = 1;
+    private const ulong UnsignedOpcode = 2;
+    private const ulong FloatOpcode = 3;
+    private const ulong DoubleOpcode = 4;
+    private const ulong StringOpcode = 5;
+
+    /// <summary>Consumes a module's value or auxiliary data.</summary>
+    /// <returns>The name of the module type.</returns>
     public static string Skip(RdbReader input)
     {
-        var id = input.ReadLength();
-        for (var part = input.ReadLength(); part != 0; part = input.ReadLength())
+        var typeId = input.ReadLength();
+        for (var opcode = input.ReadLength(); opcode != EndOpcode; opcode = input.ReadLength())
         {
-            _ = part switch
+            switch (opcode)
             {
-                1 or 2 => (long)input.ReadLength(),
-                3 => input.ReadInteger(sizeof(float)),
-                4 => input.ReadInteger(sizeof(double)),
-                5 => input.ReadString().Length,
-                _ => throw new RdbException(),
-            };
+                case SignedOpcode or UnsignedOpcode:
+                    input.ReadLength();
+                    break;
+                case FloatOpcode:
+                    input.Read(sizeof(float));
+                    break;
+                case DoubleOpcode:
+                    input.Read(sizeof(double));
+                    break;
+                case StringOpcode:
+                    input.ReadString();
+                    break;
+                default:
+                    throw new RdbException();
+            }
         }
 
-        return string.Concat(Enumerable.Range(1, (64 - VersionBits) / LetterBits)
-            .Select(letter => Letters[(int)(id >> (64 - (letter * LetterBits))) & (Letters.Length - 1)]));
+        return string.Concat(Enumerable.Range(1, NameLength)
+            .Select(i => NameAlphabet[(int)(typeId >> (64 - (i * BitsPerCharacter))) & (NameAlphabet.Length - 1)]));
     }
 }

@@ -5,89 +5,57 @@ using KvStore.Storage.Types;
 namespace KvStore.Resp.Rdb;
 
 /// <summary>
-/// A value as <c>DUMP</c> gives it and <c>RESTORE</c> takes it: the number of its form, the value, the version of
-/// Redis's formats, and a checksum. It is written as the oldest Redis did that has such values, since none reads what
-/// is newer than itself.
+/// The payload format of <c>DUMP</c> and <c>RESTORE</c>: the <see cref="RdbType"/>, the value, the RDB version and a
+/// CRC-64. Redis rejects payloads that are newer than itself, so each value is written in the oldest possible encoding.
 /// </summary>
 internal static class RdbPayload
 {
-    private const ushort Version = 6; // Redis 2.8.
+    private const ushort BaseVersion = 6; // Redis 2.8.
     private const ushort StreamVersion = 9; // Redis 5.
-    private const ushort FieldEndVersion = 12; // Redis 7.4. Valkey has a form of its own.
-    private const byte LibraryCode = 245;
-    private const ushort LibraryVersion = 10; // Redis 7.
-    private const int EntriesInPack = 100;
-    private const int TailBytes = sizeof(ushort) + sizeof(ulong);
+    private const ushort FunctionVersion = 10; // Redis 7.
+    private const ushort FieldExpiryVersion = 12; // Redis 7.4. Valkey uses a different encoding.
+    private const int StreamEntriesPerListPack = 100;
+    private const int FooterBytes = sizeof(ushort) + sizeof(ulong);
 
-    /// <summary>The CRC-64 of Jones.</summary>
+    /// <summary>The parameters of CRC-64/Jones, the variant that Redis uses.</summary>
     public static Crc64ParameterSet Checksum { get; } =
         Crc64ParameterSet.Create(0xAD93D23594C935A9, 0, 0, reflectValues: true);
 
-    /// <summary>Whether it is whole, whatever is in it.</summary>
-    public static bool HasValidChecksum(ReadOnlySpan<byte> payload) =>
-        payload.Length >= TailBytes && Crc64.HashToUInt64(Checksum, payload[..^sizeof(ulong)])
-            == BinaryPrimitives.ReadUInt64LittleEndian(payload[^sizeof(ulong)..]);
-
-    /// <summary>Makes one of the libraries of functions, as <c>FUNCTION DUMP</c> does.</summary>
-    public static byte[] WriteLibraries(IEnumerable<ReadOnlyMemory<byte>> sources)
+    /// <summary>Returns whether a payload has a footer with the correct checksum. The value is not examined.</summary>
+    public static bool HasValidChecksum(ReadOnlySpan<byte> payload)
     {
-        var output = new ArrayBufferWriter<byte>();
-        foreach (var source in sources)
+        if (payload.Length < FooterBytes)
         {
-            output.Write([LibraryCode]);
-            WriteString(output, source.Span);
+            return false;
         }
 
-        return Seal(output.WrittenSpan, LibraryVersion);
+        var expected = BinaryPrimitives.ReadUInt64LittleEndian(payload[^sizeof(ulong)..]);
+        return Crc64.HashToUInt64(Checksum, payload[..^sizeof(ulong)]) == expected;
     }
 
-    /// <exception cref="RdbException">It holds something else.</exception>
-    public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
+    /// <summary>Parses the value in a payload. The checksum is not verified.</summary>
+    /// <param name="maxBytes">The limit on the memory that the value may expand to.</param>
+    /// <exception cref="RdbException">The value is malformed, too large or of an unsupported type.</exception>
+    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes)
     {
-        var input = new RdbReader(payload[..^TailBytes], maxBytes);
-        var sources = new List<ReadOnlyMemory<byte>>();
-        while (input.Position < payload.Length - TailBytes)
-        {
-            RdbException.ThrowIf(input.ReadByte() != LibraryCode);
-            sources.Add(input.ReadString());
-        }
-
-        return sources;
+        RdbException.ThrowIf(payload.Length == FooterBytes);
+        return RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^FooterBytes], maxBytes));
     }
 
-    /// <param name="maxBytes">How much the value may come to.</param>
-    /// <inheritdoc cref="RdbValue.Read"/>
-    public static RdbValue Read(ReadOnlyMemory<byte> payload, long maxBytes) =>
-        payload.Length == TailBytes ? throw new RdbException()
-            : RdbValue.Read(payload.Span[0], new RdbReader(payload[1..^TailBytes], maxBytes));
-
-    /// <summary>Makes one of what stands in an RDB file.</summary>
-    public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) => Seal([type, .. value], version);
-
-    private static byte[] Seal(ReadOnlySpan<byte> content, ushort version)
-    {
-        var payload = new byte[content.Length + TailBytes];
-        content.CopyTo(payload);
-        BinaryPrimitives.WriteUInt16LittleEndian(payload.AsSpan(content.Length), version);
-        var sumAt = payload.Length - sizeof(ulong);
-        BinaryPrimitives.WriteUInt64LittleEndian(
-            payload.AsSpan(sumAt), Crc64.HashToUInt64(Checksum, payload.AsSpan(0, sumAt)));
-        return payload;
-    }
-
+    /// <summary>Serializes a value as a payload.</summary>
     public static byte[] Write(RdbValue value)
     {
         var output = new ArrayBufferWriter<byte>();
         if (value.Stream is { } stream)
         {
             WriteStream(output, stream);
-            return Wrap(15, output.WrittenSpan, StreamVersion);
+            return Wrap(RdbType.Stream, output.WrittenSpan, StreamVersion);
         }
 
         if (value.Elements.Exists(field => field.ExpiresAtMs > 0))
         {
-            WriteFieldsThatEnd(output, value.Elements);
-            return Wrap(24, output.WrittenSpan, FieldEndVersion);
+            WriteHashWithExpiry(output, value.Elements);
+            return Wrap(RdbType.HashWithExpiry, output.WrittenSpan, FieldExpiryVersion);
         }
 
         if (value.Type != DataType.String)
@@ -108,14 +76,59 @@ internal static class RdbPayload
             }
         }
 
-        return Wrap(value.Type switch
+        var type = value.Type switch
         {
-            DataType.List => 1,
-            DataType.Set => 2,
-            DataType.SortedSet => 3,
-            DataType.Hash => 4,
-            _ => 0,
-        }, output.WrittenSpan, Version);
+            DataType.List => RdbType.List,
+            DataType.Set => RdbType.Set,
+            DataType.SortedSet => RdbType.SortedSet,
+            DataType.Hash => RdbType.Hash,
+            _ => RdbType.String,
+        };
+        return Wrap(type, output.WrittenSpan, BaseVersion);
+    }
+
+    /// <summary>Builds a payload from an already serialized value, such as one copied from an RDB file.</summary>
+    public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) =>
+        AppendFooter([type, .. value], version);
+
+    /// <summary>Extracts the source code of each library from a <c>FUNCTION DUMP</c> payload.</summary>
+    /// <param name="maxBytes">The limit on the memory that compressed sources may expand to.</param>
+    /// <exception cref="RdbException">The payload contains anything other than function libraries.</exception>
+    public static List<ReadOnlyMemory<byte>> ReadLibraries(ReadOnlyMemory<byte> payload, long maxBytes)
+    {
+        var input = new RdbReader(payload[..^FooterBytes], maxBytes);
+        var sources = new List<ReadOnlyMemory<byte>>();
+        while (input.HasBufferedData)
+        {
+            RdbException.ThrowIf(input.ReadByte() != RdbOpcode.FunctionLibrary);
+            sources.Add(input.ReadString());
+        }
+
+        return sources;
+    }
+
+    /// <summary>Serializes the source code of function libraries as a <c>FUNCTION DUMP</c> payload.</summary>
+    public static byte[] WriteLibraries(IEnumerable<ReadOnlyMemory<byte>> sources)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        foreach (var source in sources)
+        {
+            output.Write([RdbOpcode.FunctionLibrary]);
+            WriteString(output, source.Span);
+        }
+
+        return AppendFooter(output.WrittenSpan, FunctionVersion);
+    }
+
+    private static byte[] AppendFooter(ReadOnlySpan<byte> content, ushort version)
+    {
+        var payload = new byte[content.Length + FooterBytes];
+        content.CopyTo(payload);
+        BinaryPrimitives.WriteUInt16LittleEndian(payload.AsSpan(content.Length), version);
+        var checksumOffset = payload.Length - sizeof(ulong);
+        var checksum = Crc64.HashToUInt64(Checksum, payload.AsSpan(0, checksumOffset));
+        BinaryPrimitives.WriteUInt64LittleEndian(payload.AsSpan(checksumOffset), checksum);
+        return payload;
     }
 
     private static void WriteLength(ArrayBufferWriter<byte> output, ulong length)
@@ -123,12 +136,19 @@ internal static class RdbPayload
         if (length < 64)
         {
             output.Write([(byte)length]);
-            return;
         }
-
-        Span<byte> bytes = [length <= uint.MaxValue ? (byte)0x80 : (byte)0x81, 0, 0, 0, 0, 0, 0, 0, 0];
-        BinaryPrimitives.WriteUInt64BigEndian(bytes[1..], length <= uint.MaxValue ? length << 32 : length);
-        output.Write(length <= uint.MaxValue ? bytes[..5] : bytes);
+        else if (length <= uint.MaxValue)
+        {
+            Span<byte> bytes = [0x80, 0, 0, 0, 0];
+            BinaryPrimitives.WriteUInt32BigEndian(bytes[1..], (uint)length);
+            output.Write(bytes);
+        }
+        else
+        {
+            Span<byte> bytes = [0x81, 0, 0, 0, 0, 0, 0, 0, 0];
+            BinaryPrimitives.WriteUInt64BigEndian(bytes[1..], length);
+            output.Write(bytes);
+        }
     }
 
     private static void WriteString(ArrayBufferWriter<byte> output, ReadOnlySpan<byte> text)
@@ -141,36 +161,37 @@ internal static class RdbPayload
     {
         if (double.IsInfinity(score))
         {
-            output.Write([score > 0 ? (byte)254 : (byte)255]);
+            output.Write([score > 0 ? RdbValue.PositiveInfinityScore : RdbValue.NegativeInfinityScore]);
         }
         else
         {
-            WriteString(output, Encoding.ASCII.GetBytes(Score.Format(score))); // Shorter than 64 bytes.
+            // A score has a one-byte length. That equals the string encoding, because the text is under 64 bytes.
+            WriteString(output, Encoding.ASCII.GetBytes(Score.Format(score)));
         }
     }
 
-    private static void WriteNumber(ArrayBufferWriter<byte> output, long number)
+    private static void WriteTime(ArrayBufferWriter<byte> output, long timeMs)
     {
         Span<byte> bytes = stackalloc byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64LittleEndian(bytes, number);
+        BinaryPrimitives.WriteInt64LittleEndian(bytes, timeMs);
         output.Write(bytes);
     }
 
-    private static void WriteId(ArrayBufferWriter<byte> output, StreamId id)
+    private static void WriteStreamId(ArrayBufferWriter<byte> output, StreamId id)
     {
         WriteLength(output, id.Ms);
         WriteLength(output, id.Sequence);
     }
 
-    // The earliest end stands first, and before each field how much later it ends, and 1.
-    private static void WriteFieldsThatEnd(ArrayBufferWriter<byte> output, List<RdbElement> fields)
+    // The earliest expiry comes first. Each field is preceded by its offset from that time plus one, or 0 for no TTL.
+    private static void WriteHashWithExpiry(ArrayBufferWriter<byte> output, List<RdbElement> fields)
     {
-        var firstMs = fields.Where(field => field.ExpiresAtMs > 0).Min(field => field.ExpiresAtMs);
-        WriteNumber(output, firstMs);
+        var earliestMs = fields.Where(field => field.ExpiresAtMs > 0).Min(field => field.ExpiresAtMs);
+        WriteTime(output, earliestMs);
         WriteLength(output, (ulong)fields.Count);
         foreach (var field in fields)
         {
-            WriteLength(output, field.ExpiresAtMs == 0 ? 0 : (ulong)(field.ExpiresAtMs - firstMs + 1));
+            WriteLength(output, field.ExpiresAtMs == 0 ? 0 : (ulong)(field.ExpiresAtMs - earliestMs + 1));
             WriteString(output, field.Name.Span);
             WriteString(output, field.Value.Span);
         }
@@ -178,59 +199,63 @@ internal static class RdbPayload
 
     private static void WriteStream(ArrayBufferWriter<byte> output, RdbStream stream)
     {
-        WriteLength(output, (ulong)((stream.Entries.Count + EntriesInPack - 1) / EntriesInPack));
-        foreach (var entries in stream.Entries.Chunk(EntriesInPack))
+        WriteLength(output, (ulong)((stream.Entries.Count + StreamEntriesPerListPack - 1) / StreamEntriesPerListPack));
+        foreach (var entries in stream.Entries.Chunk(StreamEntriesPerListPack))
         {
-            var first = entries[0].Id;
-            var pack = new ListPackWriter();
-            // None of them is deleted, no field is that of all, and here ends the first element.
-            pack.Add(entries.Length);
-            pack.Add(0);
-            pack.Add(0);
-            pack.Add(0);
-            foreach (var (id, entry) in entries)
-            {
-                pack.Add(0);
-                pack.Add((long)(id.Ms - first.Ms));
-                pack.Add((long)(id.Sequence - first.Sequence));
-                pack.Add(entry.FieldsAndValues.Count / 2);
-                foreach (var part in entry.FieldsAndValues)
-                {
-                    pack.Add(part.Span);
-                }
-
-                pack.Add(entry.FieldsAndValues.Count + 4);
-            }
-
-            WriteString(output, first.ToBytes());
-            WriteString(output, pack.ToBytes());
+            WriteStreamNode(output, entries);
         }
 
         WriteLength(output, (ulong)stream.Entries.Count);
-        WriteId(output, stream.LastId);
+        WriteStreamId(output, stream.LastId);
         WriteLength(output, (ulong)stream.Groups.Count);
         foreach (var group in stream.Groups)
         {
-            WriteGroup(output, group);
+            WriteConsumerGroup(output, group);
         }
     }
 
-    private static void WriteGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group)
+    private static void WriteStreamNode(ArrayBufferWriter<byte> output, (StreamId Id, StreamEntry Entry)[] entries)
+    {
+        var masterId = entries[0].Id;
+        var pack = new ListPackWriter();
+        pack.Add(entries.Length);
+        pack.Add(0); // The number of deleted entries.
+        pack.Add(0); // The number of master fields.
+        pack.Add(0); // The master entry's terminator.
+        foreach (var (id, entry) in entries)
+        {
+            pack.Add(0); // No flags.
+            pack.Add((long)(id.Ms - masterId.Ms));
+            pack.Add((long)(id.Sequence - masterId.Sequence));
+            pack.Add(entry.FieldsAndValues.Count / 2);
+            foreach (var item in entry.FieldsAndValues)
+            {
+                pack.Add(item.Span);
+            }
+
+            pack.Add(entry.FieldsAndValues.Count + 4); // The entry's listpack elements, for backward traversal.
+        }
+
+        WriteString(output, masterId.ToBytes());
+        WriteString(output, pack.ToBytes());
+    }
+
+    private static void WriteConsumerGroup(ArrayBufferWriter<byte> output, RdbConsumerGroup group)
     {
         WriteString(output, group.Name.Span);
-        WriteId(output, StreamId.Read(group.State.LastDeliveredId.Span));
+        WriteStreamId(output, StreamId.Read(group.State.LastDeliveredId.Span));
 
-        // What a consumer has given back belongs to nobody, which this form cannot say: so the first one has it.
+        // This encoding cannot represent released entries, which have no owner, so they go to the first consumer.
         var owners = group.Consumers.ConvertAll(consumer => UnsafeByteOperations.UnsafeWrap(consumer.Name));
-        var first = owners.FirstOrDefault(ByteString.Empty);
-        var owned = group.PendingEntries.ToLookup(
-            given => given.Value.Consumer.IsEmpty ? first : given.Value.Consumer, KeyComparer.Instance);
-        var given = owners.SelectMany(owner => owned[owner]).OrderBy(given => given.Key).ToList();
-        WriteLength(output, (ulong)given.Count);
-        foreach (var (id, entry) in given)
+        var defaultOwner = owners.FirstOrDefault(ByteString.Empty);
+        var pendingByOwner = group.PendingEntries.ToLookup(
+            pending => pending.Value.Consumer.IsEmpty ? defaultOwner : pending.Value.Consumer, KeyComparer.Instance);
+        var allPending = owners.SelectMany(owner => pendingByOwner[owner]).OrderBy(pending => pending.Key).ToList();
+        WriteLength(output, (ulong)allPending.Count);
+        foreach (var (id, entry) in allPending)
         {
             output.Write(id.ToBytes());
-            WriteNumber(output, entry.DeliveryTimeMs);
+            WriteTime(output, entry.DeliveryTimeMs);
             WriteLength(output, (ulong)entry.DeliveryCount);
         }
 
@@ -238,10 +263,10 @@ internal static class RdbPayload
         foreach (var (name, state) in group.Consumers)
         {
             WriteString(output, name.Span);
-            WriteNumber(output, state.SeenTimeMs);
-            var own = owned[UnsafeByteOperations.UnsafeWrap(name)].ToList();
-            WriteLength(output, (ulong)own.Count);
-            own.ForEach(entry => output.Write(entry.Key.ToBytes()));
+            WriteTime(output, state.SeenTimeMs);
+            var ownPending = pendingByOwner[UnsafeByteOperations.UnsafeWrap(name)].ToList();
+            WriteLength(output, (ulong)ownPending.Count);
+            ownPending.ForEach(pending => output.Write(pending.Key.ToBytes()));
         }
     }
 }

@@ -3,113 +3,131 @@ using System.IO.Hashing;
 namespace KvStore.Resp.Rdb;
 
 /// <summary>
-/// Reads what all formats of Redis consist of: lengths, strings and numbers. What it returns is good for ever.
+/// Reads the primitives of the RDB format (lengths, strings and numbers) from memory or from a stream. Buffers are
+/// never reused, so returned memory stays valid indefinitely.
 /// </summary>
 internal sealed class RdbReader
 {
-    /// <summary>What an element counts for beside its bytes: about what it takes of memory, and in the log.</summary>
+    /// <summary>The approximate cost of an element in memory and in the log, in addition to its bytes.</summary>
     public const int ElementOverheadBytes = 24;
 
-    private const int StringBytesMax = 512 << 20; // Redis has none that are longer.
-    private const int ChunkBytes = 64 << 10;
+    private const int MaxStringBytes = 512 << 20; // Redis's own limit.
+    private const int MinBufferBytes = 64 << 10;
+    private const int NotCapturing = -1;
 
     private readonly Stream? _stream;
-    private ReadOnlyMemory<byte> _bytes;
-    private byte[] _buffer = []; // They stand at its beginning, if they come from a stream.
-    private int _at;
+    private byte[] _buffer = []; // Backs _data when reading from a stream.
+    private ReadOnlyMemory<byte> _data; // The input that is in memory. The three offsets below are relative to it.
+    private int _offset;
+    private int _checksumOffset;
+    private int _captureOffset = NotCapturing;
+    private long _discardedBytes; // The input before _data.
+    private long _remainingBudget;
     private Crc64? _checksum;
-    private int _summed; // Up to here they are in the checksum.
-    private int _keptFrom = -1;
-    private long _passed; // What is not in memory any more.
-    private long _bytesLeft;
 
-    /// <param name="maxBytes">How much it may come to, however well it is packed (BOUNDED).</param>
+    /// <param name="maxBytes">The budget for <see cref="ChargeBytes"/>, which guards against compression bombs.</param>
     public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
     {
-        _bytes = bytes;
-        _bytesLeft = maxBytes;
+        _data = bytes;
+        _remainingBudget = maxBytes;
     }
 
     public RdbReader(Stream stream)
     {
         _stream = stream;
-        _bytesLeft = long.MaxValue;
+        _remainingBudget = long.MaxValue;
     }
 
-    /// <summary>Begins a checksum of what is read from now on.</summary>
+    /// <summary>The number of bytes consumed so far.</summary>
+    public long Position => _discardedBytes + _offset;
+
+    /// <summary>Whether at least one byte can be read without blocking on the stream.</summary>
+    public bool HasBufferedData => _offset < _data.Length;
+
+    /// <summary>Formats an integer as decimal text, which is how Redis presents integer-encoded strings.</summary>
+    public static ReadOnlyMemory<byte> FormatInteger(long number)
+    {
+        Span<byte> text = stackalloc byte[20];
+        number.TryFormat(text, out var length, provider: CultureInfo.InvariantCulture);
+        return text[..length].ToArray();
+    }
+
+    /// <summary>Starts a CRC-64 over everything that is read from now on.</summary>
     public void BeginChecksum()
     {
         _checksum = new Crc64(RdbPayload.Checksum);
-        _summed = _at;
+        _checksumOffset = _offset;
     }
 
-    /// <summary>The checksum up to here.</summary>
+    /// <summary>Returns the CRC-64 of the bytes read since <see cref="BeginChecksum"/>.</summary>
     public ulong GetChecksum()
     {
-        _checksum?.Append(_bytes.Span[_summed.._at]);
-        _summed = _at;
+        UpdateChecksum();
         return _checksum?.GetCurrentHashAsUInt64() ?? 0;
     }
 
-    /// <summary>Keeps what is read from now on as it stands there, for <see cref="EndCapture"/>.</summary>
-    public void BeginCapture() => _keptFrom = _at;
+    /// <summary>Starts retaining the raw bytes that are read, for <see cref="EndCapture"/>.</summary>
+    public void BeginCapture() => _captureOffset = _offset;
 
-    /// <summary>What was read since <see cref="BeginCapture"/>; null when that was more than so much.</summary>
+    /// <summary>Returns the bytes read since <see cref="BeginCapture"/>, or null if they exceed the limit.</summary>
     public ReadOnlyMemory<byte>? EndCapture(int maxBytes)
     {
-        var kept = _keptFrom >= 0 && _at - _keptFrom <= maxBytes ? _bytes[_keptFrom.._at] : (ReadOnlyMemory<byte>?)null;
-        _keptFrom = -1;
-        return kept;
+        var start = _captureOffset;
+        _captureOffset = NotCapturing;
+        if (start == NotCapturing || _offset - start > maxBytes)
+        {
+            return null;
+        }
+
+        return _data[start.._offset];
     }
 
-    /// <summary>Counts what is made of the input.</summary>
-    /// <exception cref="RdbException">It is too much.</exception>
+    /// <summary>Counts memory that parsing allocates against the reader's budget.</summary>
+    /// <exception cref="RdbException">The budget is exceeded.</exception>
     public void ChargeBytes(long bytes)
     {
-        _bytesLeft -= bytes;
-        RdbException.ThrowIf(_bytesLeft < 0, "The value is too large");
+        _remainingBudget -= bytes;
+        RdbException.ThrowIf(_remainingBudget < 0, "The value is too large");
     }
-
-    /// <summary>How many bytes were read.</summary>
-    public long Position => _passed + _at;
-
-    /// <summary>Whether there is more without a wait.</summary>
-    public bool HasBufferedData => _at < _bytes.Length;
 
     public byte ReadByte() => Read(1).Span[0];
 
+    /// <summary>Reads exactly <paramref name="count"/> bytes.</summary>
+    /// <exception cref="RdbException">The in-memory input is too short.</exception>
+    /// <exception cref="EndOfStreamException">The stream is too short.</exception>
     public ReadOnlyMemory<byte> Read(long count)
     {
-        if (count > _bytes.Length - _at)
+        if (count > _data.Length - _offset)
         {
             Fill(count);
         }
 
-        _at += (int)count;
-        return _bytes[(_at - (int)count).._at];
+        var start = _offset;
+        _offset += (int)count;
+        return _data[start.._offset];
     }
 
-    /// <summary>A whole number of 1 to 8 bytes, the least significant first.</summary>
-    public long ReadInteger(int bytes)
+    /// <summary>Reads a signed little-endian integer of 1 to 8 bytes.</summary>
+    public long ReadInteger(int byteCount)
     {
-        var all = Read(bytes).Span;
+        var bytes = Read(byteCount).Span;
         var number = 0UL;
-        for (var i = 0; i < bytes; i++)
+        for (var i = 0; i < byteCount; i++)
         {
-            number |= (ulong)all[i] << (8 * i);
+            number |= (ulong)bytes[i] << (8 * i);
         }
 
-        var unused = 64 - (8 * bytes);
-        return (long)(number << unused) >> unused;
+        var signExtensionBits = 64 - (8 * byteCount);
+        return (long)(number << signExtensionBits) >> signExtensionBits;
     }
 
-    /// <summary>A whole number without a sign, the most significant byte first.</summary>
-    public ulong ReadBigEndian(int bytes)
+    /// <summary>Reads an unsigned big-endian integer of 1 to 8 bytes.</summary>
+    public ulong ReadBigEndian(int byteCount)
     {
         var number = 0UL;
-        foreach (var part in Read(bytes).Span)
+        foreach (var next in Read(byteCount).Span)
         {
-            number = (number << 8) | part;
+            number = (number << 8) | next;
         }
 
         return number;
@@ -117,20 +135,21 @@ internal sealed class RdbReader
 
     public double ReadDouble() => BitConverter.Int64BitsToDouble(ReadInteger(sizeof(double)));
 
+    /// <summary>Reads an unsigned integer in RDB's variable-size length encoding.</summary>
     public ulong ReadLength()
     {
-        var length = ReadLength(out var isCode);
-        RdbException.ThrowIf(isCode);
+        var length = ReadLength(out var isSpecialEncoding);
+        RdbException.ThrowIf(isSpecialEncoding);
         return length;
     }
 
-    /// <summary>A string, however it is packed.</summary>
+    /// <summary>Reads a raw, integer-encoded or LZF-compressed string.</summary>
     public ReadOnlyMemory<byte> ReadString()
     {
-        var length = ReadLength(out var isCode);
-        if (!isCode)
+        var length = ReadLength(out var isSpecialEncoding);
+        if (!isSpecialEncoding)
         {
-            RdbException.ThrowIf(length > StringBytesMax);
+            RdbException.ThrowIf(length > MaxStringBytes);
             return Read((long)length);
         }
 
@@ -139,12 +158,22 @@ internal sealed class RdbReader
             0 => FormatInteger(ReadInteger(1)),
             1 => FormatInteger(ReadInteger(2)),
             2 => FormatInteger(ReadInteger(4)),
-            3 => Unpack(),
+            3 => ReadCompressedString(),
             _ => throw new RdbException(),
         };
     }
 
-    /// <summary>The text up to the end of the line.</summary>
+    /// <summary>Lazily reads a number of strings, and charges each as an element.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong count)
+    {
+        for (; count > 0; count--)
+        {
+            ChargeBytes(ElementOverheadBytes);
+            yield return ReadString();
+        }
+    }
+
+    /// <summary>Reads a line without its terminator, for the RESP that surrounds RDB data in replication.</summary>
     public string ReadLine()
     {
         var line = new StringBuilder();
@@ -156,66 +185,67 @@ internal sealed class RdbReader
         return line.ToString().TrimEnd('\r');
     }
 
-    /// <summary>So many of them; read as they are asked for.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> ReadStrings(ulong count)
-    {
-        for (; count > 0; count--)
-        {
-            ChargeBytes(ElementOverheadBytes);
-            yield return ReadString();
-        }
-    }
-
-    public static ReadOnlyMemory<byte> FormatInteger(long number)
-    {
-        Span<byte> text = stackalloc byte[20];
-        number.TryFormat(text, out var length, provider: CultureInfo.InvariantCulture);
-        return text[..length].ToArray();
-    }
-
-    // The first two bits say how long it is, or that the others are the code of a way to pack a string.
-    private ulong ReadLength(out bool isCode)
+    // The top two bits select a 6-bit length (00), a 14-bit length (01), a 32- or 64-bit length (10), or a special
+    // string encoding whose number is in the remaining bits (11).
+    private ulong ReadLength(out bool isSpecialEncoding)
     {
         var first = ReadByte();
-        isCode = first >> 6 == 3;
-        return (first >> 6) switch
+        isSpecialEncoding = first >> 6 == 3;
+        return first switch
         {
-            0 or 3 => first & 0x3FU,
-            1 => ((first & 0x3FU) << 8) | ReadByte(),
-            _ => first switch { 0x80 => ReadBigEndian(4), 0x81 => ReadBigEndian(8), _ => throw new RdbException() },
+            < 0x40 or >= 0xC0 => first & 0x3FU,
+            < 0x80 => ((first & 0x3FU) << 8) | ReadByte(),
+            0x80 => ReadBigEndian(4),
+            0x81 => ReadBigEndian(8),
+            _ => throw new RdbException(),
         };
     }
 
-    private byte[] Unpack()
+    private byte[] ReadCompressedString()
     {
-        var packedLength = ReadLength();
+        var compressedLength = ReadLength();
         var length = ReadLength();
-        RdbException.ThrowIf(packedLength > StringBytesMax || length > StringBytesMax);
+        RdbException.ThrowIf(compressedLength > MaxStringBytes || length > MaxStringBytes);
         ChargeBytes((long)length);
-        var packed = Read((long)packedLength);
-        return Lzf.Decompress(packed.Span, (int)length);
+        return Lzf.Decompress(Read((long)compressedLength).Span, (int)length);
     }
 
-    // What was read stays where it is: what comes next goes behind it, or to another place.
+    private void UpdateChecksum()
+    {
+        _checksum?.Append(_data.Span[_checksumOffset.._offset]);
+        _checksumOffset = _offset;
+    }
+
+    // Reads from the stream until at least count unconsumed bytes are in memory.
     private void Fill(long count)
     {
-        RdbException.ThrowIf(_stream is null || count > StringBytesMax);
-        var missing = (int)count - (_bytes.Length - _at);
-        if (missing > _buffer.Length - _bytes.Length)
+        RdbException.ThrowIf(_stream is null || count > MaxStringBytes);
+        var missingBytes = (int)count - (_data.Length - _offset);
+        if (missingBytes > _buffer.Length - _data.Length)
         {
-            GetChecksum();
-            var from = _keptFrom >= 0 && _at - _keptFrom <= StringBytesMax ? _keptFrom : _at;
-            var rest = _bytes[from..];
-            _buffer = new byte[Math.Max(ChunkBytes, Math.Max(rest.Length + missing, 2 * (_at - from)))];
-            rest.CopyTo(_buffer);
-            _passed = _passed + from;
-            _at = _at - from;
-            _summed = _summed - from;
-            _keptFrom = from == _keptFrom ? 0 : -1;
-            _bytes = _buffer.AsMemory(0, rest.Length);
+            SwitchToNewBuffer(missingBytes);
         }
 
-        var read = _stream!.ReadAtLeast(_buffer.AsSpan(_bytes.Length), missing);
-        _bytes = _buffer.AsMemory(0, _bytes.Length + read);
+        var bytesRead = _stream!.ReadAtLeast(_buffer.AsSpan(_data.Length), missingBytes);
+        _data = _buffer.AsMemory(0, _data.Length + bytesRead);
+    }
+
+    // Callers may still hold slices of the old buffer, so it is abandoned rather than compacted. The unconsumed bytes
+    // are carried over, and so is a capture in progress unless it has grown too large.
+    private void SwitchToNewBuffer(int missingBytes)
+    {
+        UpdateChecksum();
+        var keepsCapture = _captureOffset != NotCapturing && _offset - _captureOffset <= MaxStringBytes;
+        var start = keepsCapture ? _captureOffset : _offset;
+        var retained = _data[start..];
+
+        // Doubling the captured size keeps the copying linear in the size of a large value.
+        _buffer = new byte[Math.Max(MinBufferBytes, Math.Max(retained.Length + missingBytes, 2 * (_offset - start)))];
+        retained.CopyTo(_buffer);
+        _data = _buffer.AsMemory(0, retained.Length);
+        _discardedBytes += start;
+        _offset -= start;
+        _checksumOffset -= start;
+        _captureOffset = keepsCapture ? 0 : NotCapturing;
     }
 }

@@ -3,13 +3,8 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Resp.Rdb;
 
-/// <summary>Consumers who share a stream, and what they were given.</summary>
-internal sealed record RdbConsumerGroup(
-    ReadOnlyMemory<byte> Name, ConsumerGroupState State, Dictionary<StreamId, PendingEntry> PendingEntries,
-    List<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers);
-
-/// <summary>What a stream consists of.</summary>
-/// <param name="EntriesAdded">How many entries it ever had; null when the form does not say.</param>
+/// <summary>A whole stream in memory, as it is read from or written to RDB.</summary>
+/// <param name="EntriesAdded">The number of entries ever added, or null if the encoding does not record it.</param>
 internal sealed record RdbStream(
     List<(StreamId Id, StreamEntry Entry)> Entries,
     StreamId LastId,
@@ -17,151 +12,174 @@ internal sealed record RdbStream(
     long? EntriesAdded,
     List<RdbConsumerGroup> Groups)
 {
-    private const int IsDeleted = 1;
-    private const int HasFieldsOfFirst = 2;
+    private const int DeletedFlag = 1;
+    private const int SameFieldsFlag = 2;
 
-    /// <param name="version">1 is that of Redis 5, 2 of 7.0, 3 of 7.2, 4 of 8.6, and 5 of 8.8.</param>
+    /// <summary>Parses a stream.</summary>
+    /// <param name="version">The encoding: 1 for Redis 5, 2 for 7.0, 3 for 7.2, 4 for 8.6 and 5 for 8.8.</param>
+    /// <exception cref="RdbException">The stream is malformed or inconsistent.</exception>
     public static RdbStream Read(RdbReader input, int version)
     {
         var entries = new List<(StreamId Id, StreamEntry Entry)>();
-        for (var packs = input.ReadLength(); packs > 0; packs--)
+        for (var nodeCount = input.ReadLength(); nodeCount > 0; nodeCount--)
         {
-            entries.AddRange(ReadPack(input));
+            ReadNode(input, entries);
         }
 
-        RdbException.ThrowIf(
-            input.ReadLength() != (ulong)entries.Count
-                || entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id));
+        RdbException.ThrowIf(input.ReadLength() != (ulong)entries.Count);
+        RdbException.ThrowIf(entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id));
+
         var lastId = ReadId(input);
-        var deletedId = StreamId.Min;
-        var added = (long?)null;
-        if (version > 1)
+        var maxDeletedId = StreamId.Min;
+        long? entriesAdded = null;
+        if (version >= 2)
         {
-            ReadId(input); // The first.
-            deletedId = ReadId(input);
-            added = (long)input.ReadLength();
+            ReadId(input); // The first entry's ID.
+            maxDeletedId = ReadId(input);
+            entriesAdded = (long)input.ReadLength();
         }
 
-        RdbException.ThrowIf((entries.Count > 0 && entries[^1].Id > lastId) || added < entries.Count);
+        RdbException.ThrowIf((entries.Count > 0 && entries[^1].Id > lastId) || entriesAdded < entries.Count);
+
         var groups = new List<RdbConsumerGroup>();
-        for (var left = input.ReadLength(); left > 0; left--)
+        for (var groupCount = input.ReadLength(); groupCount > 0; groupCount--)
         {
             groups.Add(ReadGroup(input, version));
         }
 
-        if (version > 3)
+        if (version >= 4)
         {
-            SkipProducers(input);
+            SkipIdempotentProducers(input);
         }
 
-        return new RdbStream(entries, lastId, deletedId, added, groups);
+        return new RdbStream(entries, lastId, maxDeletedId, entriesAdded, groups);
     }
 
-    // The first element counts the entries and names some fields, which most entries have, and then do not name again.
-    private static IEnumerable<(StreamId Id, StreamEntry Entry)> ReadPack(RdbReader input)
+    // A node is a master ID and a listpack. The listpack starts with a master entry, which counts the entries and lists
+    // field names. Each entry stores its ID relative to the master ID, and omits its field names if they are the same.
+    private static void ReadNode(RdbReader input, List<(StreamId Id, StreamEntry Entry)> entries)
     {
-        var key = input.ReadString().Span;
-        RdbException.ThrowIf(key.Length != StreamId.Bytes);
-        var first = StreamId.Read(key);
-        using var parts = CompactEncodings.ReadListPack(input).GetEnumerator();
-        var count = Number() + Number();
-        var fields = Take(Number());
-        Number(); // The end of the first element.
-        for (; count > 0; count--)
+        var masterIdBytes = input.ReadString().Span;
+        RdbException.ThrowIf(masterIdBytes.Length != StreamId.Bytes);
+        var masterId = StreamId.Read(masterIdBytes);
+
+        using var elements = CompactEncodings.ReadListPack(input).GetEnumerator();
+        var liveCount = NextInteger();
+        var deletedCount = NextInteger();
+        var masterFields = NextStrings(NextInteger());
+        NextInteger(); // The master entry's terminator.
+        for (var remaining = liveCount + deletedCount; remaining > 0; remaining--)
         {
-            var flags = Number();
-            var id = new StreamId(first.Ms + (ulong)Number(), first.Sequence + (ulong)Number());
-            var all = (flags & HasFieldsOfFirst) != 0
-                ? fields.SelectMany(field => new[] { field, Next() }).ToList()
-                : Take(2 * Number());
-            Number(); // How many elements it has, for those who come from behind.
-            input.ChargeBytes(all.Sum(part => (long)part.Length)); // One long name may be that of many fields.
-            if ((flags & IsDeleted) == 0)
+            var flags = NextInteger();
+            var id = new StreamId(masterId.Ms + (ulong)NextInteger(), masterId.Sequence + (ulong)NextInteger());
+            var fieldsAndValues = (flags & SameFieldsFlag) != 0
+                ? masterFields.SelectMany(field => new[] { field, NextString() }).ToList()
+                : NextStrings(2 * NextInteger());
+            NextInteger(); // The entry's listpack element count, for backward traversal.
+
+            // A long master field is stored once but expands in every entry.
+            input.ChargeBytes(fieldsAndValues.Sum(item => (long)item.Length));
+            if ((flags & DeletedFlag) == 0)
             {
-                yield return (
-                    id, new StreamEntry { FieldsAndValues = { all.Select(UnsafeByteOperations.UnsafeWrap) } });
+                var items = fieldsAndValues.Select(UnsafeByteOperations.UnsafeWrap);
+                entries.Add((id, new StreamEntry { FieldsAndValues = { items } }));
             }
         }
 
-        ReadOnlyMemory<byte> Next() => parts.MoveNext() ? parts.Current : throw new RdbException();
+        ReadOnlyMemory<byte> NextString() => elements.MoveNext() ? elements.Current : throw new RdbException();
 
-        long Number() =>
-            long.TryParse(Next().Span, CultureInfo.InvariantCulture, out var number)
-                ? number
-                : throw new RdbException();
+        long NextInteger() => long.TryParse(NextString().Span, CultureInfo.InvariantCulture, out var number)
+            ? number
+            : throw new RdbException();
 
-        List<ReadOnlyMemory<byte>> Take(long count)
+        List<ReadOnlyMemory<byte>> NextStrings(long count)
         {
-            var taken = new List<ReadOnlyMemory<byte>>();
+            var strings = new List<ReadOnlyMemory<byte>>();
             for (; count > 0; count--)
             {
-                taken.Add(Next());
+                strings.Add(NextString());
             }
 
-            return taken;
+            return strings;
         }
     }
 
     private static StreamId ReadId(RdbReader input) => new(input.ReadLength(), input.ReadLength());
 
+    private static StreamId ReadRawId(RdbReader input) => StreamId.Read(input.Read(StreamId.Bytes).Span);
+
     private static RdbConsumerGroup ReadGroup(RdbReader input, int version)
     {
         var name = input.ReadString();
-        var lastId = ReadId(input);
         var state = new ConsumerGroupState
         {
-            LastDeliveredId = ByteString.CopyFrom(lastId.ToBytes()),
-            EntriesRead = version > 1 ? (long)input.ReadLength() : -1
+            LastDeliveredId = ByteString.CopyFrom(ReadId(input).ToBytes()),
+            EntriesRead = version >= 2 ? (long)input.ReadLength() : -1,
         };
-        var given = new Dictionary<StreamId, PendingEntry>();
-        for (var left = input.ReadLength(); left > 0; left--)
+
+        var pending = new Dictionary<StreamId, PendingEntry>();
+        for (var pendingCount = input.ReadLength(); pendingCount > 0; pendingCount--)
         {
             input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            var id = StreamId.Read(input.Read(StreamId.Bytes).Span);
-            var givenMs = input.ReadInteger(sizeof(long));
-            given[id] = new PendingEntry { DeliveryTimeMs = givenMs, DeliveryCount = (long)input.ReadLength() };
+            var id = ReadRawId(input);
+            var deliveryTimeMs = input.ReadInteger(sizeof(long));
+            var deliveryCount = (long)input.ReadLength();
+            pending[id] = new PendingEntry { DeliveryTimeMs = deliveryTimeMs, DeliveryCount = deliveryCount };
         }
 
         var consumers = new List<(ReadOnlyMemory<byte> Name, ConsumerState State)>();
-        for (var left = input.ReadLength(); left > 0; left--)
+        for (var consumerCount = input.ReadLength(); consumerCount > 0; consumerCount--)
         {
-            input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            var consumerName = input.ReadString();
-            var seenMs = input.ReadInteger(sizeof(long));
-            var activeMs = version > 2 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenMs;
-            consumers.Add((consumerName, new ConsumerState { SeenTimeMs = seenMs, ActiveTimeMs = activeMs }));
-            var consumer = UnsafeByteOperations.UnsafeWrap(consumerName);
-            for (var own = input.ReadLength(); own > 0; own--)
+            consumers.Add(ReadConsumer(input, version, pending));
+        }
+
+        if (version >= 5)
+        {
+            // The IDs of released entries. They are already in the pending entries list, without an owner.
+            for (var releasedCount = input.ReadLength(); releasedCount > 0; releasedCount--)
             {
-                RdbException.ThrowIf(!given.TryGetValue(StreamId.Read(input.Read(StreamId.Bytes).Span), out var entry));
-                entry!.Consumer = consumer;
+                ReadRawId(input);
             }
         }
 
-        for (var free = version > 4 ? input.ReadLength() : 0; free > 0; free--)
-        {
-            input.Read(StreamId.Bytes); // Entries that their consumers have given back.
-        }
-
-        return new RdbConsumerGroup(name, state, given, consumers);
+        return new RdbConsumerGroup(name, state, pending, consumers);
     }
 
-    // What Redis knows of producers that name their entries, to add none twice.
-    private static void SkipProducers(RdbReader input)
+    // Also sets the consumer as the owner of its entries in the group's pending entries list.
+    private static (ReadOnlyMemory<byte> Name, ConsumerState State) ReadConsumer(
+        RdbReader input, int version, Dictionary<StreamId, PendingEntry> pending)
     {
-        input.ReadLength(); // For how long it remembers them,
-        input.ReadLength(); // and how many.
-        for (var producers = input.ReadLength(); producers > 0; producers--)
+        input.ChargeBytes(RdbReader.ElementOverheadBytes);
+        var name = input.ReadString();
+        var seenTimeMs = input.ReadInteger(sizeof(long));
+        var activeTimeMs = version >= 3 ? Math.Max(0, input.ReadInteger(sizeof(long))) : seenTimeMs;
+
+        var owner = UnsafeByteOperations.UnsafeWrap(name);
+        for (var pendingCount = input.ReadLength(); pendingCount > 0; pendingCount--)
+        {
+            var entry = pending.GetValueOrDefault(ReadRawId(input)) ?? throw new RdbException();
+            entry.Consumer = owner;
+        }
+
+        return (name, new ConsumerState { SeenTimeMs = seenTimeMs, ActiveTimeMs = activeTimeMs });
+    }
+
+    // The deduplication state of XADD IDMP is not imported.
+    private static void SkipIdempotentProducers(RdbReader input)
+    {
+        input.ReadLength(); // IDMP-DURATION.
+        input.ReadLength(); // IDMP-MAXSIZE.
+        for (var producerCount = input.ReadLength(); producerCount > 0; producerCount--)
         {
             input.ReadString();
-            for (var entries = input.ReadLength(); entries > 0; entries--)
+            for (var idCount = input.ReadLength(); idCount > 0; idCount--)
             {
                 input.ReadString();
                 ReadId(input);
             }
         }
 
-        input.ReadLength(); // How many there were,
-        input.ReadLength(); // and how many came twice.
+        input.ReadLength(); // The number of idempotent IDs ever added.
+        input.ReadLength(); // The number of duplicates detected.
     }
 }

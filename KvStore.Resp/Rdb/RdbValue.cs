@@ -3,159 +3,191 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Resp.Rdb;
 
-/// <summary>An element of a list, a member, or a field; a string is one element.</summary>
-/// <param name="Value">Of a field.</param>
-/// <param name="Score">Of a member of a sorted set.</param>
-/// <param name="ExpiresAtMs">When a field ends, in milliseconds since 1970; 0 for never.</param>
-internal readonly record struct RdbElement(
-    ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value = default, double Score = 0, long ExpiresAtMs = 0);
-
-/// <summary>What a key holds, as Redis and Valkey write it.</summary>
-/// <param name="Elements">Those of all but a stream.</param>
-/// <param name="Stream">Null for all else.</param>
+/// <summary>A whole value in memory, independent of the RDB encoding that it is read from or written to.</summary>
+/// <param name="Elements">The elements. A string has exactly one, and a stream has none.</param>
+/// <param name="Stream">The content of a stream, or null for other types.</param>
 internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStream? Stream = null)
 {
-    private const int ContainerOfOne = 1;
+    /// <summary>Replaces the length byte of a text-encoded score to denote positive infinity.</summary>
+    public const byte PositiveInfinityScore = 254;
 
-    /// <summary>Reads a value in any of the forms that there were since Redis 2.4.</summary>
-    /// <param name="type">The number of the form.</param>
-    /// <exception cref="UnsupportedRdbTypeException">The store has no such values; it was read to its end.</exception>
-    /// <exception cref="RdbException">It is damaged, too large, or of a later form.</exception>
+    /// <summary>Replaces the length byte of a text-encoded score to denote negative infinity.</summary>
+    public const byte NegativeInfinityScore = 255;
+
+    private const byte NaNScore = 253;
+    private const int PlainQuickListNode = 1;
+
+    /// <summary>Parses a value in any encoding of Redis 2.4 or later, or of Valkey.</summary>
+    /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
+    /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>
+    /// <exception cref="RdbException">The value is malformed, too large, or in an unknown encoding.</exception>
     public static RdbValue Read(byte type, RdbReader input) => type switch
     {
-        0 => new(DataType.String, [new(input.ReadString())]),
-        1 => List(input.ReadStrings(input.ReadLength())),
-        10 => List(CompactEncodings.ReadZipList(input)),
-        14 => List(Repeat(input, CompactEncodings.ReadZipList)),
-        18 => List(Repeat(input, ReadNode)),
-        2 => Set(input.ReadStrings(input.ReadLength())),
-        11 => Set(CompactEncodings.ReadIntSet(input)),
-        20 => Set(CompactEncodings.ReadListPack(input)),
-        4 => Hash(Repeat(input, static input => input.ReadStrings(2))),
-        9 => Hash(CompactEncodings.ReadZipMap(input)),
-        13 => Hash(CompactEncodings.ReadZipList(input)),
-        16 => Hash(CompactEncodings.ReadListPack(input)),
-        22 => Of(DataType.Hash, Repeat(input, ReadFieldOfValkey)),
-        24 => Of(DataType.Hash, ReadFields(input)),
-        25 => Of(DataType.Hash, ReadPackedFields(input)),
-        3 => Of(
-            DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: ReadScore(input))))),
-        5 => Of(
-            DataType.SortedSet, Repeat(input, static input => One(new(input.ReadString(), Score: input.ReadDouble())))),
-        12 => SortedSet(CompactEncodings.ReadZipList(input)),
-        17 => SortedSet(CompactEncodings.ReadListPack(input)),
-        15 => Of(RdbStream.Read(input, version: 1)),
-        19 => Of(RdbStream.Read(input, version: 2)),
-        21 => Of(RdbStream.Read(input, version: 3)),
-        26 => Of(RdbStream.Read(input, version: 4)),
-        27 => Of(RdbStream.Read(input, version: 5)),
-        7 => throw new UnsupportedRdbTypeException($"values of the module {RdbModule.Skip(input)}"),
-        28 => throw SkipArray(input),
-        _ => throw new RdbException($"The store does not know values of the type {type}"),
+        RdbType.String => new(DataType.String, [new(input.ReadString())]),
+
+        RdbType.List => CreateList(input.ReadStrings(input.ReadLength())),
+        RdbType.ListZipList => CreateList(CompactEncodings.ReadZipList(input)),
+        RdbType.ListQuickList => CreateList(ReadNodes(input, CompactEncodings.ReadZipList)),
+        RdbType.ListQuickList2 => CreateList(ReadNodes(input, ReadQuickListNode)),
+
+        RdbType.Set => CreateSet(input.ReadStrings(input.ReadLength())),
+        RdbType.SetIntSet => CreateSet(CompactEncodings.ReadIntSet(input)),
+        RdbType.SetListPack => CreateSet(CompactEncodings.ReadListPack(input)),
+
+        RdbType.Hash => CreateHash(ReadNodes(input, static input => input.ReadStrings(2))),
+        RdbType.HashZipMap => CreateHash(CompactEncodings.ReadZipMap(input)),
+        RdbType.HashZipList => CreateHash(CompactEncodings.ReadZipList(input)),
+        RdbType.HashListPack => CreateHash(CompactEncodings.ReadListPack(input)),
+        RdbType.ValkeyHashWithExpiry => Create(DataType.Hash, ReadElements(input, ReadValkeyField)),
+        RdbType.HashWithExpiry => Create(DataType.Hash, ReadFieldsWithExpiry(input)),
+        RdbType.HashListPackWithExpiry => Create(DataType.Hash, ReadListPackFieldsWithExpiry(input)),
+
+        RdbType.SortedSet => Create(DataType.SortedSet, ReadElements(input, ReadMemberWithTextScore)),
+        RdbType.SortedSetWithBinaryScores => Create(DataType.SortedSet, ReadElements(input, ReadMemberWithBinaryScore)),
+        RdbType.SortedSetZipList => CreateSortedSet(CompactEncodings.ReadZipList(input)),
+        RdbType.SortedSetListPack => CreateSortedSet(CompactEncodings.ReadListPack(input)),
+
+        RdbType.Stream => ReadStream(input, version: 1),
+        RdbType.Stream2 => ReadStream(input, version: 2),
+        RdbType.Stream3 => ReadStream(input, version: 3),
+        RdbType.Stream4 => ReadStream(input, version: 4),
+        RdbType.Stream5 => ReadStream(input, version: 5),
+
+        RdbType.Module => throw new UnsupportedRdbTypeException($"module type {RdbModule.Skip(input)}"),
+        RdbType.Array => throw SkipArray(input),
+        _ => throw new RdbException($"Unknown RDB type {type}"),
     };
 
-    private static RdbValue List(IEnumerable<ReadOnlyMemory<byte>> values) =>
-        Of(DataType.List, values.Select(value => new RdbElement(value)));
-
-    private static RdbValue Set(IEnumerable<ReadOnlyMemory<byte>> members) =>
-        Of(DataType.Set, members.Select(member => new RdbElement(member)));
-
-    private static RdbValue Hash(IEnumerable<ReadOnlyMemory<byte>> parts) =>
-        Of(DataType.Hash, Groups(parts, 2).Select(field => new RdbElement(field[0], field[1])));
-
-    private static RdbValue SortedSet(IEnumerable<ReadOnlyMemory<byte>> parts) =>
-        Of(DataType.SortedSet, Groups(parts, 2).Select(member =>
-            Score.TryParse(member[1].Span, out var score)
-                ? new RdbElement(member[0], Score: score)
-                : throw new RdbException()));
-
-    private static RdbValue Of(DataType kind, IEnumerable<RdbElement> elements)
+    // Rejects what Redis would never write: empty collections, NaN scores, and duplicate members or fields.
+    private static RdbValue Create(DataType type, IEnumerable<RdbElement> elements)
     {
-        var all = elements.ToList();
-        RdbException.ThrowIf(all.Count == 0 || all.Exists(element => double.IsNaN(element.Score)));
-        RdbException.ThrowIf(kind != DataType.List && all.Count > 1
-            && all
-                .Select(element => UnsafeByteOperations.UnsafeWrap(element.Name))
-                .Distinct(KeyComparer.Instance)
-                .Count() < all.Count);
-        return new RdbValue(kind, all);
+        var list = elements.ToList();
+        RdbException.ThrowIf(list.Count == 0 || list.Exists(element => double.IsNaN(element.Score)));
+        if (type != DataType.List && list.Count > 1)
+        {
+            var names = list.Select(element => UnsafeByteOperations.UnsafeWrap(element.Name));
+            RdbException.ThrowIf(names.Distinct(KeyComparer.Instance).Count() < list.Count);
+        }
+
+        return new RdbValue(type, list);
     }
 
-    private static RdbValue Of(RdbStream stream) => new(DataType.Stream, [], stream);
+    private static RdbValue CreateList(IEnumerable<ReadOnlyMemory<byte>> values) =>
+        Create(DataType.List, values.Select(value => new RdbElement(value)));
 
-    private static IEnumerable<RdbElement> One(RdbElement element) => [element];
+    private static RdbValue CreateSet(IEnumerable<ReadOnlyMemory<byte>> members) =>
+        Create(DataType.Set, members.Select(member => new RdbElement(member)));
 
-    private static IEnumerable<ReadOnlyMemory<byte>[]> Groups(IEnumerable<ReadOnlyMemory<byte>> parts, int size)
+    private static RdbValue CreateHash(IEnumerable<ReadOnlyMemory<byte>> fieldsAndValues) =>
+        Create(DataType.Hash, ChunkExactly(fieldsAndValues, 2).Select(pair => new RdbElement(pair[0], pair[1])));
+
+    private static RdbValue CreateSortedSet(IEnumerable<ReadOnlyMemory<byte>> membersAndScores)
     {
-        foreach (var group in parts.Chunk(size))
+        var members = ChunkExactly(membersAndScores, 2)
+            .Select(pair => new RdbElement(pair[0], Score: ParseScore(pair[1])));
+        return Create(DataType.SortedSet, members);
+    }
+
+    private static RdbValue ReadStream(RdbReader input, int version) =>
+        new(DataType.Stream, [], RdbStream.Read(input, version));
+
+    private static IEnumerable<ReadOnlyMemory<byte>[]> ChunkExactly(IEnumerable<ReadOnlyMemory<byte>> items, int size)
+    {
+        foreach (var chunk in items.Chunk(size))
         {
-            RdbException.ThrowIf(group.Length < size);
-            yield return group;
+            RdbException.ThrowIf(chunk.Length < size);
+            yield return chunk;
         }
     }
 
-    // As many as a number before them says.
-    private static IEnumerable<T> Repeat<T>(RdbReader input, Func<RdbReader, IEnumerable<T>> read)
+    // Reads a count, and then that many elements.
+    private static IEnumerable<T> ReadElements<T>(RdbReader input, Func<RdbReader, T> readElement)
     {
         for (var count = input.ReadLength(); count > 0; count--)
         {
             input.ChargeBytes(RdbReader.ElementOverheadBytes);
-            foreach (var part in read(input))
-            {
-                yield return part;
-            }
+            yield return readElement(input);
         }
     }
 
-    // A long element stands alone, and others in packs.
-    private static IEnumerable<ReadOnlyMemory<byte>> ReadNode(RdbReader input) =>
-        input.ReadLength() == ContainerOfOne ? [input.ReadString()] : CompactEncodings.ReadListPack(input);
+    // Reads a count, and then that many nodes of several strings each.
+    private static IEnumerable<ReadOnlyMemory<byte>> ReadNodes(
+        RdbReader input, Func<RdbReader, IEnumerable<ReadOnlyMemory<byte>>> readNode) =>
+        ReadElements(input, readNode).SelectMany(node => node);
 
-    private static IEnumerable<RdbElement> ReadFieldOfValkey(RdbReader input) =>
-        One(new(input.ReadString(), input.ReadString(), ExpiresAtMs: Math.Max(0, input.ReadInteger(sizeof(long)))));
+    // A quicklist node is either one large element or a listpack.
+    private static IEnumerable<ReadOnlyMemory<byte>> ReadQuickListNode(RdbReader input) =>
+        input.ReadLength() == PlainQuickListNode ? [input.ReadString()] : CompactEncodings.ReadListPack(input);
 
-    // The earliest end stands first, and then how much later each field ends, and 1.
-    private static IEnumerable<RdbElement> ReadFields(RdbReader input)
+    // Valkey writes an absolute expiry after each field, which is -1 if the field has no TTL.
+    private static RdbElement ReadValkeyField(RdbReader input) =>
+        new(input.ReadString(), input.ReadString(), ExpiresAtMs: Math.Max(0, input.ReadInteger(sizeof(long))));
+
+    // The earliest expiry comes first. Each field is preceded by its offset from that time plus one, or 0 for no TTL.
+    private static IEnumerable<RdbElement> ReadFieldsWithExpiry(RdbReader input)
     {
-        var firstMs = input.ReadInteger(sizeof(long));
-        return Repeat(input, input =>
+        var earliestMs = input.ReadInteger(sizeof(long));
+        return ReadElements(input, input =>
         {
-            var laterMs = (long)input.ReadLength();
-            return One(
-                new(input.ReadString(), input.ReadString(), ExpiresAtMs: laterMs == 0 ? 0 : firstMs + laterMs - 1));
+            var offsetMs = (long)input.ReadLength();
+            var expiresAtMs = offsetMs == 0 ? 0 : earliestMs + offsetMs - 1;
+            return new RdbElement(input.ReadString(), input.ReadString(), ExpiresAtMs: expiresAtMs);
         });
     }
 
-    private static IEnumerable<RdbElement> ReadPackedFields(RdbReader input)
+    // The listpack holds triples of field, value and absolute expiry.
+    private static IEnumerable<RdbElement> ReadListPackFieldsWithExpiry(RdbReader input)
     {
-        input.ReadInteger(sizeof(long)); // The earliest end.
-        return Groups(CompactEncodings.ReadListPack(input), 3).Select(field =>
-            long.TryParse(field[2].Span, CultureInfo.InvariantCulture, out var expiresAtMs)
-                ? new RdbElement(field[0], field[1], ExpiresAtMs: expiresAtMs) : throw new RdbException());
+        input.ReadInteger(sizeof(long)); // The earliest expiry.
+        return ChunkExactly(CompactEncodings.ReadListPack(input), 3).Select(triple =>
+            long.TryParse(triple[2].Span, CultureInfo.InvariantCulture, out var expiresAtMs)
+                ? new RdbElement(triple[0], triple[1], ExpiresAtMs: expiresAtMs)
+                : throw new RdbException());
     }
 
-    private static double ReadScore(RdbReader input) => input.ReadByte() switch
-    {
-        253 => double.NaN,
-        254 => double.PositiveInfinity,
-        255 => double.NegativeInfinity,
-        var length => Score.TryParse(input.Read(length).Span, out var score) ? score : throw new RdbException(),
-    };
+    private static RdbElement ReadMemberWithBinaryScore(RdbReader input) =>
+        new(input.ReadString(), Score: input.ReadDouble());
 
+    private static RdbElement ReadMemberWithTextScore(RdbReader input)
+    {
+        var member = input.ReadString();
+        var score = input.ReadByte() switch
+        {
+            NaNScore => double.NaN,
+            PositiveInfinityScore => double.PositiveInfinity,
+            NegativeInfinityScore => double.NegativeInfinity,
+            var length => ParseScore(input.Read(length)),
+        };
+        return new RdbElement(member, Score: score);
+    }
+
+    private static double ParseScore(ReadOnlyMemory<byte> text) =>
+        Score.TryParse(text.Span, out var score) ? score : throw new RdbException();
+
+    // Consumes a Redis 8.8 array and returns the exception that reports it.
     private static UnsupportedRdbTypeException SkipArray(RdbReader input)
     {
         var count = input.ReadLength();
-        if (input.ReadLength() > 0)
+        var hasInsertIndex = input.ReadLength() > 0;
+        if (hasInsertIndex)
         {
-            input.ReadLength(); // Where the next one goes.
+            input.ReadLength();
         }
 
         for (; count > 0; count--)
         {
-            input.ReadLength();
-            _ = input.ReadLength() is 1 or 2 ? input.Read(sizeof(long)) : input.ReadString();
+            input.ReadLength(); // The element's index.
+            var isNumber = input.ReadLength() is 1 or 2;
+            if (isNumber)
+            {
+                input.Read(sizeof(long));
+            }
+            else
+            {
+                input.ReadString();
+            }
         }
 
-        return new UnsupportedRdbTypeException("arrays");
+        return new UnsupportedRdbTypeException("array");
     }
 }

@@ -1,4 +1,3 @@
-using System.Net.Http;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Authentication;
@@ -8,94 +7,94 @@ using System.Security.Cryptography.X509Certificates;
 namespace KvStore.ServiceDefaults.Configuration;
 
 /// <summary>
-/// The certificate of a service and the authorities that it trusts, in PEM files. These may change while it runs:
-/// connections that begin then have what is new.
+/// A service's TLS certificate and trusted certificate authorities (CAs), loaded from PEM files. The files can be
+/// rotated while the service runs: new connections pick up a change within five seconds. This class is thread-safe.
 /// </summary>
 public sealed class Certificates
 {
-    private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan ReloadInterval = TimeSpan.FromSeconds(5);
 
     private readonly string? _certificateFile;
     private readonly string? _keyFile;
-    private readonly string? _authoritiesFile;
+    private readonly string? _caFile;
     private readonly TimeProvider _time;
     private readonly Lock _lock = new();
-    private Content _content;
-    private long _lookedAt;
-    private string? _problem;
+    private LoadedCertificates _loaded;
+    private long _lastReloadTimestamp;
+    private string? _lastReloadError;
 
-    /// <summary>Reads the files.</summary>
-    /// <param name="certificateFile">The certificate, and those between it and its authority; null for none.</param>
-    /// <param name="keyFile">Its private key; null when it stands in the same file.</param>
-    /// <param name="caFile">Whom to trust; null for whom the system trusts.</param>
+    /// <summary>Loads the PEM files.</summary>
+    /// <param name="certificateFile">The certificate followed by its intermediates, or null for no certificate.</param>
+    /// <param name="keyFile">The private key, or null if it is in <paramref name="certificateFile"/>.</param>
+    /// <param name="caFile">The CAs to trust, or null to use the system's trust store.</param>
+    /// <param name="time">The clock used for reloading and for checking validity periods.</param>
     /// <exception cref="IOException">A file cannot be read.</exception>
-    /// <exception cref="CryptographicException">A file does not hold what it should.</exception>
+    /// <exception cref="CryptographicException">A file does not contain the expected PEM data.</exception>
     public Certificates(string? certificateFile, string? keyFile, string? caFile, TimeProvider time)
     {
         _certificateFile = certificateFile;
         _keyFile = keyFile ?? certificateFile;
-        _authoritiesFile = caFile;
+        _caFile = caFile;
         _time = time;
-        _content = Load(ReadFiles());
-        _lookedAt = time.GetTimestamp();
+        _loaded = Load(ReadFiles());
+        _lastReloadTimestamp = time.GetTimestamp();
     }
 
-    /// <summary>Told in words when the files cannot be used as they stand now.</summary>
+    /// <summary>
+    /// Called with a message when the files cannot be reloaded. An error that persists is reported only once.
+    /// </summary>
     public Action<string>? OnReloadFailed { get; set; }
 
-    /// <summary>What the service shows; null when it has none.</summary>
-    public SslStreamCertificateContext? LocalCertificate => Current.Own;
+    /// <summary>The certificate that this service presents, or null if it has none.</summary>
+    public SslStreamCertificateContext? LocalCertificate => GetCurrent().LocalCertificate;
 
-    private Content Current
+    /// <summary>
+    /// Loads the files named by <c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>.
+    /// </summary>
+    /// <returns>
+    /// Null if neither a certificate nor a CA is configured, or if loading failed. A failure is recorded in
+    /// <paramref name="settings"/>.
+    /// </returns>
+    public static Certificates? FromEnvironment(SettingsReader settings, TimeProvider time)
     {
-        get
+        var certificateFile = settings.GetString("TLS_CERT_FILE");
+        var caFile = settings.GetString("TLS_CA_CERT_FILE");
+        if (certificateFile is null && caFile is null)
         {
-            lock (_lock)
-            {
-                if (_time.GetElapsedTime(_lookedAt) > LookEvery)
-                {
-                    _lookedAt = _time.GetTimestamp();
-                    Renew();
-                }
-
-                return _content;
-            }
+            return null;
         }
-    }
 
-    /// <summary>Reads <c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>.</summary>
-    /// <returns>Null when none is set.</returns>
-    public static Certificates? FromEnvironment(SettingsReader variables, TimeProvider time)
-    {
-        var certificate = variables.GetString("TLS_CERT_FILE");
-        var authorities = variables.GetString("TLS_CA_CERT_FILE");
         try
         {
-            return certificate is null && authorities is null ? null
-                : new Certificates(certificate, variables.GetString("TLS_KEY_FILE"), authorities, time);
+            return new Certificates(certificateFile, settings.GetString("TLS_KEY_FILE"), caFile, time);
         }
-        catch (Exception e)
-            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e) when (IsLoadFailure(e))
         {
-            variables.AddError(
-                certificate is null ? "TLS_CA_CERT_FILE" : "TLS_CERT_FILE",
-                $"a PEM file with a certificate whose key is in TLS_KEY_FILE, and authorities in TLS_CA_CERT_FILE. {e.Message}");
+            settings.AddError(
+                certificateFile is null ? "TLS_CA_CERT_FILE" : "TLS_CERT_FILE",
+                "a readable PEM file (the certificate in TLS_CERT_FILE, its key in TLS_KEY_FILE, and the CAs in "
+                + $"TLS_CA_CERT_FILE). {e.Message}");
             return null;
         }
     }
 
-    /// <summary>Connects an HTTP client: its <see cref="SocketsHttpHandler.ConnectCallback"/>.</summary>
-    /// <inheritdoc cref="ConnectAsync(Stream, string, string, string, CancellationToken)"/>
-    public async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext to, CancellationToken cancellationToken)
+    /// <summary>
+    /// Opens a connection for an HTTP client, with TLS if the URL is https. Use this method as the
+    /// <see cref="SocketsHttpHandler.ConnectCallback"/>.
+    /// </summary>
+    /// <exception cref="AuthenticationException">The TLS handshake failed. The message explains why.</exception>
+    public async ValueTask<Stream> ConnectAsync(
+        SocketsHttpConnectionContext context, CancellationToken cancellationToken)
     {
-        var url = to.InitialRequestMessage.RequestUri!;
+        var url = context.InitialRequestMessage.RequestUri!;
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         try
         {
-            await socket.ConnectAsync(to.DnsEndPoint, cancellationToken);
+            await socket.ConnectAsync(context.DnsEndPoint, cancellationToken);
             var stream = new NetworkStream(socket, ownsSocket: true);
             return url.Scheme == Uri.UriSchemeHttps
-                ? await ConnectAsync(stream, url.Authority, url.Host, protocol: null, cancellationToken) : stream;
+                ? await ConnectAsync(stream, url.Authority, url.Host, protocol: null, cancellationToken)
+                : stream;
         }
         catch
         {
@@ -104,17 +103,18 @@ public sealed class Certificates
         }
     }
 
-    /// <summary>
-    /// Encrypts a connection to another service, which must show a certificate that is right for its host.
-    /// </summary>
-    /// <param name="name">What people call the service.</param>
-    /// <param name="protocol">What is to be spoken, beside HTTP/1.1 (ALPN, RFC 7301).</param>
-    /// <exception cref="AuthenticationException">It does not; the message says why, and what to do.</exception>
+    /// <summary>Performs the client side of a TLS handshake and validates the server's certificate.</summary>
+    /// <param name="stream">The connection to the server. It is disposed if the handshake fails.</param>
+    /// <param name="name">The server's name, for error messages.</param>
+    /// <param name="host">The host name that the server's certificate must match.</param>
+    /// <param name="protocol">The protocol to offer before HTTP/1.1 in ALPN (RFC 7301), or null to skip ALPN.</param>
+    /// <param name="cancellationToken">Cancels the handshake.</param>
+    /// <exception cref="AuthenticationException">The handshake failed. The message explains why.</exception>
     public async Task<SslStream> ConnectAsync(
         Stream stream, string name, string host, string? protocol, CancellationToken cancellationToken)
     {
-        string? fault = null;
-        var secure = new SslStream(stream);
+        string? validationError = null;
+        var tls = new SslStream(stream);
         try
         {
             var options = new SslClientAuthenticationOptions
@@ -122,129 +122,169 @@ public sealed class Certificates
                 TargetHost = host,
                 ClientCertificateContext = LocalCertificate,
                 ApplicationProtocols = protocol is null ? null : [new(protocol), SslApplicationProtocol.Http11],
-                RemoteCertificateValidationCallback = (_, shown, chain, _) =>
-                    (fault = GetValidationError(RemoteCertificate.From(shown, chain), name, host)) is null,
+                RemoteCertificateValidationCallback = (_, certificate, chain, _) =>
+                {
+                    validationError = GetValidationError(RemoteCertificate.From(certificate, chain), name, host);
+                    return validationError is null;
+                },
             };
-            await secure.AuthenticateAsClientAsync(options, cancellationToken);
-            return secure;
+            await tls.AuthenticateAsClientAsync(options, cancellationToken);
+            return tls;
         }
         catch (Exception e)
         {
-            await secure.DisposeAsync();
-            throw fault is null ? e is IOException or AuthenticationException
-                    ? new AuthenticationException(
-                        $"{name} at {host} does not speak TLS as this node does: {e.Message}", e)
-                    : e
-                : new AuthenticationException(fault);
+            await tls.DisposeAsync();
+            if (validationError is not null)
+            {
+                throw new AuthenticationException(validationError);
+            }
+
+            if (e is IOException or AuthenticationException)
+            {
+                throw new AuthenticationException($"The TLS handshake with {name} at {host} failed: {e.Message}", e);
+            }
+
+            throw;
         }
     }
 
-    /// <summary>What is wrong with a certificate, as a sentence that says what to do; null when it is right.</summary>
-    /// <param name="certificate">Null when none was shown.</param>
-    /// <param name="name">What people call the service that shows it.</param>
-    /// <param name="host">Where that service is.</param>
+    /// <summary>Checks a remote certificate's validity period, chain of trust and host name.</summary>
+    /// <param name="certificate">The certificate, or null if the remote side presented none.</param>
+    /// <param name="name">The remote service's name, for the error message.</param>
+    /// <param name="host">The host name that the certificate must match.</param>
+    /// <returns>A message that describes the problem and how to fix it, or null if the certificate is valid.</returns>
     public string? GetValidationError(RemoteCertificate? certificate, string name, string host)
     {
-        if (certificate is not var (shown, between))
+        if (certificate is null)
         {
-            return $"{name} shows no certificate: set its TLS_CERT_FILE.";
+            return $"{name} did not present a certificate. Set its TLS_CERT_FILE.";
         }
 
-        var which = $"The certificate of {name} ({shown.Subject}, by {shown.Issuer})";
+        var leaf = certificate.Leaf;
+        var subject = $"The certificate of {name} ({leaf.Subject}, issued by {leaf.Issuer})";
         using var chain = new X509Chain();
-        chain.ChainPolicy = Policy(between);
-        var isTrusted = chain.Build(shown);
-        return shown.NotAfter < _time.GetLocalNow()
-                ? $"{which} ended on {shown.NotAfter:yyyy-MM-dd}: put a new one into its TLS_CERT_FILE."
-            : shown.NotBefore > _time.GetLocalNow()
-                ? $"{which} is for later than {shown.NotBefore:yyyy-MM-dd HH:mm}: look at the clocks."
-            : !isTrusted
-                ? $"{which} is from nobody whom this node trusts: give {name} another one, or name its authority in TLS_CA_CERT_FILE. "
-                    + $"({chain.ChainStatus.Select(status => status.StatusInformation.Trim()).FirstOrDefault()})"
-            : !shown.MatchesHostname(host)
-                ? $"{which} is not for {host}, where {name} is: give it one that names that host."
-            : null;
+        chain.ChainPolicy = CreateChainPolicy(certificate.Intermediates);
+        var isTrusted = chain.Build(leaf);
+        var now = _time.GetLocalNow();
+        if (leaf.NotAfter < now)
+        {
+            return $"{subject} expired on {leaf.NotAfter:yyyy-MM-dd}. Put a new certificate in its TLS_CERT_FILE.";
+        }
+
+        if (leaf.NotBefore > now)
+        {
+            return $"{subject} is not valid until {leaf.NotBefore:yyyy-MM-dd HH:mm}. Check the system clocks.";
+        }
+
+        if (!isTrusted)
+        {
+            var reason = chain.ChainStatus.Select(status => status.StatusInformation.Trim()).FirstOrDefault();
+            return $"{subject} was not issued by a trusted CA. "
+                + $"Give {name} another certificate, or add its CA to TLS_CA_CERT_FILE. ({reason})";
+        }
+
+        return leaf.MatchesHostname(host)
+            ? null
+            : $"{subject} is not valid for {host}. Give {name} a certificate that includes this host name.";
     }
 
-    private X509ChainPolicy Policy(X509Certificate2Collection between)
+    private static bool IsLoadFailure(Exception e) =>
+        e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException;
+
+    private static string? ReadFile(string? path) => path is null ? null : File.ReadAllText(path);
+
+    private static LoadedCertificates Load(PemContents pem)
     {
-        var content = Current;
-        var policy =
-            new X509ChainPolicy { RevocationMode = X509RevocationMode.NoCheck, DisableCertificateDownloads = true };
-        policy.ExtraStore.AddRange(content.Between);
-        policy.ExtraStore.AddRange(between);
-        if (content.Authorities is { } authorities)
+        X509Certificate2Collection? trustedRoots = null;
+        if (pem.TrustedRoots is not null)
+        {
+            trustedRoots = [];
+            trustedRoots.ImportFromPem(pem.TrustedRoots);
+            if (trustedRoots.Count == 0)
+            {
+                throw new CryptographicException("TLS_CA_CERT_FILE contains no PEM certificate.");
+            }
+        }
+
+        var intermediates = new X509Certificate2Collection();
+        if (pem.Certificate is null)
+        {
+            return new LoadedCertificates(pem, LocalCertificate: null, intermediates, trustedRoots);
+        }
+
+        intermediates.ImportFromPem(pem.Certificate);
+        using var ephemeral = X509Certificate2.CreateFromPem(pem.Certificate, pem.Key);
+
+        // TLS on Windows cannot use an ephemeral private key, so the certificate makes a round trip through PKCS #12.
+        var leaf = X509CertificateLoader.LoadPkcs12(ephemeral.Export(X509ContentType.Pkcs12), password: null);
+        var localCertificate = SslStreamCertificateContext.Create(leaf, intermediates, offline: true);
+        return new LoadedCertificates(pem, localCertificate, intermediates, trustedRoots);
+    }
+
+    private X509ChainPolicy CreateChainPolicy(X509Certificate2Collection remoteIntermediates)
+    {
+        var current = GetCurrent();
+        var policy = new X509ChainPolicy
+        {
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        policy.ExtraStore.AddRange(current.Intermediates);
+        policy.ExtraStore.AddRange(remoteIntermediates);
+        if (current.TrustedRoots is { } trustedRoots)
         {
             policy.TrustMode = X509ChainTrustMode.CustomRootTrust;
-            policy.CustomTrustStore.AddRange(authorities);
+            policy.CustomTrustStore.AddRange(trustedRoots);
         }
 
         return policy;
     }
 
-    // What stands in the files now, if it is whole: whoever writes them may be in the middle of it.
-    private void Renew()
+    private LoadedCertificates GetCurrent()
+    {
+        lock (_lock)
+        {
+            if (_time.GetElapsedTime(_lastReloadTimestamp) > ReloadInterval)
+            {
+                _lastReloadTimestamp = _time.GetTimestamp();
+                Reload();
+            }
+
+            return _loaded;
+        }
+    }
+
+    // A failure keeps the previous certificates, because the files may be only partly written during a rotation.
+    private void Reload()
     {
         try
         {
-            var files = ReadFiles();
-            _content = files == _content.Files ? _content : Load(files);
-            _problem = null;
-        }
-        catch (Exception e)
-            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
-        {
-            if (e.Message != _problem)
+            var pem = ReadFiles();
+            if (pem != _loaded.Pem)
             {
-                _problem = e.Message;
-                OnReloadFailed?.Invoke(
-                    $"{e.Message} What the files of TLS_CERT_FILE and the others had before counts until they are mended.");
+                _loaded = Load(pem);
+            }
+
+            _lastReloadError = null;
+        }
+        catch (Exception e) when (IsLoadFailure(e))
+        {
+            if (e.Message != _lastReloadError)
+            {
+                _lastReloadError = e.Message;
+                OnReloadFailed?.Invoke($"{e.Message} The previous certificates stay in use until the files are fixed.");
             }
         }
     }
 
-    private (string? Certificate, string? Key, string? Authorities) ReadFiles()
-    {
-        return (Read(_certificateFile), Read(_keyFile), Read(_authoritiesFile));
+    private PemContents ReadFiles() => new(ReadFile(_certificateFile), ReadFile(_keyFile), ReadFile(_caFile));
 
-        static string? Read(string? file) => file is null ? null : File.ReadAllText(file);
-    }
+    // The text of the three files. Comparing it detects a rotation.
+    private readonly record struct PemContents(string? Certificate, string? Key, string? TrustedRoots);
 
-    private static Content Load((string? Certificate, string? Key, string? Authorities) files)
-    {
-        var between = new X509Certificate2Collection();
-        var authorities = files.Authorities is null ? null : new X509Certificate2Collection();
-        authorities?.ImportFromPem(files.Authorities);
-        if (authorities is { Count: 0 })
-        {
-            throw new CryptographicException("TLS_CA_CERT_FILE has no certificate in PEM.");
-        }
-
-        if (files.Certificate is null)
-        {
-            return new(files, null, between, authorities);
-        }
-
-        between.ImportFromPem(files.Certificate);
-        using var own = X509Certificate2.CreateFromPem(files.Certificate, files.Key);
-
-        // Windows uses no key that was never in a store, or in such a file.
-        var kept = X509CertificateLoader.LoadPkcs12(own.Export(X509ContentType.Pkcs12), password: null);
-        return new(files, SslStreamCertificateContext.Create(kept, between, offline: true), between, authorities);
-    }
-
-    private sealed record Content(
-        (string? Certificate, string? Key, string? Authorities) Files,
-        SslStreamCertificateContext? Own,
-        X509Certificate2Collection Between,
-        X509Certificate2Collection? Authorities);
-}
-
-/// <summary>What the other side of a connection has shown.</summary>
-/// <param name="Intermediates">The certificates between its own and its authority's, as far as they came along.</param>
-public sealed record RemoteCertificate(X509Certificate2 Leaf, X509Certificate2Collection Intermediates)
-{
-    /// <summary>From what a <see cref="RemoteCertificateValidationCallback"/> is given; null for nothing.</summary>
-    public static RemoteCertificate? From(X509Certificate? own, X509Chain? chain) =>
-        own is X509Certificate2 shown ? new(shown, new(chain?.ChainPolicy.ExtraStore ?? [])) : null;
+    private sealed record LoadedCertificates(
+        PemContents Pem,
+        SslStreamCertificateContext? LocalCertificate,
+        X509Certificate2Collection Intermediates,
+        X509Certificate2Collection? TrustedRoots);
 }

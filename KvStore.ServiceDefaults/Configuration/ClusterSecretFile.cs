@@ -4,54 +4,62 @@ using System.Security.Cryptography;
 
 namespace KvStore.ServiceDefaults.Configuration;
 
-/// <summary>The file that the processes of a cluster share their secret by when nobody gave them one.</summary>
+/// <summary>
+/// The file through which a cluster's processes share a generated secret when <c>CLUSTER_SECRET</c> is not set.
+/// </summary>
 public static partial class ClusterSecretFile
 {
+    private const int SecretLength = 64;
+
     /// <summary>
-    /// The secret in the file; whichever process comes first makes it. The file is written aside and linked into place,
-    /// which fails where there is one already: a process that loses the race reads the winner's secret, and never half
-    /// of it.
+    /// Reads the secret, first generating it if the file does not exist. Concurrent callers, including those in other
+    /// processes, all get the same secret and never see a partly written file.
     /// </summary>
-    /// <param name="path">The file, in a folder that all of them reach.</param>
-    /// <exception cref="IOException">The file cannot be made or read.</exception>
-    /// <exception cref="UnauthorizedAccessException">The file cannot be made or read by this user.</exception>
+    /// <param name="path">The file, in a directory that all of the cluster's processes can access.</param>
+    /// <exception cref="IOException">The file cannot be created or read.</exception>
+    /// <exception cref="UnauthorizedAccessException">This user has no permission to create or read it.</exception>
     /// <exception cref="InvalidDataException">The file is empty.</exception>
     public static string ReadOrCreate(string path)
     {
         if (!File.Exists(path))
         {
-            var aside = $"{path}.{Guid.NewGuid():N}";
-            try
-            {
-                WriteDurably(aside, RandomNumberGenerator.GetHexString(64, lowercase: true));
-                if (OperatingSystem.IsWindows())
-                {
-                    File.Move(aside, path, overwrite: false);
-                }
-                else if (Link(aside, path) != 0)
-                {
-                    // File.Move would look whether there is one, and then rename, which replaces one that came in
-                    // between.
-                    throw new IOException(new Win32Exception(Marshal.GetLastPInvokeError()).Message);
-                }
-            }
-            catch (IOException) when (File.Exists(path))
-            {
-                // Another process was first.
-            }
-            finally
-            {
-                File.Delete(aside);
-            }
+            CreateIfAbsent(path);
         }
 
-        return File.ReadAllText(path).Trim() is { Length: > 0 } secret
-            ? secret
-            : throw new InvalidDataException("the file is empty.");
+        var secret = File.ReadAllText(path).Trim();
+        return secret.Length > 0 ? secret : throw new InvalidDataException("The file is empty.");
     }
 
-    // On disk before anybody can read it under its name: a secret that a crash takes back would shut nodes out from one
-    // another.
+    // Writes a temporary file and publishes it with an atomic operation that fails if the target exists.
+    private static void CreateIfAbsent(string path)
+    {
+        var temporaryPath = $"{path}.{Guid.NewGuid():N}";
+        try
+        {
+            WriteDurably(temporaryPath, RandomNumberGenerator.GetHexString(SecretLength, lowercase: true));
+
+            // On Unix, File.Move checks for the target and then renames, so it could replace a file created in between.
+            if (OperatingSystem.IsWindows())
+            {
+                File.Move(temporaryPath, path, overwrite: false);
+            }
+            else if (Link(temporaryPath, path) != 0)
+            {
+                throw new IOException(new Win32Exception(Marshal.GetLastPInvokeError()).Message);
+            }
+        }
+        catch (IOException) when (File.Exists(path))
+        {
+            // Another process won the race, and its secret is used.
+        }
+        finally
+        {
+            File.Delete(temporaryPath);
+        }
+    }
+
+    // The secret is fsynced before it is published. If a crash lost it, restarted nodes would generate another secret
+    // and could no longer authenticate with the nodes that kept running.
     private static void WriteDurably(string path, string secret)
     {
         var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
@@ -61,10 +69,10 @@ public static partial class ClusterSecretFile
         }
 
         using var file = new FileStream(path, options);
-        file.Write(System.Text.Encoding.ASCII.GetBytes(secret));
+        file.Write(Encoding.ASCII.GetBytes(secret));
         file.Flush(flushToDisk: true);
     }
 
     [LibraryImport("libc", EntryPoint = "link", StringMarshalling = StringMarshalling.Utf8, SetLastError = true)]
-    private static partial int Link(string existing, string link);
+    private static partial int Link(string existingPath, string newPath);
 }

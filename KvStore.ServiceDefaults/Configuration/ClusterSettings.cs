@@ -1,41 +1,44 @@
 namespace KvStore.ServiceDefaults.Configuration;
 
-/// <summary>One of the nodes in <c>NODES</c>.</summary>
-/// <param name="Id">Its name.</param>
-/// <param name="Address">Where the others reach it; the host may be a name that service discovery knows.</param>
-public sealed record NodeAddress(string Id, Uri Address);
-
-/// <summary>What every service is told of the cluster.</summary>
+/// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
 public static class ClusterSettings
 {
-    /// <summary>Reads <c>NODES</c>.</summary>
-    /// <returns>All nodes in their order; none when that is wrong.</returns>
-    public static IReadOnlyList<NodeAddress> GetNodes(this SettingsReader variables)
+    private const int MinNodes = 2;
+    private const int MaxNodes = 9;
+
+    /// <summary>Reads <c>NODES</c>, a comma-separated list of <c>id=url</c> entries.</summary>
+    /// <returns>The nodes in the configured order, or an empty list if the setting is invalid.</returns>
+    public static IReadOnlyList<NodeAddress> GetNodes(this SettingsReader settings)
     {
-        var parts = (variables.GetString("NODES") ?? "")
+        var entries = (settings.GetString("NODES") ?? "")
             .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        var nodes = parts
-            .Select(ReadNode)
+        var nodes = entries
+            .Select(ParseNode)
             .OfType<NodeAddress>()
             .DistinctBy(node => node.Id)
             .DistinctBy(node => node.Address)
             .ToList();
-        if (nodes.Count is >= 2 and <= 9 && nodes.Count == parts.Length)
+        if (nodes.Count is >= MinNodes and <= MaxNodes && nodes.Count == entries.Length)
         {
             return nodes;
         }
 
-        variables.AddError("NODES", "2 to 9 nodes, each once, such as leader=http://leader,follower1=http://follower1 "
-            + "(a name that service discovery resolves, or a URL)");
+        settings.AddError(
+            "NODES",
+            $"a list of {MinNodes} to {MaxNodes} distinct nodes, such as leader=http://leader,"
+            + "follower1=http://follower1 (each address is a URL or a service discovery name)");
         return [];
     }
 
-    /// <summary>Reads <c>CLUSTER_SECRET</c>, or the file that <c>CLUSTER_SECRET_FILE</c> names.</summary>
-    /// <returns>Null when neither is set.</returns>
-    public static string? GetClusterSecret(this SettingsReader variables)
+    /// <summary>
+    /// Reads <c>CLUSTER_SECRET</c> or, if that is unset, the file named by <c>CLUSTER_SECRET_FILE</c>, which is created
+    /// if it does not exist.
+    /// </summary>
+    /// <returns>The secret, or null if neither setting is present.</returns>
+    public static string? GetClusterSecret(this SettingsReader settings)
     {
-        var secret = variables.GetString("CLUSTER_SECRET");
-        if (secret is null && variables.GetString("CLUSTER_SECRET_FILE") is { } path)
+        var secret = settings.GetString("CLUSTER_SECRET");
+        if (secret is null && settings.GetString("CLUSTER_SECRET_FILE") is { } path)
         {
             try
             {
@@ -43,25 +46,32 @@ public static class ClusterSettings
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
             {
-                variables.AddError(
-                    "CLUSTER_SECRET_FILE", $"a file that can be read, or made where there is none. {e.Message}");
+                settings.AddError("CLUSTER_SECRET_FILE", $"a file that can be read or created. {e.Message}");
             }
         }
 
-        if (secret?.All(c => c is >= ' ' and <= '~') == false)
+        if (secret is not null && secret.AsSpan().ContainsAnyExceptInRange(' ', '~'))
         {
-            variables.AddError(
-                "CLUSTER_SECRET", "letters, digits and signs of ASCII, since it travels in a header", isSecret: true);
+            settings.AddError(
+                "CLUSTER_SECRET", "printable ASCII, because it is sent in an HTTP header", isSecret: true);
         }
 
         return secret;
     }
 
-    private static NodeAddress? ReadNode(string part) =>
-        part.Split('=', 2, StringSplitOptions.TrimEntries) is [{ Length: > 0 } id, var url]
-        // It travels in headers and stands in paths.
-        && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')
-        && Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https"
+    private static NodeAddress? ParseNode(string entry)
+    {
+        if (entry.Split('=', 2, StringSplitOptions.TrimEntries) is not [var id, var url] || !IsValidNodeId(id))
+        {
+            return null;
+        }
+
+        return Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https"
             ? new NodeAddress(id, address)
             : null;
+    }
+
+    // Node IDs appear unescaped in HTTP headers and URL paths.
+    private static bool IsValidNodeId(string id) =>
+        id.Length > 0 && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 }

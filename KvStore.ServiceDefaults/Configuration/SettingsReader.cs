@@ -4,20 +4,23 @@ using Microsoft.Extensions.Options;
 namespace KvStore.ServiceDefaults.Configuration;
 
 /// <summary>
-/// Reads variables and collects every error before it speaks, so that a person corrects all of them in one go.
+/// Reads settings and collects their validation errors, so that the operator can fix all of them at once. Call
+/// <see cref="ThrowIfInvalid"/> before using any value that was read.
 /// </summary>
-/// <param name="configuration">Where the variables are; they are read when asked for.</param>
+/// <param name="configuration">The source of the settings, usually environment variables.</param>
 public sealed class SettingsReader(IConfiguration configuration)
 {
     private readonly List<string> _errors = [];
 
-    /// <summary>The value without surrounding white space; null when the variable is unset or empty.</summary>
+    /// <summary>Returns a setting without surrounding white space, or null if it is unset or empty.</summary>
     public string? GetString(string name) => configuration[name]?.Trim() is { Length: > 0 } value ? value : null;
 
-    /// <summary>
-    /// A number from <paramref name="min"/> to <paramref name="max"/>; <paramref name="defaultValue"/> when there is
-    /// none.
-    /// </summary>
+    /// <summary>Returns a numeric setting. An invalid value records an error and yields 0.</summary>
+    /// <param name="name">The setting's name.</param>
+    /// <param name="min">The inclusive lower bound.</param>
+    /// <param name="max">The inclusive upper bound.</param>
+    /// <param name="defaultValue">The value to return if the setting is unset.</param>
+    /// <param name="description">What the number means, for the error message.</param>
     public double GetNumber(string name, double min, double max, double defaultValue, string description)
     {
         if (GetString(name) is not { } text)
@@ -25,32 +28,44 @@ public sealed class SettingsReader(IConfiguration configuration)
             return defaultValue;
         }
 
-        if (!double.TryParse(text, CultureInfo.InvariantCulture, out var value) || !(value >= min && value <= max))
+        if (double.TryParse(text, CultureInfo.InvariantCulture, out var value) && value >= min && value <= max)
         {
-            AddError(name, $"a number from {min} to {max}: {description}");
-            return 0;
+            return value;
         }
 
-        return value;
+        AddError(name, $"a number from {min} to {max}: {description}");
+        return 0;
     }
 
-    /// <summary>An absolute http or https address; null when unset.</summary>
+    /// <summary>Returns an absolute http or https URL, or null if the setting is unset or invalid.</summary>
     public Uri? GetHttpUrl(string name)
     {
-        var isUrl =
-            Uri.TryCreate(GetString(name), UriKind.Absolute, out var address) && address.Scheme is "http" or "https";
-        if (!isUrl && GetString(name) is not null)
+        if (GetString(name) is not { } text)
         {
-            AddError(name, "an absolute address such as http://localhost:4317");
+            return null;
         }
 
-        return isUrl ? address : null;
+        if (Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https")
+        {
+            return url;
+        }
+
+        AddError(name, "an absolute URL such as http://localhost:4317");
+        return null;
     }
 
-    /// <summary>Throws when a variable that was read had a value that is not allowed.</summary>
-    /// <exception cref="OptionsValidationException">
-    /// One message per such variable: its name, its value, what is allowed.
-    /// </exception>
+    /// <summary>Records a validation error of the form "NAME is 'value', but must be EXPECTED."</summary>
+    /// <param name="name">The setting's name.</param>
+    /// <param name="expected">A phrase that describes the valid values, such as "true or false".</param>
+    /// <param name="isSecret">True to mask the value in the message.</param>
+    public void AddError(string name, string expected, bool isSecret = false)
+    {
+        var value = isSecret ? "***" : GetString(name);
+        _errors.Add($"{name} is '{value}', but must be {expected.TrimEnd('.')}.");
+    }
+
+    /// <summary>Throws if any setting read so far was invalid.</summary>
+    /// <exception cref="OptionsValidationException">The exception has one failure per validation error.</exception>
     public void ThrowIfInvalid()
     {
         if (_errors.Count > 0)
@@ -58,11 +73,4 @@ public sealed class SettingsReader(IConfiguration configuration)
             throw new OptionsValidationException(nameof(ServiceDefaults), typeof(SettingsReader), _errors);
         }
     }
-
-    /// <summary>Counts a variable as wrong, for a rule that only its reader knows.</summary>
-    /// <param name="name">The variable.</param>
-    /// <param name="allowed">What it may be.</param>
-    /// <param name="isSecret">Whether nobody may read its value in a log.</param>
-    public void AddError(string name, string allowed, bool isSecret = false) =>
-        _errors.Add($"{name} is '{(isSecret ? "***" : GetString(name))}', allowed is {allowed.TrimEnd('.')}.");
 }

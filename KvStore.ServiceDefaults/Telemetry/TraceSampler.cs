@@ -3,74 +3,90 @@ using OpenTelemetry.Trace;
 
 namespace KvStore.ServiceDefaults.Telemetry;
 
-/// <summary>
-/// Starts at most so many traces a second. Aspire sets <c>OTEL_TRACES_SAMPLER=always_on</c> for every service, and to
-/// trace every write would halve the speed. It stands under a <see cref="ParentBasedSampler"/>: the decision on a write
-/// travels with it.
-/// </summary>
+/// <summary>A sampler that limits how many traces start per second.</summary>
 /// <remarks>
-/// The sampler is not told the path of a request, and a probe must not take the place of a request that somebody wants
-/// to see. So a request passes here, and <see cref="ShouldSampleCurrentRequest"/> decides on it a moment later, before
-/// anything has been recorded.
+/// <para>
+/// Aspire sets <c>OTEL_TRACES_SAMPLER=always_on</c> for every service, and tracing every write would halve throughput.
+/// This is the root sampler of a <see cref="ParentBasedSampler"/>, so followers inherit the decision made for a write.
+/// </para>
+/// <para>
+/// A sampler cannot see a request's path, and health probes must not use up the rate limit. <see cref="ShouldSample"/>
+/// therefore accepts every incoming request, and the ASP.NET Core instrumentation's filter applies the limit through
+/// <see cref="ShouldSampleCurrentRequest"/> before anything has been recorded.
+/// </para>
 /// </remarks>
 internal sealed class TraceSampler : Sampler
 {
     private const string IncomingRequest = "Microsoft.AspNetCore.Hosting.HttpRequestIn";
     private const string OutgoingRequest = "System.Net.Http.HttpRequestOut";
 
-    // Whoever polls or watches. So is the nodes' own stream, /replicate: the context of each write is inside its entry.
+    // The stream between nodes is not traced as a request: each log entry carries the trace context of its write.
+    private const string ReplicationStreamPath = "/replicate";
+
+    // Paths that are polled or long-lived, and the cluster page's login link.
     private static readonly string[] UntracedPaths =
         ["/health", "/alive", "/metrics", "/login", "/watch", "/replication", "/replication/writes"];
 
     private readonly TimeProvider _time;
     private readonly long _ticksPerTrace;
-    private readonly long _ticksOfBurst;
-    private long _fullAt = long.MinValue;
+    private readonly long _burstTicks;
+    private long _bucketFullAt = long.MinValue;
 
-    /// <param name="tracesPerSecond">
-    /// More than 0; 0.1 is one trace in ten seconds. A tenth of a second's may come at once.
-    /// </param>
+    /// <summary>Creates a sampler whose burst size is a tenth of the rate, and at least one trace.</summary>
+    /// <param name="tracesPerSecond">The rate limit, greater than 0. A rate of 0.1 allows one trace in 10 s.</param>
     /// <param name="time">The clock.</param>
     public TraceSampler(double tracesPerSecond, TimeProvider time)
     {
         _time = time;
         _ticksPerTrace = Math.Max(1, (long)(time.TimestampFrequency / tracesPerSecond));
-        _ticksOfBurst = (long)(Math.Max(1, tracesPerSecond / 10) - 1) * _ticksPerTrace;
+        _burstTicks = (long)(Math.Max(1, tracesPerSecond / 10) - 1) * _ticksPerTrace;
     }
 
     /// <summary>
-    /// The sampler for OTEL_TRACES_SAMPLER unset or <c>always_on</c>, with the rate in OTEL_TRACES_SAMPLER_ARG.
+    /// Creates the sampler if <c>OTEL_TRACES_SAMPLER</c> is unset or asks for every trace. The rate limit comes from
+    /// <c>OTEL_TRACES_SAMPLER_ARG</c>.
     /// </summary>
-    /// <returns>Null for every other sampler: the SDK makes those itself.</returns>
-    public static TraceSampler? FromEnvironment(SettingsReader variables) =>
-        variables.GetString("OTEL_TRACES_SAMPLER") is null or "always_on" or "parentbased_always_on"
-            ? new(
-                variables.GetNumber("OTEL_TRACES_SAMPLER_ARG", 0.001, 1_000_000, defaultValue: 50, "traces per second"),
-                TimeProvider.System)
-            : null;
-
-    /// <summary>Whether requests to a path may have a span.</summary>
-    public static bool IsTraceablePath(string? path) =>
-        path?.StartsWith("/replicate", StringComparison.Ordinal) != true && !UntracedPaths.Contains(path);
-
-    public override SamplingResult ShouldSample(in SamplingParameters samplingParameters) =>
-        new(samplingParameters.Name switch
+    /// <returns>Null if another sampler is configured, in which case the SDK creates it.</returns>
+    public static TraceSampler? FromEnvironment(SettingsReader settings)
+    {
+        if (settings.GetString("OTEL_TRACES_SAMPLER") is not (null or "always_on" or "parentbased_always_on"))
         {
-            IncomingRequest => SamplingDecision.RecordAndSample,
-            OutgoingRequest => SamplingDecision.Drop, // No operation led to it, so it is a background loop's.
-            _ => TryTake() ? SamplingDecision.RecordAndSample : SamplingDecision.Drop,
-        });
+            return null;
+        }
 
-    /// <summary>Whether the request that begins now stays sampled.</summary>
-    public bool ShouldSampleCurrentRequest() => Activity.Current is { ParentId: not null } || TryTake();
+        var rate = settings.GetNumber(
+            "OTEL_TRACES_SAMPLER_ARG", min: 0.001, max: 1_000_000, defaultValue: 50, "traces per second");
+        return new TraceSampler(rate, TimeProvider.System);
+    }
 
-    // The bucket is one number, the time at which it will be full again (the generic cell rate algorithm of ITU-T
-    // I.371): no lock, no allocation, and no write when nothing is left. Who loses a race for it begins no trace.
-    private bool TryTake()
+    /// <summary>Returns whether requests to <paramref name="path"/> are eligible for tracing.</summary>
+    public static bool IsTraceablePath(string? path) =>
+        path?.StartsWith(ReplicationStreamPath, StringComparison.Ordinal) != true && !UntracedPaths.Contains(path);
+
+    public override SamplingResult ShouldSample(in SamplingParameters samplingParameters)
+    {
+        var isSampled = samplingParameters.Name switch
+        {
+            IncomingRequest => true,
+            OutgoingRequest => false, // An outgoing request without a parent comes from a background loop.
+            _ => TryAcquireToken(),
+        };
+        return new SamplingResult(isSampled ? SamplingDecision.RecordAndSample : SamplingDecision.Drop);
+    }
+
+    /// <summary>
+    /// Applies the rate limit to the incoming request that has just started. A request with a parent span is exempt.
+    /// </summary>
+    public bool ShouldSampleCurrentRequest() => Activity.Current is { ParentId: not null } || TryAcquireToken();
+
+    // A token bucket stored as one number, the time at which it will be full again (the generic cell rate algorithm of
+    // ITU-T I.371). It needs no lock or allocation, and writes nothing while the bucket is empty. A thread that loses
+    // the compare-and-swap starts no trace.
+    private bool TryAcquireToken()
     {
         var now = _time.GetTimestamp();
-        var fullAt = Volatile.Read(ref _fullAt);
-        return fullAt <= now + _ticksOfBurst
-            && Interlocked.CompareExchange(ref _fullAt, Math.Max(fullAt, now) + _ticksPerTrace, fullAt) == fullAt;
+        var fullAt = Volatile.Read(ref _bucketFullAt);
+        return fullAt <= now + _burstTicks
+            && Interlocked.CompareExchange(ref _bucketFullAt, Math.Max(fullAt, now) + _ticksPerTrace, fullAt) == fullAt;
     }
 }

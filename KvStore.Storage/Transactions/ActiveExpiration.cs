@@ -1,65 +1,78 @@
 namespace KvStore.Storage.Transactions;
 
-/// <summary>Deletes what has ended, which nobody sees any more: values, and fields of hashes.</summary>
+/// <summary>
+/// Deletes expired keys and hash fields. Reads already treat them as missing; the leader runs this as an ordinary
+/// transaction so that every node reclaims their space at the same log index.
+/// </summary>
 internal static class ActiveExpiration
 {
-    private const int MaxFieldsPerEntry = 4_000; // In one entry of the log, which all others wait for.
+    // Limits the size of the log entry, which delays every write behind it.
+    private const int MaxFieldsPerEntry = 4_000;
 
-    /// <param name="keys">Where something has ended.</param>
-    /// <returns>Whether there is more.</returns>
+    /// <summary>Deletes whatever has expired under the given keys.</summary>
+    /// <param name="keys">Candidates from <see cref="NodeStore.FindExpired"/>. Each one is checked again.</param>
+    /// <returns>True if the limit on fields was reached, so that more expired fields may remain.</returns>
     public static bool DeleteExpired(Transaction txn, IEnumerable<byte[]> keys)
     {
-        var left = MaxFieldsPerEntry;
-        foreach (var key in keys.TakeWhile(_ => left > 0))
+        var remainingFields = MaxFieldsPerEntry;
+        foreach (var key in keys)
         {
-            var found = txn.ReadRow(key);
-            if (found.Value is not null && found.AsOf(txn.StartTimeMs).Value is null)
+            var row = txn.ReadRow(key);
+            if (row.Value is not null && row.AsOf(txn.StartTimeMs).Value is null)
             {
                 txn.DeleteElements(key);
                 txn.DeleteRow(key, isExpiration: true);
             }
-            else if (found is { Type: DataType.Hash, Value: { } value })
+            else if (row is { Type: DataType.Hash, Value: { } value })
             {
-                left -= DeleteFields(
-                    txn, key, CollectionMetadata.Parser.ParseFrom(value.Span), found.ExpiresAtMs, left);
+                var hash = CollectionMetadata.Parser.ParseFrom(value.Span);
+                remainingFields -= DeleteExpiredFields(txn, key, hash, row.ExpiresAtMs, remainingFields);
+            }
+
+            if (remainingFields == 0)
+            {
+                return true;
             }
         }
 
-        return left == 0;
+        return false;
     }
 
-    private static int DeleteFields(
-        Transaction txn, byte[] key, CollectionMetadata hash, long expiresAtMs, int countMax)
+    /// <returns>The number of fields deleted.</returns>
+    private static int DeleteExpiredFields(
+        Transaction txn, byte[] key, CollectionMetadata hash, long keyExpiresAtMs, int maxCount)
     {
         if (hash.NextFieldExpiryMs == 0 || hash.NextFieldExpiryMs > txn.StartTimeMs)
         {
-            return 0; // Another one has taken its place.
+            return 0; // The hash was replaced after it became a candidate.
         }
 
         var range = FieldExpiryRow.GetExpiredRange(hash.ExpiryIndexId.Span, hash.NextFieldExpiryMs, txn.StartTimeMs);
-        var ended = txn.Scan(key, range with { Limit = countMax }).ToList();
-        foreach (var row in ended)
+        var expired = txn.Scan(key, range with { Limit = maxCount }).ToList();
+        foreach (var indexRow in expired)
         {
-            txn.DeleteRow(row.Key);
-            txn.DeleteRow(ElementRow.CreateKey(hash.Id.Span, FieldExpiryRow.GetField(row.Key).Span));
+            txn.DeleteRow(indexRow.Key);
+            txn.DeleteRow(ElementRow.CreateKey(hash.Id.Span, FieldExpiryRow.GetField(indexRow.Key).Span));
         }
 
-        var rest = ElementRow.GetRange(hash.ExpiryIndexId.Span) with
+        var nextRange = ElementRow.GetRange(hash.ExpiryIndexId.Span) with
         {
-            Start = ended.Count > 0 ? ended[^1].Key : range.Start,
-            Limit = 1
+            Start = expired.Count > 0 ? expired[^1].Key : range.Start,
+            Limit = 1,
         };
-        hash.NextFieldExpiryMs = txn.Scan(key, rest).Select(row => FieldExpiryRow.GetExpiry(row.Key)).FirstOrDefault();
-        hash.Count -= ended.Count;
+        hash.NextFieldExpiryMs = txn.Scan(key, nextRange)
+            .Select(indexRow => FieldExpiryRow.GetExpiry(indexRow.Key))
+            .FirstOrDefault();
+        hash.Count -= expired.Count;
         if (hash.Count > 0)
         {
-            txn.PutRow(key, hash.ToByteArray(), DataType.Hash, expiresAtMs);
+            txn.PutRow(key, hash.ToByteArray(), DataType.Hash, keyExpiresAtMs);
         }
         else
         {
             txn.DeleteRow(key);
         }
 
-        return ended.Count;
+        return expired.Count;
     }
 }

@@ -1,8 +1,11 @@
 namespace KvStore.Storage.Transactions;
 
-/// <summary>Tells a command about the node that carries it out.</summary>
+/// <summary>
+/// The client on whose behalf a transaction executes. The node extends this interface with the client's permissions.
+/// </summary>
 internal interface ICommandCaller
 {
-    /// <summary>Some sections of the node's description, or the usual ones when none is named.</summary>
-    string Describe(Transaction txn, IReadOnlySet<string> sections);
+    /// <summary>Returns the text of <c>INFO</c> for this client.</summary>
+    /// <param name="sections">The section names in lower case; empty for the default sections.</param>
+    string GetInfo(Transaction txn, IReadOnlySet<string> sections);
 }

@@ -1,115 +1,141 @@
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// What a command has read, and so what must not change until its turn comes (the read set of optimistic concurrency
-/// control). Deciding anew, it gets again from here what is as it was.
+/// The read set of a <see cref="Transaction"/>: the rows and ranges that it has read, which must be unchanged for it to
+/// pass validation. During re-execution, unchanged reads are replayed from the previous attempt.
 /// </summary>
 /// <param name="isSingleKey">
-/// Whether the command reads a single key. A string is read at once, so only a collection can change meanwhile.
+/// Whether the transaction only reads one key. A string is read atomically, so it then needs no validation and only
+/// reads of collections are recorded.
 /// </param>
 internal sealed class ReadSet(IKeySource source, bool isSingleKey)
 {
-    private List<KeyRead> _reads = [];
-    private List<KeyRead> _readsBefore = []; // When it decided before.
-    private bool _isVoid; // Its key is on disk, and it has gone on as if there were none.
+    private List<RecordedRead> _reads = [];
+    private List<RecordedRead>? _previousReads;
+    private bool _hasCacheMiss; // A cache-only read missed and was reported as "no such key", so validation must fail.
 
-    /// <summary>The moment as of which it reads; see <see cref="KeyChangeTracker"/>.</summary>
+    /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
 
-    /// <summary>Forgets everything.</summary>
+    /// <summary>Starts an empty read set at the current sequence number.</summary>
     public void Begin()
     {
         StartSequence = source.Changes.Sequence;
-        _isVoid = false;
+        _hasCacheMiss = false;
         _reads.Clear();
     }
 
-    /// <summary>Begins anew, when nothing changes any more.</summary>
-    public void BeginReexecution() => (_reads, _readsBefore, _isVoid) = ([], _reads, false);
+    /// <summary>
+    /// Starts an empty read set that can replay the current one. The source must not change during re-execution.
+    /// </summary>
+    public void BeginReexecution()
+    {
+        _previousReads = _reads;
+        _reads = [];
+        _hasCacheMiss = false;
+    }
 
-    /// <summary>Whether everything would be read so again; any thread.</summary>
-    /// <param name="thenMs">When it was read, in the cluster's time.</param>
-    public bool IsCurrent(long thenMs, long nowMs)
+    /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
+    /// <param name="readTimeMs">The cluster time at which the reads evaluated TTLs.</param>
+    public bool Validate(long readTimeMs, long nowMs)
     {
         foreach (var read in _reads)
         {
-            var hasEndedSince = read.Found.ExpiresAtMs > thenMs && read.Found.ExpiresAtMs <= nowMs;
-            if (hasEndedSince || !IsCurrent(read))
+            var hasExpiredSince = read.Result.ExpiresAtMs > readTimeMs && read.Result.ExpiresAtMs <= nowMs;
+            if (hasExpiredSince || !IsUnchanged(read))
             {
                 return false;
             }
         }
 
-        return !_isVoid;
+        return !_hasCacheMiss;
     }
 
-    /// <summary>What a key holds, ended or not.</summary>
-    /// <param name="cacheOnly">Whether it may not wait for the disk.</param>
-    /// <exception cref="OffloadRequiredException">It would have to.</exception>
+    /// <summary>Reads and records one row, even if it has expired.</summary>
+    /// <param name="cacheOnly">Whether the read must not block on disk.</param>
+    /// <exception cref="OffloadRequiredException">A cache-only read needs the disk.</exception>
     public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
     {
+        // Consecutive reads of one key are common: a command looks for a collection and then creates it.
         if (_reads is [.., { Rows: null } last] && key.SequenceEqual(last.Key))
         {
-            return last.Found; // Whoever finds no collection begins one there.
+            return last.Result;
         }
 
-        if (FindBefore(key, default) is { } before)
+        if (Replay(key, default) is { } replayed)
         {
-            return before.Found;
+            return replayed.Result;
         }
 
-        var found = source.Read(key, cacheOnly);
-        if (found.IsNotCached)
+        var result = source.Read(key, cacheOnly);
+        if (result.IsNotCached)
         {
-            // An exception costs half as much as a whole GET, which ends by itself now.
-            _isVoid = isSingleKey && !_isVoid ? true : throw new OffloadRequiredException();
+            if (!isSingleKey || _hasCacheMiss)
+            {
+                throw new OffloadRequiredException();
+            }
+
+            // An exception costs half as much as a whole GET. A single-key command finishes right away when its key is
+            // missing, so it is cheaper to let it finish and then fail validation.
+            _hasCacheMiss = true;
             return default;
         }
 
-        if (!isSingleKey || found.Type != DataType.String || ElementRow.IsElementKey(key))
+        if (!isSingleKey || result.Type != DataType.String || ElementRow.IsElementKey(key))
         {
-            _reads.Add(new KeyRead(key.ToArray(), KeyChangeTracker.HashKey(key), found));
+            _reads.Add(new RecordedRead(key.ToArray(), KeyChangeTracker.HashKey(key), result));
         }
 
-        return found;
+        return result;
     }
 
-    /// <summary>The elements of a collection in a range.</summary>
-    /// <param name="key">Where the collection stands.</param>
-    /// <param name="rowsMax">For how many there is time.</param>
-    /// <exception cref="OffloadRequiredException">There are more, or some are on disk.</exception>
-    public List<StateRow> Scan(ReadOnlySpan<byte> key, in RowRange range, bool cacheOnly, long rowsMax)
+    /// <summary>Reads and records a range of a collection's elements.</summary>
+    /// <param name="key">The collection's key, which is validated on behalf of the whole range.</param>
+    /// <param name="maxRows">How many rows the remaining step budget allows.</param>
+    /// <exception cref="OffloadRequiredException">
+    /// The range has more than <paramref name="maxRows"/> rows, or a cache-only scan needs the disk.
+    /// </exception>
+    public List<StateRow> Scan(ReadOnlySpan<byte> key, in RowRange range, bool cacheOnly, long maxRows)
     {
-        if (FindBefore(key, range) is { } before)
+        if (Replay(key, range) is { } replayed)
         {
-            return before.Rows!;
+            return replayed.Rows!;
         }
 
-        var found = source.Scan(range with { Limit = (int)(Math.Min(range.Limit - 1, rowsMax) + 1) }, cacheOnly);
-        if (found.Count > rowsMax)
+        // One row over the budget is enough to detect that it is exceeded, without reading the rest of the range.
+        var limit = (int)(Math.Min(range.Limit - 1, maxRows) + 1);
+        var rows = source.Scan(range with { Limit = limit }, cacheOnly);
+        if (rows.Count > maxRows)
         {
-            throw new OffloadRequiredException(); // Before it reads what nobody waits for.
+            throw new OffloadRequiredException();
         }
 
-        _reads.Add(new KeyRead(key.ToArray(), KeyChangeTracker.HashKey(key), default, range, found));
-        return found;
+        _reads.Add(new RecordedRead(key.ToArray(), KeyChangeTracker.HashKey(key), default, range, rows));
+        return rows;
     }
 
-    // A command asks for the same in the same order, unless it finds something else.
-    private KeyRead? FindBefore(ReadOnlySpan<byte> key, in RowRange range)
+    // A command repeats the same reads in the same order until one of them gives a different result, so only the read
+    // at the same position of the previous attempt needs to be considered.
+    private RecordedRead? Replay(ReadOnlySpan<byte> key, in RowRange range)
     {
-        if (_reads.Count < _readsBefore.Count && _readsBefore[_reads.Count] is var before
-            && key.SequenceEqual(before.Key) && before.Range.Equals(range) && IsCurrent(before))
+        if (_previousReads is null || _reads.Count >= _previousReads.Count)
         {
-            _reads.Add(before);
-            return before;
+            return null;
         }
 
-        return null;
+        var previous = _previousReads[_reads.Count];
+        if (!key.SequenceEqual(previous.Key) || !previous.Range.Equals(range) || !IsUnchanged(previous))
+        {
+            return null;
+        }
+
+        _reads.Add(previous);
+        return previous;
     }
 
-    private bool IsCurrent(in KeyRead read) => source.Changes.IsUnchanged(read.Hash, StartSequence);
+    private bool IsUnchanged(in RecordedRead read) => source.Changes.IsUnchanged(read.KeyHash, StartSequence);
 
-    private readonly record struct KeyRead(
-        byte[] Key, int Hash, ReadResult Found, RowRange Range = default, List<StateRow>? Rows = null);
+    /// <summary>A point read with its <paramref name="Result"/>, or a scan with its <paramref name="Rows"/>.</summary>
+    private readonly record struct RecordedRead(
+        byte[] Key, int KeyHash, ReadResult Result, RowRange Range = default, List<StateRow>? Rows = null);
 }

@@ -3,152 +3,208 @@ using System.Runtime.InteropServices;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// What a command reads and changes on the leader: the end of the log, where no other write comes between. Only what it
-/// changes is logged, so conditions, counters and clocks cannot come to another result on another node.
+/// The reads and buffered writes of one command, script or <c>MULTI</c> block. Only the resulting writes are logged, so
+/// conditions, counters and clocks cannot be evaluated differently on another node. Not thread-safe.
 /// </summary>
 /// <remarks>
-/// A command reads before its turn comes, on another thread, since that may take a disk's time. When its turn comes, it
-/// is looked whether what it read has changed meanwhile; then it decides anew, and only what has changed is read again.
-/// (Optimistic concurrency control: H. T. Kung, J. T. Robinson, 1981.)
+/// <para>
+/// Transactions use optimistic concurrency control (H. T. Kung and J. T. Robinson, 1981). A write command executes
+/// against the log tail off the replication loop, because its reads may block on disk. The loop then calls
+/// <see cref="Validate"/>. If that fails, the command is re-executed, and only the rows that changed are read again.
+/// </para>
+/// <para>
+/// The lifecycle is <see cref="Begin"/>, the command handler, <see cref="FlushCollections"/>, <see cref="PackWrites"/>
+/// and <see cref="Validate"/>. Any read may throw <see cref="OffloadRequiredException"/>; see <see cref="StepBudget"/>
+/// and <see cref="IsCacheOnly"/>.
+/// </para>
 /// </remarks>
-/// <param name="isSingleKey">
-/// Whether it reads a single key. A string is read at once, so only a collection can change meanwhile.
-/// </param>
+/// <param name="isSingleKey">Whether it only reads one key, so that reads of strings need no validation.</param>
 internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
 {
-    /// <summary>How many bytes of keys and values it may write: no node takes a message of more than 64 MiB.</summary>
+    /// <summary>The limit on <see cref="WrittenBytes"/>. It keeps an entry below the 64 MiB message limit.</summary>
     public const int MaxWrittenBytes = 32 << 20;
 
-    private const int KeptMax = 100;
-    private const int PackedMin = 100;
-    private const int PackedFormat = 1;
-    // Elements that an entry deletes one by one; a range costs the state more than some rows.
-    private const int NamedMax = 100;
-    private const int NamedBytesMax = 4 << 10; // A command may delete thousands of collections.
-    private const int BytesInStep = 4 << 10;
-    private const int ChangesInStep = 32;
+    private const int MaxReusedWriteCount = 100;
+    private const int MinPackedRows = 100;
+    private const int MinFormatForPackedRows = 1;
+
+    // A collection within both limits is deleted row by row, because a range tombstone costs RocksDB more than a few
+    // point deletions. The byte limit is low because one command can delete thousands of collections.
+    private const int MaxPointDeletes = 100;
+    private const int MaxPointDeleteKeyBytes = 4 << 10;
+
+    private const int ValueBytesPerStep = 4 << 10;
+    private const int BufferedWritesPerStep = 32;
 
     private readonly ReadSet _reads = new(source, isSingleKey);
-    private Dictionary<ByteString, Entry> _changes = new(KeyComparer.Instance);
-    // Those among them, by their collections.
-    private Dictionary<ByteString, List<ByteString>> _elements = new(KeyComparer.Instance);
-    private Action? _atEnd;
-    private bool _replacesNone; // Whether a key was written that may hold a collection by now.
-    private long _clockBegan;
-    private bool _isOfThisMoment; // It has asked for the time.
+    private Dictionary<ByteString, Entry> _writes = new(KeyComparer.Instance);
 
-    /// <summary>The moment as of which it reads; see <see cref="KeyChangeTracker"/>.</summary>
+    // The element keys in _writes, grouped by collection prefix.
+    private Dictionary<ByteString, List<ByteString>> _writtenElements = new(KeyComparer.Instance);
+    private List<IModifiedCollection>? _modifiedCollections;
+    private bool _assumesNoCollections; // A key was replaced without being read, because no collection existed.
+    private bool _dependsOnTime;
+    private long _clockStartTimestamp;
+
+    /// <summary>The <see cref="KeyChangeTracker.Sequence"/> at which the transaction began.</summary>
     public long StartSequence => _reads.StartSequence;
 
-    /// <summary>The cluster's time, in milliseconds since 1970.</summary>
+    /// <summary>
+    /// The cluster time in Unix milliseconds, fixed for the transaction. Reading it makes the transaction
+    /// time-dependent: <see cref="Validate"/> then fails once the time is stale.
+    /// </summary>
     public long NowMs
     {
         get
         {
-            _isOfThisMoment = true;
+            _dependsOnTime = true;
             return StartTimeMs;
         }
     }
 
-    /// <summary>The same for who would not decide otherwise a little later.</summary>
+    /// <summary>
+    /// The transaction's start time. It equals <see cref="NowMs"/>, but reading it never forces re-execution.
+    /// </summary>
     public long StartTimeMs { get; private set; }
 
     /// <summary>
-    /// The same in microseconds when it is first asked for. From there it moves on, for scripts that wait for that.
+    /// The cluster time in Unix microseconds, for <c>TIME</c>. It starts at <see cref="NowMs"/> on first use and then
+    /// advances, so that a script that busy-waits for it terminates.
     /// </summary>
     public long ClockUs
     {
         get
         {
-            var now = Stopwatch.GetTimestamp();
-            _clockBegan = _clockBegan == 0 ? now : _clockBegan;
-            return (NowMs * 1_000) + (long)Stopwatch.GetElapsedTime(_clockBegan, now).TotalMicroseconds;
+            var timestamp = Stopwatch.GetTimestamp();
+            if (_clockStartTimestamp == 0)
+            {
+                _clockStartTimestamp = timestamp;
+            }
+
+            return (NowMs * 1_000) + (long)Stopwatch.GetElapsedTime(_clockStartTimestamp, timestamp).TotalMicroseconds;
         }
     }
 
-    /// <summary>The writes that this comes to, each of another key.</summary>
-    public Dictionary<ByteString, Entry>.ValueCollection Writes => _changes.Values;
+    /// <summary>The write set: the last write to each row.</summary>
+    public Dictionary<ByteString, Entry>.ValueCollection Writes => _writes.Values;
 
-    /// <summary>The same as a <see cref="RowBlock"/>; null when they are few.</summary>
+    /// <summary>The write set as a <see cref="RowBlock"/>, or null if <see cref="PackWrites"/> made none.</summary>
     public ByteString? PackedWrites { get; private set; }
 
-    /// <summary>The ids of collections that are gone, with more elements than <see cref="Writes"/> names.</summary>
+    /// <summary>The deleted collections whose elements are too many to be listed in <see cref="Writes"/>.</summary>
     public List<ByteString> DroppedCollectionIds { get; } = [];
 
-    /// <summary>Up to here the log was read.</summary>
+    /// <summary>The latest log position that any point read has observed.</summary>
     public LogPosition ReadPosition { get; private set; }
 
-    /// <summary>The bytes of values that may be read yet.</summary>
+    /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
 
-    /// <summary>
-    /// Whether more was to be read, or written. Further keys are not looked for, so what the command came to is void.
-    /// </summary>
-    public bool IsTooLarge => RemainingReadBytes < 0 || WrittenBytes > MaxWrittenBytes;
-
-    /// <summary>What every node can read; see <see cref="FormatVersions"/>.</summary>
-    public int Format => source.Format;
-
-    /// <summary>
-    /// Whether it changes something to what not every node can read: then nothing of it may be logged.
-    /// </summary>
-    public bool NeedsNewerFormat { get; private set; }
-
-    /// <summary>The bytes of all changes, also of those that later ones have replaced.</summary>
+    /// <summary>The size of all written keys and values, including writes that later ones replaced.</summary>
     public long WrittenBytes { get; private set; }
 
     /// <summary>
-    /// What it takes to decide anew, beside keys: rows of collections, long values, and as many steps of a script as
-    /// take as long.
+    /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
+    /// dropped, so the caller must discard the result.
     /// </summary>
-    /// <exception cref="OffloadRequiredException">They are more than <see cref="StepBudget"/>.</exception>
-    public long Steps { get; set => field = value <= StepBudget ? value : throw new OffloadRequiredException(); }
+    public bool IsTooLarge => RemainingReadBytes < 0 || WrittenBytes > MaxWrittenBytes;
 
-    /// <summary>How many whoever decides can wait for.</summary>
+    /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
+    public int Format => source.Format;
+
+    /// <summary>Whether the writes need a newer format than <see cref="Format"/> and must not be logged.</summary>
+    public bool NeedsNewerFormat { get; private set; }
+
+    /// <summary>
+    /// A measure of the work done so far, in units of about one scanned row. Large values, scripts and expensive
+    /// commands add steps in proportion to their cost. Point reads of small values are free.
+    /// </summary>
+    /// <exception cref="OffloadRequiredException">The new value exceeds <see cref="StepBudget"/>.</exception>
+    public long Steps
+    {
+        get;
+        set
+        {
+            if (value > StepBudget)
+            {
+                throw new OffloadRequiredException();
+            }
+
+            field = value;
+        }
+    }
+
+    /// <summary>The number of <see cref="Steps"/> for which the current thread may be occupied.</summary>
     public long StepBudget { get; set; } = long.MaxValue;
 
-    /// <summary>Whether it may not wait for the disk: if it had to, it ends so, or is not current.</summary>
+    /// <summary>
+    /// Whether the current thread must not block on disk. A cache miss then throws
+    /// <see cref="OffloadRequiredException"/> or, in a single-key transaction, makes <see cref="Validate"/> fail.
+    /// </summary>
     public bool IsCacheOnly { get; set; }
 
-    /// <summary>Who tells a command about the node that carries it out; null where nobody does.</summary>
+    /// <summary>
+    /// The client on whose behalf the command runs, for ACL checks in scripts and for <c>INFO</c>. Null if the
+    /// transaction does not come from a Redis client.
+    /// </summary>
     public ICommandCaller? Caller { get; set; }
 
-    /// <summary>How often it has read a key that holds something, and one that does not.</summary>
+    /// <summary>The keyspace hits and misses of top-level reads, for <c>INFO stats</c>.</summary>
     public (int Hits, int Misses) Lookups { get; private set; }
 
-    /// <summary>Begins anew.</summary>
+    /// <summary>Starts the transaction, discarding the reads and writes of any earlier use.</summary>
     public void Begin(long nowMs)
     {
         _reads.Begin();
         Reset(nowMs);
     }
 
-    /// <summary>Whether a command that has decided would come to the same now; any thread.</summary>
-    /// <param name="toleranceMs">For how long the time that it has asked for is good enough.</param>
-    public bool Validate(long nowMs, long toleranceMs = 10)
-    {
-        // What is to live for a second would have ended before it stands in the log.
-        var isLate = _isOfThisMoment && Math.Abs(nowMs - StartTimeMs) > toleranceMs;
-        return !isLate && _reads.IsCurrent(StartTimeMs, nowMs) && !(_replacesNone && source.Changes.HasCollections);
-    }
-
-    /// <summary>Begins anew, when nothing changes any more. What is as it was is not read again.</summary>
+    /// <summary>
+    /// Restarts the transaction after a failed validation, reusing the reads that are still valid. Call it on the
+    /// replication loop, where the log tail cannot change, so that the result needs no further validation.
+    /// </summary>
     public void BeginReexecution(long nowMs)
     {
         _reads.BeginReexecution();
         Reset(nowMs);
     }
 
-    /// <summary>What a key holds, with what this command has changed.</summary>
+    /// <summary>Returns whether executing the command now would give the same result. Any thread may call it.</summary>
+    /// <param name="toleranceMs">How stale <see cref="NowMs"/> may be if the command has read it.</param>
+    public bool Validate(long nowMs, long toleranceMs = 10)
+    {
+        // Without this check, a short TTL could run out before the write even reaches the log.
+        if (_dependsOnTime && Math.Abs(nowMs - StartTimeMs) > toleranceMs)
+        {
+            return false;
+        }
+
+        return _reads.Validate(StartTimeMs, nowMs) && !(_assumesNoCollections && source.Changes.HasCollections);
+    }
+
+    /// <summary>Reads a row, including the transaction's own writes. An expired row reads as missing.</summary>
     public ReadResult Read(ReadOnlySpan<byte> key) => ReadRow(key).AsOf(StartTimeMs);
 
-    /// <summary>The same, ended or not.</summary>
+    /// <summary>Reads a key that must either be missing or hold the given type.</summary>
+    /// <exception cref="WrongTypeException">The key holds a different type.</exception>
+    public ReadResult Read(ReadOnlySpan<byte> key, DataType type)
+    {
+        var result = Read(key);
+        if (result.Value is not null && result.Type != type)
+        {
+            throw new WrongTypeException();
+        }
+
+        return result;
+    }
+
+    /// <summary>Reads a row, including the transaction's own writes, even if it has expired.</summary>
     public ReadResult ReadRow(ReadOnlySpan<byte> key)
     {
-        if (FindChange(key) is { } change)
+        if (FindWrite(key) is { } write)
         {
-            Count(change.Value.Length);
-            return ReadResult.FromWrite(change);
+            ChargeRead(write.Value.Length);
+            return ReadResult.FromWrite(write);
         }
 
         if (IsTooLarge)
@@ -156,74 +212,85 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
             return default;
         }
 
-        var found = _reads.Read(key, IsCacheOnly);
-        ReadPosition = ReadPosition.Max(found.Position);
-        Count(found.Value?.Length ?? 0);
-        var (hits, misses) = found.AsOf(StartTimeMs).Value is null ? (0, 1) : (1, 0);
-        Lookups = ElementRow.IsElementKey(key) ? Lookups : (Lookups.Hits + hits, Lookups.Misses + misses);
-        return found;
+        var result = _reads.Read(key, IsCacheOnly);
+        ReadPosition = ReadPosition.Max(result.Position);
+        ChargeRead(result.Value?.Length ?? 0);
+        if (!ElementRow.IsElementKey(key))
+        {
+            var (hits, misses) = Lookups;
+            Lookups = result.AsOf(StartTimeMs).Value is null ? (hits, misses + 1) : (hits + 1, misses);
+        }
+
+        return result;
     }
 
-    /// <summary>The same of a key that holds one kind of value, or none.</summary>
-    /// <exception cref="WrongTypeException">It holds another kind.</exception>
-    public ReadResult Read(ReadOnlySpan<byte> key, DataType type) =>
-        Read(key) is var found && (found.Value is null || found.Type == type) ? found : throw new WrongTypeException();
-
-    /// <summary>The elements of a collection in a range, with what this command has changed.</summary>
-    /// <param name="key">Where the collection stands: no element changes without it.</param>
+    /// <summary>Reads a range of a collection's element rows, including own writes and expired elements.</summary>
+    /// <param name="key">
+    /// The collection's key. It is rewritten with every element, so validating it also validates the range.
+    /// </param>
     public IEnumerable<StateRow> Scan(ReadOnlySpan<byte> key, RowRange range)
     {
-        var own = _elements.GetAlternateLookup<ReadOnlySpan<byte>>()
-                .TryGetValue(ElementRow.GetCollectionPrefix(range.Start.Span), out var elements)
-            ? elements : [];
-        RemainingReadBytes -= own.Count;
-        Steps += own.Count / ChangesInStep;
-        var changes = own
-            .Where(element => range.Contains(element.Span))
-            .Select(element => StateRow.FromWrite(_changes[element]))
+        var prefix = ElementRow.GetCollectionPrefix(range.Start.Span);
+        var elementsByPrefix = _writtenElements.GetAlternateLookup<ReadOnlySpan<byte>>();
+        var writtenKeys = elementsByPrefix.TryGetValue(prefix, out var elementKeys) ? elementKeys : [];
+        RemainingReadBytes -= writtenKeys.Count;
+        Steps += writtenKeys.Count / BufferedWritesPerStep;
+
+        var ownRows = writtenKeys
+            .Where(elementKey => range.Contains(elementKey.Span))
+            .Select(elementKey => StateRow.FromWrite(_writes[elementKey]))
             .ToList();
-        changes.Sort((a, b) => range.IsReverse ? StateRow.Compare(b, a) : StateRow.Compare(a, b));
-        var deleted = changes.Count(change => change.IsDeleted);
-        var limit = (int)Math.Min(int.MaxValue, (long)range.Limit + deleted);
-        var found = IsTooLarge ? [] : _reads.Scan(key, range with { Limit = limit }, IsCacheOnly, StepBudget - Steps);
-        RemainingReadBytes -= found.Concat(changes).Sum(row => (long)row.Key.Length + row.Value.Length);
-        Steps += changes.Count + found.Count;
-        return StateRow.Merge(changes, found, range.IsReverse).Where(row => !row.IsDeleted).Take(range.Limit);
+        ownRows.Sort((a, b) => range.IsReverse ? StateRow.Compare(b, a) : StateRow.Compare(a, b));
+
+        // Each of the transaction's own deletions may hide a stored row, so read that many more.
+        var limit = (int)Math.Min(int.MaxValue, (long)range.Limit + ownRows.Count(row => row.IsDeleted));
+        var storedRows = IsTooLarge
+            ? []
+            : _reads.Scan(key, range with { Limit = limit }, IsCacheOnly, StepBudget - Steps);
+        RemainingReadBytes -= storedRows.Concat(ownRows).Sum(row => (long)row.Key.Length + row.Value.Length);
+        Steps += ownRows.Count + storedRows.Count;
+        return StateRow.Merge(ownRows, storedRows, range.IsReverse).Where(row => !row.IsDeleted).Take(range.Limit);
     }
 
     /// <summary>
-    /// All keys from one on, in the order of their bytes, with what this command has changed. It does not decide anew
-    /// when others come and go meanwhile.
+    /// Enumerates the live top-level keys at or after <paramref name="from"/> in byte order, including own writes. The
+    /// rows may omit their values. The scan is not part of the read set, so concurrent writes do not invalidate it.
     /// </summary>
     public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from = default)
     {
-        var own = Writes.Where(change =>
-            !ElementRow.IsElementKey(change.Key.Span) && change.Key.Span.SequenceCompareTo(from.Span) >= 0)
-            .Select(StateRow.FromWrite).ToList();
-        own.Sort(StateRow.Compare);
-        return StateRow.Merge(own, source.ScanKeys(from, IsCacheOnly)).Where(row =>
-            ++Steps > 0 && !row.IsDeleted && (row.ExpiresAtMs == 0 || row.ExpiresAtMs > StartTimeMs));
+        var ownRows = Writes
+            .Where(write =>
+                !ElementRow.IsElementKey(write.Key.Span) && write.Key.Span.SequenceCompareTo(from.Span) >= 0)
+            .Select(StateRow.FromWrite)
+            .ToList();
+        ownRows.Sort(StateRow.Compare);
+        return FilterLiveRows(StateRow.Merge(ownRows, source.ScanKeys(from, IsCacheOnly)));
     }
 
-    /// <summary>Whether a key may have changed since a moment, though it may be as it was again.</summary>
+    /// <summary>
+    /// Returns whether a key may have been written after a change sequence number, even if it was then changed back.
+    /// False positives are possible.
+    /// </summary>
     public bool HasChanged(ReadOnlySpan<byte> key, long since) =>
         !source.Changes.IsUnchanged(KeyChangeTracker.HashKey(key), since);
 
-    /// <summary>Whoever is to read what this writes needs a format.</summary>
+    /// <summary>Declares the format version that the writes need. See <see cref="NeedsNewerFormat"/>.</summary>
     public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;
 
-    /// <summary>Makes a number for a new collection that no other has ever had.</summary>
+    /// <summary>
+    /// Creates a unique collection ID from the start time and random bytes. The time comes first so that new
+    /// collections sort after old ones, and RocksDB need not compact their files together.
+    /// </summary>
     public ByteString CreateCollectionId()
     {
-        // By their time new ones stand behind all others, and are not merged with them on disk.
         var id = new byte[ElementRow.IdBytes];
         BinaryPrimitives.WriteInt64BigEndian(id, StartTimeMs);
         source.GenerateId(id.AsSpan(sizeof(long)));
         return UnsafeByteOperations.UnsafeWrap(id);
     }
 
-    /// <summary>Gives a key a value. If it held a collection, that is gone.</summary>
-    /// <param name="expiresAtMs">When the value ends; 0 for never.</param>
+    /// <summary>Sets a key to a string, deleting any collection that it held.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     public void Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
         DeleteElements(key.Span);
@@ -231,7 +298,8 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     }
 
     /// <summary>
-    /// Gives a key what another one holds, or held. The elements of a collection belong to this key from now on.
+    /// Sets a key to a value read from another key, with its type and TTL. A collection's elements now belong to
+    /// <paramref name="key"/>, so the caller must remove the source with <see cref="DeleteRow"/> or pass a copy.
     /// </summary>
     public void Move(ReadOnlyMemory<byte> key, in ReadResult value)
     {
@@ -239,52 +307,14 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         PutRow(key, value.Value!.Value, value.Type, value.ExpiresAtMs);
     }
 
-    /// <summary>Gives the value of a key another end.</summary>
-    /// <param name="expiresAtMs">0 for never.</param>
+    /// <summary>Changes the expiry of an existing key.</summary>
+    /// <param name="value">The key's current value.</param>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 to remove the TTL.</param>
     public void SetExpiry(ReadOnlyMemory<byte> key, in ReadResult value, long expiresAtMs) =>
         PutRow(key, value.Value!.Value, value.Type, expiresAtMs);
 
-    /// <summary>
-    /// Has the elements go of what a key holds, ended or not: another value is about to take its place.
-    /// </summary>
-    public void DeleteElements(ReadOnlySpan<byte> key)
-    {
-        var change = FindChange(key);
-        // While nobody has ever used a collection, nobody pays for a look.
-        if (change is null && !source.Changes.HasCollections)
-        {
-            _replacesNone = true;
-            return;
-        }
-
-        var found = change is null ? _reads.Read(key, IsCacheOnly) : ReadResult.FromWrite(change);
-        if (found.Type == DataType.String || found.Value is not { } head)
-        {
-            return;
-        }
-
-        var collection = CollectionMetadata.Parser.ParseFrom(head.Span);
-        Drop(key, collection.Id);
-        if (!collection.ExpiryIndexId.IsEmpty)
-        {
-            Drop(key, collection.ExpiryIndexId);
-        }
-    }
-
-    /// <summary>
-    /// Writes what stands under a key, or one element of a collection, and leaves all others as they are.
-    /// </summary>
-    public void PutRow(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0) =>
-        Change(new Entry
-        {
-            Key = ByteString.CopyFrom(key.Span), // It may outlive the request that it came in.
-            Value = UnsafeByteOperations.UnsafeWrap(value),
-            ExpiresAtMs = expiresAtMs,
-            Type = type,
-        });
-
-    /// <summary>Takes a key's value away, with all its elements.</summary>
-    /// <returns>Whether it had one; else nothing changes.</returns>
+    /// <summary>Deletes a key and, if it holds a collection, its elements.</summary>
+    /// <returns>False if the key was missing or expired, in which case nothing is written.</returns>
     public bool Delete(ReadOnlyMemory<byte> key)
     {
         if (Read(key.Span).Value is null)
@@ -297,94 +327,168 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         return true;
     }
 
-    /// <summary>Takes away what stands under a key, or one element of a collection, and nothing else.</summary>
-    /// <param name="isExpiration">Whether it had ended before.</param>
+    /// <summary>
+    /// Deletes the elements of the collection under a key, if any, even if the key has expired. The caller must then
+    /// replace or delete the key's own row.
+    /// </summary>
+    public void DeleteElements(ReadOnlySpan<byte> key)
+    {
+        var write = FindWrite(key);
+        if (write is null && !source.Changes.HasCollections)
+        {
+            // A store that holds only strings is spared a read for every write.
+            _assumesNoCollections = true;
+            return;
+        }
+
+        var current = write is null ? _reads.Read(key, IsCacheOnly) : ReadResult.FromWrite(write);
+        if (current.Type == DataType.String || current.Value is not { } value)
+        {
+            return;
+        }
+
+        var metadata = CollectionMetadata.Parser.ParseFrom(value.Span);
+        DeleteRowsUnderId(key, metadata.Id);
+        if (!metadata.ExpiryIndexId.IsEmpty)
+        {
+            DeleteRowsUnderId(key, metadata.ExpiryIndexId);
+        }
+    }
+
+    /// <summary>Writes one top-level or element row, without touching any other row.</summary>
+    /// <param name="value">The value. It is not copied and must not change.</param>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    public void PutRow(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0) =>
+        AddWrite(new Entry
+        {
+            Key = ByteString.CopyFrom(key.Span), // Copied because it can outlive the request's buffer.
+            Value = UnsafeByteOperations.UnsafeWrap(value),
+            ExpiresAtMs = expiresAtMs,
+            Type = type,
+        });
+
+    /// <summary>Deletes one top-level or element row, without touching any other row.</summary>
+    /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
     public void DeleteRow(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
-        Change(new Entry { Key = ByteString.CopyFrom(key.Span), IsDelete = true, IsExpiration = isExpiration });
+        AddWrite(new Entry { Key = ByteString.CopyFrom(key.Span), IsDelete = true, IsExpiration = isExpiration });
 
-    /// <summary>Packs the changes, if they are many: whoever decides does it, and not the loop.</summary>
-    public void PackWrites(int minRows = PackedMin) =>
-        PackedWrites ??= _changes.Count >= minRows && Format >= PackedFormat ? RowBlock.Pack(Writes) : null;
+    /// <summary>Registers a collection whose metadata <see cref="FlushCollections"/> must write.</summary>
+    public void TrackModified(IModifiedCollection collection)
+    {
+        _modifiedCollections ??= [];
+        _modifiedCollections.Add(collection);
+    }
 
-    /// <summary>Has something written once the command is done, however much it changes until then.</summary>
-    public void WriteAtEnd(Action write) => _atEnd += write;
-
-    /// <summary>Writes that.</summary>
+    /// <summary>
+    /// Writes the metadata row of every collection that the current command has modified. It must be called after each
+    /// command handler, because later commands in the transaction and the log entry see only what has been written.
+    /// </summary>
     public void FlushCollections()
     {
-        _atEnd?.Invoke();
-        _atEnd = null;
+        if (_modifiedCollections is null)
+        {
+            return;
+        }
+
+        foreach (var collection in _modifiedCollections)
+        {
+            collection.Flush();
+        }
+
+        _modifiedCollections.Clear();
+    }
+
+    /// <summary>
+    /// Sets <see cref="PackedWrites"/> if the write set is large and the cluster's format supports packed rows. The
+    /// executing thread calls it, so that the replication loop does not have to sort the rows.
+    /// </summary>
+    public void PackWrites(int minRows = MinPackedRows)
+    {
+        if (PackedWrites is null && _writes.Count >= minRows && Format >= MinFormatForPackedRows)
+        {
+            PackedWrites = RowBlock.Pack(Writes);
+        }
     }
 
     private void Reset(long nowMs)
     {
-        _atEnd = null;
-        _clockBegan = 0;
+        StartTimeMs = nowMs;
+        _dependsOnTime = false;
+        _clockStartTimestamp = 0;
+        _assumesNoCollections = false;
         NeedsNewerFormat = false;
         PackedWrites = null;
-        StartTimeMs = nowMs;
-        _isOfThisMoment = false;
-        _replacesNone = false;
         ReadPosition = default;
         RemainingReadBytes = long.MaxValue;
         WrittenBytes = 0;
         Steps = 0;
         Lookups = default;
-        if (_changes.Count > KeptMax)
+        if (_writes.Count > MaxReusedWriteCount)
         {
-            _changes = new(KeyComparer.Instance);
-            _elements = new(KeyComparer.Instance); // A large one takes long to clear.
+            // Clearing takes time proportional to a dictionary's capacity, so a large one is not worth reusing.
+            _writes = new(KeyComparer.Instance);
+            _writtenElements = new(KeyComparer.Instance);
         }
 
-        _changes.Clear();
-        _elements.Clear();
+        _writes.Clear();
+        _writtenElements.Clear();
+        _modifiedCollections?.Clear();
         DroppedCollectionIds.Clear();
     }
 
-    private void Drop(ReadOnlySpan<byte> key, ByteString id)
+    private IEnumerable<StateRow> FilterLiveRows(IEnumerable<StateRow> rows)
     {
-        var elements = Scan(key, ElementRow.GetRange(id.Span) with { Limit = NamedMax + 1 }).ToList();
-        if (elements.Count > NamedMax || elements.Sum(element => element.Key.Length) > NamedBytesMax)
+        foreach (var row in rows)
+        {
+            Steps++;
+            if (!row.IsDeleted && (row.ExpiresAtMs == 0 || row.ExpiresAtMs > StartTimeMs))
+            {
+                yield return row;
+            }
+        }
+    }
+
+    private void DeleteRowsUnderId(ReadOnlySpan<byte> key, ByteString id)
+    {
+        var rows = Scan(key, ElementRow.GetRange(id.Span) with { Limit = MaxPointDeletes + 1 }).ToList();
+        if (rows.Count > MaxPointDeletes || rows.Sum(row => row.Key.Length) > MaxPointDeleteKeyBytes)
         {
             DroppedCollectionIds.Add(id);
         }
         else
         {
-            elements.ForEach(element => DeleteRow(element.Key));
+            rows.ForEach(row => DeleteRow(row.Key));
         }
     }
 
-    private Entry? FindChange(ReadOnlySpan<byte> key) =>
-        _changes.Count > 0 && _changes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var change)
-            ? change
+    private Entry? FindWrite(ReadOnlySpan<byte> key) =>
+        _writes.Count > 0 && _writes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var write)
+            ? write
             : null;
 
-    private void Change(Entry change)
+    private void AddWrite(Entry write)
     {
-        WrittenBytes += change.Key.Length + change.Value.Length;
+        WrittenBytes += write.Key.Length + write.Value.Length;
         if (IsTooLarge)
         {
             return;
         }
 
-        if (ElementRow.IsElementKey(change.Key.Span) && !_changes.ContainsKey(change.Key))
+        if (ElementRow.IsElementKey(write.Key.Span) && !_writes.ContainsKey(write.Key))
         {
-            var byCollection = _elements.GetAlternateLookup<ReadOnlySpan<byte>>();
-            (CollectionsMarshal.GetValueRefOrAddDefault(
-                byCollection, ElementRow.GetCollectionPrefix(change.Key.Span), out _) ??= [])
-                .Add(change.Key);
+            var elementsByPrefix = _writtenElements.GetAlternateLookup<ReadOnlySpan<byte>>();
+            var prefix = ElementRow.GetCollectionPrefix(write.Key.Span);
+            ref var elementKeys = ref CollectionsMarshal.GetValueRefOrAddDefault(elementsByPrefix, prefix, out _);
+            elementKeys ??= [];
+            elementKeys.Add(write.Key);
         }
 
-        _changes[change.Key] = change;
+        _writes[write.Key] = write;
     }
 
-    // A value was read, perhaps one that this command has written itself.
-    private void Count(int valueBytes)
+    private void ChargeRead(int valueBytes)
     {
         RemainingReadBytes -= valueBytes;
-        Steps += valueBytes / BytesInStep;
+        Steps += valueBytes / ValueBytesPerStep;
     }
 }
-
-/// <summary>A command is for another kind of value than the one that its key holds.</summary>
-internal sealed class WrongTypeException() : Exception("The key holds another kind of value.");

@@ -1,130 +1,138 @@
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// Consumers of a stream who share its entries. The group, each consumer, and each entry that one of them was given and
-/// has not acknowledged are rows of the stream.
+/// A consumer group of a <see cref="RedisStream"/>. The group, each consumer and each item of the pending entries list
+/// (PEL) are element rows of the stream, distinguished by their first byte.
 /// </summary>
 internal sealed class ConsumerGroup
 {
-    private const byte Group = 1;
-    private const byte Consumer = 2;
-    private const byte Pending = 3;
+    private const byte GroupTag = 1;
+    private const byte ConsumerTag = 2;
+    private const byte PendingTag = 3;
 
-    private readonly StoredCollection _rows;
-    private readonly byte[] _consumers;
-    private readonly byte[] _pending;
+    private readonly StoredCollection _collection;
+    private readonly byte[] _consumerPrefix;
+    private readonly byte[] _pendingPrefix;
 
     private ConsumerGroup(RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState state)
     {
-        _rows = stream.Collection;
+        _collection = stream.Collection;
         Name = name;
         State = state;
-        var length = new byte[sizeof(short)]; // One name may begin like another.
-        BinaryPrimitives.WriteInt16BigEndian(length, (short)name.Length);
-        _consumers = [Consumer, .. length, .. name.Span];
-        _pending = [Pending, .. length, .. name.Span];
+
+        // The length keeps groups apart when one name is a prefix of another.
+        var nameLength = new byte[sizeof(short)];
+        BinaryPrimitives.WriteInt16BigEndian(nameLength, (short)name.Length);
+        _consumerPrefix = [ConsumerTag, .. nameLength, .. name.Span];
+        _pendingPrefix = [PendingTag, .. nameLength, .. name.Span];
     }
 
     public ReadOnlyMemory<byte> Name { get; }
 
-    /// <summary>What <see cref="Save"/> writes.</summary>
+    /// <summary>The group's own row. Call <see cref="Save"/> after changing it.</summary>
     public ConsumerGroupState State { get; }
 
-    /// <summary>The last entry that a consumer was given; those behind it are new.</summary>
+    /// <summary>The ID of the last entry delivered to the group. Call <see cref="Save"/> after changing it.</summary>
     public StreamId LastDeliveredId
     {
         get => StreamId.Read(State.LastDeliveredId.Span);
         set => State.LastDeliveredId = UnsafeByteOperations.UnsafeWrap(value.ToBytes());
     }
 
-    /// <summary>All groups of a stream, in the order of their names' bytes.</summary>
-    public static IEnumerable<ConsumerGroup> GetAll(RedisStream stream) => stream.Collection.Elements((byte[])[Group])
+    /// <summary>Enumerates a stream's groups in the byte order of their names.</summary>
+    public static IEnumerable<ConsumerGroup> GetAll(RedisStream stream) => stream.Collection
+        .Elements((byte[])[GroupTag])
         .Select(row =>
             new ConsumerGroup(stream, row.Element[1..], ConsumerGroupState.Parser.ParseFrom(row.Value.Span)));
 
+    /// <summary>Opens a group, or returns null if the stream has none with this name.</summary>
     public static ConsumerGroup? Find(RedisStream stream, ReadOnlyMemory<byte> name) =>
-        stream.Collection.Get([Group, .. name.Span]) is { } state
-            ? new ConsumerGroup(stream, name, ConsumerGroupState.Parser.ParseFrom(state.Span)) : null;
+        stream.Collection.Get([GroupTag, .. name.Span]) is { } state
+            ? new ConsumerGroup(stream, name, ConsumerGroupState.Parser.ParseFrom(state.Span))
+            : null;
 
-    /// <summary>Begins one, which is there once it is saved.</summary>
+    /// <summary>Creates a group, which is not stored until <see cref="Save"/> is called.</summary>
     public static ConsumerGroup Create(
         RedisStream stream, ReadOnlyMemory<byte> name, ConsumerGroupState? state = null) =>
         new(stream, name, state ?? new ConsumerGroupState());
 
-    public void Save() => _rows.PutRow([Group, .. Name.Span], State.ToByteArray());
+    /// <summary>Writes <see cref="State"/> to the transaction.</summary>
+    public void Save() => _collection.PutRow([GroupTag, .. Name.Span], State.ToByteArray());
 
-    /// <summary>Takes it away, with its consumers and what they were given.</summary>
+    /// <summary>Deletes the group with its consumers and its PEL.</summary>
     public void Delete()
     {
-        _rows.RemoveRow([Group, .. Name.Span]);
-        _rows
-            .Elements(_consumers)
-            .Concat(_rows.Elements(_pending))
-            .ToList()
-            .ForEach(row => _rows.RemoveRow(row.Element.Span));
+        _collection.RemoveRow([GroupTag, .. Name.Span]);
+        var rows = _collection.Elements(_consumerPrefix).Concat(_collection.Elements(_pendingPrefix)).ToList();
+        rows.ForEach(row => _collection.RemoveRow(row.Element.Span));
     }
 
-    public IEnumerable<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers() => _rows.Elements(_consumers)
-        .Select(row => (row.Element[_consumers.Length..], ConsumerState.Parser.ParseFrom(row.Value.Span)));
+    /// <summary>Enumerates the group's consumers in the byte order of their names.</summary>
+    public IEnumerable<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers() => _collection
+        .Elements(_consumerPrefix)
+        .Select(row => (row.Element[_consumerPrefix.Length..], ConsumerState.Parser.ParseFrom(row.Value.Span)));
 
-    /// <summary>Whether it has a consumer of this name.</summary>
-    public bool HasConsumer(ReadOnlyMemory<byte> consumer) => _rows.Get([.. _consumers, .. consumer.Span]) is not null;
+    public bool HasConsumer(ReadOnlyMemory<byte> consumer) =>
+        _collection.Get([.. _consumerPrefix, .. consumer.Span]) is not null;
 
-    /// <summary>Notes that a consumer is there now.</summary>
-    /// <param name="isActive">Whether it was given something.</param>
-    /// <returns>Whether it is new.</returns>
+    /// <summary>Updates a consumer's seen time, creating the consumer if necessary.</summary>
+    /// <param name="isActive">Whether entries were delivered, which also updates the active time.</param>
+    /// <returns>True if the consumer was created.</returns>
     public bool TouchConsumer(ReadOnlyMemory<byte> consumer, long nowMs, bool isActive)
     {
-        var old = _rows.Get([.. _consumers, .. consumer.Span]) is { } found
-            ? ConsumerState.Parser.ParseFrom(found.Span)
+        var previous = _collection.Get([.. _consumerPrefix, .. consumer.Span]) is { } stored
+            ? ConsumerState.Parser.ParseFrom(stored.Span)
             : null;
-        PutConsumer(
-            consumer,
-            new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = isActive ? nowMs : old?.ActiveTimeMs ?? 0 });
-        return old is null;
+        var activeTimeMs = isActive ? nowMs : previous?.ActiveTimeMs ?? 0;
+        PutConsumer(consumer, new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = activeTimeMs });
+        return previous is null;
     }
 
     public void PutConsumer(ReadOnlyMemory<byte> consumer, ConsumerState state) =>
-        _rows.PutRow([.. _consumers, .. consumer.Span], state.ToByteArray());
+        _collection.PutRow([.. _consumerPrefix, .. consumer.Span], state.ToByteArray());
 
-    /// <summary>Takes a consumer away, and what it was given.</summary>
-    /// <returns>How many entries that were.</returns>
+    /// <summary>Deletes a consumer and its pending entries.</summary>
+    /// <returns>The number of pending entries that the consumer had.</returns>
     public long DeleteConsumer(ReadOnlyMemory<byte> consumer)
     {
-        var given = PendingEntries(consumer: consumer).ToList();
-        given.ForEach(entry => Acknowledge(entry.Id));
-        _rows.RemoveRow([.. _consumers, .. consumer.Span]);
-        return given.Count;
+        var pending = PendingEntries(consumer: consumer).ToList();
+        pending.ForEach(item => Acknowledge(item.Id));
+        _collection.RemoveRow([.. _consumerPrefix, .. consumer.Span]);
+        return pending.Count;
     }
 
-    /// <summary>The entries that were given and not acknowledged, in the order of their ids.</summary>
-    /// <param name="consumer">To whom; null for all.</param>
+    /// <summary>Enumerates the PEL in ID order, within an inclusive range.</summary>
+    /// <param name="to">The highest ID, or null for no limit.</param>
+    /// <param name="consumer">Restricts the result to one consumer. The whole range is still scanned.</param>
     public IEnumerable<(StreamId Id, PendingEntry Entry)> PendingEntries(
-        StreamId from = default, StreamId? to = null, ReadOnlyMemory<byte>? consumer = null) =>
-        _rows.Between(RowOf(from), [.. RowOf(to ?? StreamId.Max), 0])
-            .Select(row =>
-                (Id: StreamId.Read(row.Element.Span[_pending.Length..]),
-                    Entry: PendingEntry.Parser.ParseFrom(row.Value.Span)))
-            .Where(given => consumer is not { } one || given.Entry.Consumer.Span.SequenceEqual(one.Span));
+        StreamId from = default, StreamId? to = null, ReadOnlyMemory<byte>? consumer = null) => _collection
+        .Between(GetPendingElement(from), [.. GetPendingElement(to ?? StreamId.Max), 0])
+        .Select(row => (
+            Id: StreamId.Read(row.Element.Span[_pendingPrefix.Length..]),
+            Entry: PendingEntry.Parser.ParseFrom(row.Value.Span)))
+        .Where(item => consumer is not { } owner || item.Entry.Consumer.Span.SequenceEqual(owner.Span));
 
+    /// <summary>Returns the PEL item for an ID, or null if the entry is not pending.</summary>
     public PendingEntry? FindPending(StreamId id) =>
-        _rows.Get(RowOf(id)) is { } given ? PendingEntry.Parser.ParseFrom(given.Span) : null;
+        _collection.Get(GetPendingElement(id)) is { } stored ? PendingEntry.Parser.ParseFrom(stored.Span) : null;
 
-    /// <summary>Notes that a consumer has an entry.</summary>
-    public void PutPending(StreamId id, PendingEntry entry) => _rows.PutRow(RowOf(id), entry.ToByteArray());
+    /// <summary>Adds or replaces the PEL item for an ID.</summary>
+    public void PutPending(StreamId id, PendingEntry entry) =>
+        _collection.PutRow(GetPendingElement(id), entry.ToByteArray());
 
-    /// <returns>Whether it was given to a consumer.</returns>
+    /// <summary>Removes an ID from the PEL.</summary>
+    /// <returns>True if the entry was pending.</returns>
     public bool Acknowledge(StreamId id)
     {
-        var row = RowOf(id);
-        var isGiven = _rows.Get(row) is not null;
-        if (isGiven)
+        var element = GetPendingElement(id);
+        var isPending = _collection.Get(element) is not null;
+        if (isPending)
         {
-            _rows.RemoveRow(row);
+            _collection.RemoveRow(element);
         }
 
-        return isGiven;
+        return isPending;
     }
 
-    private byte[] RowOf(StreamId id) => [.. _pending, .. id.ToBytes()];
+    private byte[] GetPendingElement(StreamId id) => [.. _pendingPrefix, .. id.ToBytes()];
 }

@@ -1,142 +1,117 @@
 namespace KvStore.Storage.Types;
 
-/// <summary>A place on the earth, in degrees.</summary>
+/// <summary>
+/// A coordinate in degrees. As in Redis, a geo member is a sorted set member whose score is a 52-bit geohash: the bits
+/// of longitude and latitude interleaved, so that nearby points tend to have nearby scores.
+/// </summary>
 internal readonly record struct GeoPoint(double Longitude, double Latitude)
 {
-    /// <summary>
-    /// How many bits of a score each of the two has. They take turns, so what is near has a similar score.
-    /// </summary>
+    /// <summary>The precision of a score: the number of bits for each coordinate.</summary>
     public const int Steps = 26;
 
     public const double MaxLongitude = 180;
-    public const double MaxLatitude = 85.05112878; // As on the maps of the web.
-    public const double EarthRadiusMeters = 6_372_797.560856; // In metres.
+
+    /// <summary>The limit of the Web Mercator projection.</summary>
+    public const double MaxLatitude = 85.05112878;
+
+    public const double EarthRadiusMeters = 6_372_797.560856;
 
     private const string Base32 = "0123456789bcdefghjkmnpqrstuvwxyz";
 
+    /// <summary>Whether the point is within the range that a score can represent.</summary>
     public bool IsValid => Math.Abs(Longitude) <= MaxLongitude && Math.Abs(Latitude) <= MaxLatitude;
 
     public ulong Score => Interleave(MaxLatitude);
 
-    /// <summary>The middle of the cell that a score stands for.</summary>
+    /// <summary>Returns the center of the geohash cell that a score denotes.</summary>
     public static GeoPoint FromScore(double score)
     {
-        var (west, south, east, north) = GetCellBounds(
-            // As C has it on most machines.
-            score < 0 ? (ulong)(long)score : score < ulong.MaxValue ? (ulong)score : 0, Steps);
+        // ZADD can store any score. Convert those out of range as Redis's C cast does on common hardware.
+        var cell = score switch
+        {
+            < 0 => (ulong)(long)score,
+            < ulong.MaxValue => (ulong)score,
+            _ => 0UL,
+        };
+        var (west, south, east, north) = GetCellBounds(cell, Steps);
         return new GeoPoint(Math.Min((west + east) / 2, MaxLongitude), Math.Min((south + north) / 2, MaxLatitude));
     }
 
-    /// <summary>Whether a score stands for one, and not for what lies beyond the map.</summary>
-    public static bool IsValidScore(double score) =>
-        score < 1UL << (2 * Steps)
-        || (GetCellBounds((ulong)score, Steps) is var (west, south, _, _)
-            && west <= MaxLongitude
-            && south <= MaxLatitude);
+    /// <summary>Returns false if a score decodes to a cell beyond the maximum longitude or latitude.</summary>
+    public static bool IsValidScore(double score)
+    {
+        if (score < 1UL << (2 * Steps))
+        {
+            return true;
+        }
 
-    /// <summary>The borders of a cell whose number has some of the steps of a score.</summary>
+        var bounds = GetCellBounds((ulong)score, Steps);
+        return bounds.West <= MaxLongitude && bounds.South <= MaxLatitude;
+    }
+
+    /// <summary>Returns the bounding box of a geohash cell, in degrees.</summary>
+    /// <param name="steps">The precision of <paramref name="cell"/>, in bits per coordinate.</param>
     public static (double West, double South, double East, double North) GetCellBounds(ulong cell, int steps)
     {
         var x = 0UL;
         var y = 0UL;
-        var size = (double)(1UL << steps);
         for (var i = 0; i < 32; i++)
         {
             x |= ((cell >> ((2 * i) + 1)) & 1) << i;
             y |= ((cell >> (2 * i)) & 1) << i;
         }
 
-        return (At(x, MaxLongitude), At(y, MaxLatitude), At(x + 1, MaxLongitude), At(y + 1, MaxLatitude));
+        var cellsPerAxis = (double)(1UL << steps);
+        return (
+            ToDegrees(x, MaxLongitude),
+            ToDegrees(y, MaxLatitude),
+            ToDegrees(x + 1, MaxLongitude),
+            ToDegrees(y + 1, MaxLatitude));
 
-        double At(ulong place, double max) => -max + (place / size * (2 * max));
+        double ToDegrees(ulong offset, double max) => -max + (offset / cellsPerAxis * (2 * max));
     }
 
-    /// <summary>The way over the surface, in metres.</summary>
+    /// <summary>Returns the great-circle distance in meters, by the haversine formula.</summary>
     public double DistanceTo(GeoPoint other)
     {
-        const double Radian = Math.PI / 180;
-        var latitude = Latitude * Radian;
-        var otherLatitude = other.Latitude * Radian;
+        const double RadiansPerDegree = Math.PI / 180;
+        var latitude = Latitude * RadiansPerDegree;
+        var otherLatitude = other.Latitude * RadiansPerDegree;
         var u = Math.Sin((otherLatitude - latitude) / 2);
-        var v = Math.Sin(((other.Longitude * Radian) - (Longitude * Radian)) / 2);
-        return v == 0 ? EarthRadiusMeters * Math.Abs(otherLatitude - latitude)
-            : 2 * EarthRadiusMeters
-                * Math.Asin(Math.Sqrt((u * u) + (Math.Cos(latitude) * Math.Cos(otherLatitude) * v * v)));
+        var v = Math.Sin(((other.Longitude * RadiansPerDegree) - (Longitude * RadiansPerDegree)) / 2);
+        if (v == 0)
+        {
+            return EarthRadiusMeters * Math.Abs(otherLatitude - latitude);
+        }
+
+        var haversine = (u * u) + (Math.Cos(latitude) * Math.Cos(otherLatitude) * v * v);
+        return 2 * EarthRadiusMeters * Math.Asin(Math.Sqrt(haversine));
     }
 
-    /// <summary>The geohash that other programs know, which reaches to the poles.</summary>
+    /// <summary>Returns the standard 11-character geohash, which unlike a score covers latitudes up to 90°.</summary>
     public string ToGeohash()
     {
-        var bits = Interleave(latitudeMax: 90);
-        var signs = Enumerable.Range(1, 10).Select(i => Base32[(int)(bits >> ((2 * Steps) - (5 * i))) & 31]);
-        return $"{string.Concat(signs)}0"; // Two bits are left for the last sign, and not told.
+        var bits = Interleave(maxLatitude: 90);
+        var characters = Enumerable.Range(1, 10).Select(i => Base32[(int)(bits >> ((2 * Steps) - (5 * i))) & 31]);
+
+        // Only two bits remain for the last character. Redis always writes it as 0.
+        return $"{string.Concat(characters)}0";
     }
 
-    private ulong Interleave(double latitudeMax)
+    private static ulong Quantize(double degrees, double max) => (ulong)((degrees + max) / (2 * max) * (1UL << Steps));
+
+    private ulong Interleave(double maxLatitude)
     {
-        var x = Place(Longitude, MaxLongitude);
-        var y = Place(Latitude, latitudeMax);
+        var x = Quantize(Longitude, MaxLongitude);
+        var y = Quantize(Latitude, maxLatitude);
         var bits = 0UL;
-        for (var i = 0; i <= Steps; i++) // What lies on the last border has one more bit.
+
+        // A coordinate exactly at its maximum quantizes to 2^Steps, which needs one more bit.
+        for (var i = 0; i <= Steps; i++)
         {
             bits |= (((x >> i) & 1) << ((2 * i) + 1)) | (((y >> i) & 1) << (2 * i));
         }
 
         return bits;
-
-        static ulong Place(double degrees, double max) =>
-            (ulong)((degrees + max) / (2 * max) * (1UL << Steps));
-    }
-}
-
-/// <summary>A circle or a rectangle on the earth.</summary>
-/// <param name="Width">In metres, as the height; both are the diameter of a circle.</param>
-internal sealed record GeoArea(GeoPoint Center, double Width, double Height, bool IsCircle)
-{
-    public bool Contains(GeoPoint point) => IsCircle ? Center.DistanceTo(point) <= Width / 2
-        : Center.DistanceTo(Center with { Latitude = point.Latitude }) <= Height / 2
-            && point.DistanceTo(point with { Longitude = Center.Longitude }) <= Width / 2;
-
-    /// <summary>The scores that its points may have; those of others may be among them.</summary>
-    public List<(ulong From, ulong End)> GetScoreRanges()
-    {
-        var up = Math.Min(double.RadiansToDegrees(Height / 2 / GeoPoint.EarthRadiusMeters), 90);
-        var south = Center.Latitude - up;
-        var north = Center.Latitude + up;
-        var nearestToPole = Math.Min(Math.Max(-south, north), 90);
-
-        // There the meridians are closest to each other.
-        var turn = Math.Sin(Math.Min(Width / 4 / GeoPoint.EarthRadiusMeters, Math.PI / 2))
-            / Math.Cos(double.DegreesToRadians(nearestToPole));
-        var aside = turn < 1 ? 2 * double.RadiansToDegrees(Math.Asin(turn)) : GeoPoint.MaxLongitude;
-        // The last borders.
-        var ranges =
-            new List<(ulong From, ulong End)> { (1UL << (2 * GeoPoint.Steps), 1UL << (2 * (GeoPoint.Steps + 1))) };
-        Add(cell: 0, steps: 0);
-        return ranges;
-
-        // Cells that are not larger than the area, and not much smaller.
-        void Add(ulong cell, int steps)
-        {
-            var borders = GeoPoint.GetCellBounds(cell, steps);
-            var away = Math.Abs(((borders.West + borders.East) / 2) - Center.Longitude);
-            away = Math.Min(away, 360 - away) - ((borders.East - borders.West) / 2);
-            if (away > aside || borders.South > north || borders.North < south)
-            {
-                return;
-            }
-
-            if (steps == GeoPoint.Steps || borders.East - borders.West <= aside || borders.North - borders.South <= up)
-            {
-                var shift = 2 * (GeoPoint.Steps - steps);
-                ranges.Add((cell << shift, (cell + 1) << shift));
-                return;
-            }
-
-            for (var part = 0UL; part < 4; part++)
-            {
-                Add((cell << 2) | part, steps + 1);
-            }
-        }
     }
 }

@@ -3,97 +3,107 @@ using System.Numerics;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// Estimates how many different elements it was given. It keeps for each of many registers how rare a hash has come
-/// there, by the zeros that it ends with (P. Flajolet, É. Fusy, O. Gandouet, F. Meunier: HyperLogLog, 2007). The
-/// standard error is 0.8 %.
+/// A HyperLogLog cardinality estimator (P. Flajolet, É. Fusy, O. Gandouet and F. Meunier, 2007) with 16,384 registers
+/// and a standard error of 0.8 %. Each register holds the highest rank (trailing zeros plus one) among its hashes.
 /// </summary>
-/// <remarks>It has the hash and the bytes of Redis, so one can go there and back, and grow in both.</remarks>
-/// <param name="useLegacyFormat">
-/// Whether nodes of version 1.0 must be able to read it, so that a new one begins as theirs.
-/// </param>
+/// <remarks>
+/// The hash function and the dense and sparse encodings are those of Redis, so a value can move between the two systems
+/// and keep growing in either. Values created by release 1.0 keep their own hash; see <see cref="LegacyHyperLogLog"/>.
+/// </remarks>
+/// <param name="useLegacyFormat">Whether nodes of release 1.0 must be able to read a newly created value.</param>
 internal sealed class HyperLogLog(bool useLegacyFormat = false)
 {
     private const int IndexBits = 14;
-    private const int Size = 1 << IndexBits;
+    private const int RegisterCount = 1 << IndexBits;
     private const int RegisterBits = 6;
-    private const int HeadBytes = 16;
-    private const int RunsMax = 3_000; // From so many bytes on all registers are written.
-    private const byte AllRegisters = 0;
-    private const byte Runs = 1;
-    private const byte OldHash = 1;
+    private const int DenseBytes = RegisterCount * RegisterBits / 8;
+    private const int MaxSparseBytes = 3_000; // From this size on, the dense encoding is used.
+    private const byte MaxSparseRank = 32;
 
-    private readonly byte[] _registers = new byte[Size];
-    private bool? _hasOldHash = useLegacyFormat ? true : null; // Null while it is empty.
+    // The header is the magic, the encoding, three bytes that Redis does not use, and a cached cardinality.
+    private const int HeaderBytes = 16;
+    private const int EncodingOffset = 4;
+    private const int HashKindOffset = 5;
+    private const byte DenseEncoding = 0;
+    private const byte SparseEncoding = 1;
+    private const byte LegacyHashKind = 1;
+    private const byte CacheInvalidFlag = 0x80;
 
-    private static ReadOnlySpan<byte> Mark => "HYLL"u8;
+    private readonly byte[] _registers = new byte[RegisterCount];
+
+    // Null until a merged value determines the hash function. Redis's function is the default.
+    private bool? _usesLegacyHash = useLegacyFormat ? true : null;
+
+    private static ReadOnlySpan<byte> Magic => "HYLL"u8;
 
     /// <summary>Adds an element.</summary>
-    /// <returns>Whether that changes anything.</returns>
+    /// <returns>True if a register changed.</returns>
     public bool Add(ReadOnlySpan<byte> element)
     {
-        if (_hasOldHash == true)
+        if (_usesLegacyHash == true)
         {
-            return Raise(LegacyHyperLogLog.HashElement(element));
+            var (register, rank) = LegacyHyperLogLog.HashElement(element);
+            return UpdateRegister(register, rank);
         }
 
-        var hash = Hash(element);
+        var hash = MurmurHash64A(element);
         var zeros = BitOperations.TrailingZeroCount((hash >> IndexBits) | (1UL << (64 - IndexBits)));
-        return Raise(((int)(hash % Size), (byte)(zeros + 1)));
+        return UpdateRegister((int)(hash % RegisterCount), (byte)(zeros + 1));
     }
 
-    /// <summary>Adds all that another one was given.</summary>
-    /// <param name="stored">What <see cref="ToBytes"/> made of it, or Redis.</param>
-    /// <returns>False when it is something else.</returns>
+    /// <summary>Merges a serialized HyperLogLog into this one.</summary>
+    /// <param name="stored">The output of <see cref="ToBytes"/>, or a value from Redis.</param>
+    /// <returns>False if the bytes are not a valid HyperLogLog.</returns>
     public bool TryMerge(ReadOnlySpan<byte> stored)
     {
-        var isStoredOld = LegacyHyperLogLog.Matches(stored);
-        if (!stored.StartsWith(Mark) || (stored.Length < HeadBytes && !isStoredOld))
+        var isLegacyFormat = LegacyHyperLogLog.Matches(stored);
+        if (!stored.StartsWith(Magic) || (stored.Length < HeaderBytes && !isLegacyFormat))
         {
             return false;
         }
 
-        _hasOldHash = (isStoredOld || stored[Mark.Length + 1] == OldHash) && _hasOldHash != false;
-        if (isStoredOld)
+        // The legacy hash stays in use only while every merged value uses it.
+        var storedUsesLegacyHash = isLegacyFormat || stored[HashKindOffset] == LegacyHashKind;
+        _usesLegacyHash = storedUsesLegacyHash && _usesLegacyHash != false;
+        if (isLegacyFormat)
         {
-            return LegacyHyperLogLog.TryRead(stored, Raise);
+            return LegacyHyperLogLog.TryMerge(stored, _registers);
         }
 
-        return stored[Mark.Length] switch
+        return stored[EncodingOffset] switch
         {
-            AllRegisters => TryAddRegisters(stored[HeadBytes..]),
-            Runs => TryAddRuns(stored[HeadBytes..]),
+            DenseEncoding => TryMergeDense(stored[HeaderBytes..]),
+            SparseEncoding => TryMergeSparse(stored[HeaderBytes..]),
             _ => false,
         };
     }
 
-    /// <summary>All registers, or runs of equal ones: whichever is shorter.</summary>
+    /// <summary>Serializes the registers, in the sparse encoding if they fit and in the dense one otherwise.</summary>
     public byte[] ToBytes()
     {
-        if (useLegacyFormat && _hasOldHash == true)
+        if (useLegacyFormat && _usesLegacyHash == true)
         {
             return LegacyHyperLogLog.Write(_registers);
         }
 
-        // Behind the mark stands the form, and a byte that Redis leaves alone. The last one says that no estimate
-        // stands before it.
-        Span<byte> head = [.. Mark, Runs, _hasOldHash == true ? OldHash : (byte)0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80];
-        var runs = _registers.AsSpan().ContainsAnyExceptInRange((byte)0, (byte)32) ? null : WriteRuns();
-        if (runs is not null)
+        var hashKind = _usesLegacyHash == true ? LegacyHashKind : (byte)0;
+        Span<byte> header = [.. Magic, SparseEncoding, hashKind, 0, 0, 0, 0, 0, 0, 0, 0, 0, CacheInvalidFlag];
+        if (EncodeSparse() is { } sparse)
         {
-            return [.. head, .. runs];
+            return [.. header, .. sparse];
         }
 
-        head[Mark.Length] = AllRegisters;
-        var bytes = new byte[HeadBytes + (Size * RegisterBits / 8)];
-        head.CopyTo(bytes);
-        for (var register = 0; register < Size; register++)
+        header[EncodingOffset] = DenseEncoding;
+        var bytes = new byte[HeaderBytes + DenseBytes];
+        header.CopyTo(bytes);
+        for (var register = 0; register < RegisterCount; register++)
         {
-            var at = HeadBytes + (register * RegisterBits / 8);
+            var offset = HeaderBytes + (register * RegisterBits / 8);
             var shift = register * RegisterBits % 8;
-            bytes[at] |= (byte)(_registers[register] << shift);
+            bytes[offset] |= (byte)(_registers[register] << shift);
             if (shift > 8 - RegisterBits)
             {
-                bytes[at + 1] |= (byte)(_registers[register] >> (8 - shift));
+                bytes[offset + 1] |= (byte)(_registers[register] >> (8 - shift));
             }
         }
 
@@ -101,128 +111,163 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
     }
 
     /// <summary>
-    /// How many different elements there were, more or less: the same at any number (O. Ertl, arXiv:1702.01284, 2017).
+    /// Estimates the cardinality with O. Ertl's improved estimator (arXiv:1702.01284, 2017), which needs no bias
+    /// correction for small cardinalities.
     /// </summary>
     public long Estimate()
     {
-        Span<int> counts = stackalloc int[byte.MaxValue + 1];
-        foreach (var held in _registers)
+        Span<int> histogram = stackalloc int[byte.MaxValue + 1];
+        foreach (var rank in _registers)
         {
-            counts[held]++;
+            histogram[rank]++;
         }
 
-        // What the empty registers stand for; without end when all are.
-        var power = counts[0] / (double)Size;
-        var sum = power;
-        var before = -1.0;
-        for (var factor = 1.0; sum > before; factor *= 2)
+        var sum = Sigma(histogram[0] / (double)RegisterCount) * RegisterCount;
+        for (var rank = 1; rank < histogram.Length; rank++)
+        {
+            sum += Math.ScaleB(histogram[rank], -rank);
+        }
+
+        return (long)Math.Round((double)RegisterCount * RegisterCount / (2 * Math.Log(2) * sum));
+    }
+
+    // Ertl's sigma function, the contribution of the empty registers. It is infinite for 1, so the estimate is then 0.
+    private static double Sigma(double emptyFraction)
+    {
+        var power = emptyFraction;
+        var sum = emptyFraction;
+        var previousSum = -1.0;
+        for (var factor = 1.0; sum > previousSum; factor *= 2)
         {
             power *= power;
-            (sum, before) = (sum + (power * factor), sum);
+            previousSum = sum;
+            sum += power * factor;
         }
 
-        sum *= Size;
-        for (var held = 1; held < counts.Length; held++)
+        return sum;
+    }
+
+    // Austin Appleby's MurmurHash64A, with the seed that Redis uses.
+    private static ulong MurmurHash64A(ReadOnlySpan<byte> data)
+    {
+        const ulong Seed = 0xADC83B19;
+        const ulong Multiplier = 0xC6A4A7935BD1E995;
+        const int Shift = 47;
+        var hash = Seed ^ ((ulong)data.Length * Multiplier);
+        for (; data.Length >= sizeof(ulong); data = data[sizeof(ulong)..])
         {
-            sum += Math.ScaleB(counts[held], -held);
+            var block = BinaryPrimitives.ReadUInt64LittleEndian(data) * Multiplier;
+            hash = (hash ^ ((block ^ (block >> Shift)) * Multiplier)) * Multiplier;
         }
 
-        return (long)Math.Round((double)Size * Size / (2 * Math.Log(2) * sum));
+        if (!data.IsEmpty)
+        {
+            Span<byte> tail = stackalloc byte[sizeof(ulong)];
+            tail.Clear();
+            data.CopyTo(tail);
+            hash = (hash ^ BinaryPrimitives.ReadUInt64LittleEndian(tail)) * Multiplier;
+        }
+
+        hash = (hash ^ (hash >> Shift)) * Multiplier;
+        return hash ^ (hash >> Shift);
     }
 
-    private bool Raise((int Register, byte Held) place)
+    private bool UpdateRegister(int register, byte rank)
     {
-        var (register, held) = place;
-        var isMore = held > _registers[register];
-        _registers[register] = isMore ? held : _registers[register];
-        return isMore;
-    }
-
-    private bool TryAddRegisters(ReadOnlySpan<byte> body)
-    {
-        if (body.Length != Size * RegisterBits / 8)
+        if (rank <= _registers[register])
         {
             return false;
         }
 
-        for (var register = 0; register < Size; register++)
+        _registers[register] = rank;
+        return true;
+    }
+
+    private bool TryMergeDense(ReadOnlySpan<byte> body)
+    {
+        if (body.Length != DenseBytes)
         {
-            var at = register * RegisterBits / 8;
+            return false;
+        }
+
+        for (var register = 0; register < RegisterCount; register++)
+        {
+            var offset = register * RegisterBits / 8;
             var shift = register * RegisterBits % 8;
-            var bits = (body[at] >> shift) | (shift > 8 - RegisterBits ? body[at + 1] << (8 - shift) : 0);
-            Raise((register, (byte)(bits & 0x3F)));
+            var bits = (body[offset] >> shift) | (shift > 8 - RegisterBits ? body[offset + 1] << (8 - shift) : 0);
+            UpdateRegister(register, (byte)(bits & 0x3F));
         }
 
         return true;
     }
 
-    // 1vvvvvrr: up to 4 registers hold up to 32. 00rrrrrr, or 01rrrrrr and another byte: so many are empty. Each number
-    // is less by one.
-    private bool TryAddRuns(ReadOnlySpan<byte> body)
+    // The sparse encoding is run-length coded with three opcodes. Every number is stored minus one.
+    //   ZERO   00rrrrrr           up to 64 empty registers
+    //   XZERO  01rrrrrr rrrrrrrr  up to 16,384 empty registers
+    //   VAL    1vvvvvrr           up to 4 registers with the same rank of up to 32
+    private bool TryMergeSparse(ReadOnlySpan<byte> body)
     {
         var register = 0;
-        for (var at = 0; at < body.Length; at++)
+        for (var offset = 0; offset < body.Length; offset++)
         {
-            var code = body[at];
-            if (code >= 0x80)
+            var opcode = body[offset];
+            if (opcode >= 0x80)
             {
-                for (var end = register + (code & 3) + 1; register < end && register < Size; register++)
+                var rank = (byte)(((opcode >> 2) & 0x1F) + 1);
+                var runEnd = register + (opcode & 3) + 1;
+                for (; register < runEnd && register < RegisterCount; register++)
                 {
-                    Raise((register, (byte)(((code >> 2) & 0x1F) + 1)));
+                    UpdateRegister(register, rank);
                 }
             }
-            else if (code < 0x40)
+            else if (opcode < 0x40)
             {
-                register += code + 1;
+                register += opcode + 1;
             }
-            else if (++at < body.Length)
+            else if (offset + 1 < body.Length)
             {
-                register += (((code & 0x3F) << 8) | body[at]) + 1;
+                offset++;
+                register += (((opcode & 0x3F) << 8) | body[offset]) + 1;
             }
         }
 
-        return register == Size;
+        return register == RegisterCount;
     }
 
-    private List<byte>? WriteRuns()
+    /// <returns>Null if a rank is too high for the sparse encoding or the result would be too large.</returns>
+    private List<byte>? EncodeSparse()
     {
-        var runs = new List<byte>();
-        for (var register = 0; register < Size && runs.Count < RunsMax;)
+        if (_registers.AsSpan().ContainsAnyExceptInRange((byte)0, MaxSparseRank))
         {
-            var held = _registers[register];
-            var rest = _registers.AsSpan(register);
-            var length = rest.IndexOfAnyExcept(held) is var end and >= 0 ? end : rest.Length;
-            length = held > 0 ? Math.Min(length, 4) : length;
-            runs.AddRange(held > 0 ? [(byte)(0x80 | ((held - 1) << 2) | (length - 1))]
-                : length <= 0x40 ? [(byte)(length - 1)]
-                : [(byte)(0x40 | ((length - 1) >> 8)), (byte)(length - 1)]);
-            register += length;
+            return null;
         }
 
-        return runs.Count < RunsMax ? runs : null;
-    }
-
-    // MurmurHash64A, by Austin Appleby.
-    private static ulong Hash(ReadOnlySpan<byte> element)
-    {
-        const ulong Factor = 0xC6A4A7935BD1E995;
-        const int Shift = 47;
-        var hash = 0xADC83B19 ^ ((ulong)element.Length * Factor);
-        for (; element.Length >= sizeof(ulong); element = element[sizeof(ulong)..])
+        var output = new List<byte>();
+        var register = 0;
+        while (register < RegisterCount && output.Count < MaxSparseBytes)
         {
-            var part = BinaryPrimitives.ReadUInt64LittleEndian(element) * Factor;
-            hash = (hash ^ ((part ^ (part >> Shift)) * Factor)) * Factor;
+            var rank = _registers[register];
+            var remaining = _registers.AsSpan(register);
+            var runEnd = remaining.IndexOfAnyExcept(rank);
+            var runLength = runEnd >= 0 ? runEnd : remaining.Length;
+            if (rank > 0)
+            {
+                runLength = Math.Min(runLength, 4);
+                output.Add((byte)(0x80 | ((rank - 1) << 2) | (runLength - 1)));
+            }
+            else if (runLength <= 0x40)
+            {
+                output.Add((byte)(runLength - 1));
+            }
+            else
+            {
+                output.Add((byte)(0x40 | ((runLength - 1) >> 8)));
+                output.Add((byte)(runLength - 1));
+            }
+
+            register += runLength;
         }
 
-        if (!element.IsEmpty)
-        {
-            Span<byte> rest = stackalloc byte[sizeof(ulong)];
-            rest.Clear();
-            element.CopyTo(rest);
-            hash = (hash ^ BinaryPrimitives.ReadUInt64LittleEndian(rest)) * Factor;
-        }
-
-        hash = (hash ^ (hash >> Shift)) * Factor;
-        return hash ^ (hash >> Shift);
+        return output.Count < MaxSparseBytes ? output : null;
     }
 }

@@ -4,64 +4,85 @@ using System.Numerics;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// How a <see cref="HyperLogLog"/> was stored up to version 1.0: all registers, one byte each, or those that hold
-/// something, each behind its number. It had another hash, which it keeps: with that of today it would count once more
-/// what it knows.
+/// The <see cref="HyperLogLog"/> format of release 1.0. After the magic comes either one byte per register (dense), or
+/// a big-endian register number and a rank for each non-empty register (sparse).
 /// </summary>
+/// <remarks>
+/// Release 1.0 also used a different hash function. Its values must keep that function, because switching would count
+/// their existing elements a second time.
+/// </remarks>
 internal static class LegacyHyperLogLog
 {
     private const int IndexBits = 14;
-    private const int Size = 1 << IndexBits;
-    private const int HeadBytes = 5;
+    private const int RegisterCount = 1 << IndexBits;
+    private const int HeaderBytes = 5;
     private const int PairBytes = sizeof(ushort) + 1;
 
-    private static ReadOnlySpan<byte> Mark => "HYLL\u0001"u8;
+    private static ReadOnlySpan<byte> Magic => "HYLL\u0001"u8;
 
-    /// <summary>Whether it is one, if it is any.</summary>
-    public static bool Matches(ReadOnlySpan<byte> stored) => stored.StartsWith(Mark)
-        && (stored.Length is HeadBytes or HeadBytes + Size
-            || (stored.Length >= HeadBytes + PairBytes && stored[HeadBytes + PairBytes - 1] > 0));
-
-    /// <summary>Which register an element has to do with, and what it must hold.</summary>
-    public static (int Register, byte Held) HashElement(ReadOnlySpan<byte> element)
+    /// <summary>
+    /// Distinguishes this format from Redis's sparse encoding, which starts with the same five bytes but has a zero
+    /// where this format has its first rank. The body is not validated.
+    /// </summary>
+    public static bool Matches(ReadOnlySpan<byte> stored)
     {
-        var hash = XxHash3.HashToUInt64(element);
-        // Behind the bits that name the register.
-        var zeros = BitOperations.LeadingZeroCount((hash << IndexBits) | (Size >> 1));
-        return ((int)(hash >> (64 - IndexBits)), (byte)(zeros + 1));
-    }
-
-    /// <summary>Whichever of the two is shorter.</summary>
-    public static byte[] Write(ReadOnlySpan<byte> registers)
-    {
-        var stored = new List<byte>(Mark.ToArray());
-        for (var register = 0; register < Size; register++)
-        {
-            if (registers[register] > 0)
-            {
-                stored.AddRange([(byte)(register >> 8), (byte)register, registers[register]]);
-            }
-        }
-
-        return stored.Count < HeadBytes + Size ? [.. stored] : [.. Mark, .. registers];
-    }
-
-    /// <returns>False when it is something else.</returns>
-    public static bool TryRead(ReadOnlySpan<byte> stored, Func<(int Register, byte Held), bool> raise)
-    {
-        var body = stored[HeadBytes..];
-        var isFull = body.Length == Size;
-        if (!isFull && body.Length % PairBytes > 0)
+        if (!stored.StartsWith(Magic))
         {
             return false;
         }
 
-        for (var at = 0; at < body.Length; at += isFull ? 1 : PairBytes)
+        var isEmptyOrDense = stored.Length is HeaderBytes or HeaderBytes + RegisterCount;
+        return isEmptyOrDense || (stored.Length >= HeaderBytes + PairBytes && stored[HeaderBytes + PairBytes - 1] > 0);
+    }
+
+    /// <summary>Returns the register that an element maps to, and the element's rank.</summary>
+    public static (int Register, byte Rank) HashElement(ReadOnlySpan<byte> element)
+    {
+        // The top bits select the register, and the rank counts the leading zeros of the remaining bits.
+        var hash = XxHash3.HashToUInt64(element);
+        var zeros = BitOperations.LeadingZeroCount((hash << IndexBits) | (RegisterCount >> 1));
+        return ((int)(hash >> (64 - IndexBits)), (byte)(zeros + 1));
+    }
+
+    /// <summary>Serializes registers in the sparse or the dense form, whichever is shorter.</summary>
+    public static byte[] Write(ReadOnlySpan<byte> registers)
+    {
+        var sparse = new List<byte>(Magic.ToArray());
+        for (var register = 0; register < RegisterCount; register++)
         {
-            raise(
-                isFull
-                    ? (at, body[at])
-                    : (BinaryPrimitives.ReadUInt16BigEndian(body[at..]) % Size, body[at + PairBytes - 1]));
+            if (registers[register] > 0)
+            {
+                sparse.AddRange([(byte)(register >> 8), (byte)register, registers[register]]);
+            }
+        }
+
+        return sparse.Count < HeaderBytes + RegisterCount ? [.. sparse] : [.. Magic, .. registers];
+    }
+
+    /// <summary>Raises each register to at least its rank in a serialized value.</summary>
+    /// <returns>False if the value is malformed.</returns>
+    public static bool TryMerge(ReadOnlySpan<byte> stored, Span<byte> registers)
+    {
+        var body = stored[HeaderBytes..];
+        if (body.Length == RegisterCount)
+        {
+            for (var register = 0; register < RegisterCount; register++)
+            {
+                registers[register] = Math.Max(registers[register], body[register]);
+            }
+
+            return true;
+        }
+
+        if (body.Length % PairBytes != 0)
+        {
+            return false;
+        }
+
+        for (var offset = 0; offset < body.Length; offset += PairBytes)
+        {
+            var register = BinaryPrimitives.ReadUInt16BigEndian(body[offset..]) % RegisterCount;
+            registers[register] = Math.Max(registers[register], body[offset + sizeof(ushort)]);
         }
 
         return true;

@@ -2,75 +2,99 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Storage.Types;
 
-/// <summary>A hash in a transaction: each field is a row with its value, which may have an end of its own.</summary>
-internal sealed class RedisHash(Transaction txn, ReadOnlyMemory<byte> key, StoredCollection rows)
+/// <summary>
+/// A Redis hash in a transaction. Each field is an element row. A field with a TTL also has a
+/// <see cref="FieldExpiryRow"/>.
+/// </summary>
+internal sealed class RedisHash(Transaction txn, ReadOnlyMemory<byte> key, StoredCollection collection)
 {
-    /// <summary>The rows that it stands in.</summary>
-    public StoredCollection Collection => rows;
+    private const int MinFormatForFieldExpiry = 1;
 
-    /// <summary>How many fields it has, without those that have ended.</summary>
-    public long Count => rows.Count - CountEnded();
+    /// <summary>The underlying rows and metadata.</summary>
+    public StoredCollection Collection => collection;
+
+    /// <summary>The number of fields that have not expired.</summary>
+    public long Count => collection.Count - CountExpiredFields();
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisHash? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Hash) is { } rows ? new RedisHash(txn, key, rows) : null;
+        StoredCollection.Find(txn, key, DataType.Hash) is { } collection ? new RedisHash(txn, key, collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisHash FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(txn, key, StoredCollection.FindOrCreate(txn, key, DataType.Hash));
 
-    /// <summary>Its fields, in the order of their bytes, and when each ends; 0 for never.</summary>
-    public IEnumerable<(ReadOnlyMemory<byte> Field, ReadOnlyMemory<byte> Value, long EndsAtMs)> Fields() =>
-        rows.Rows().Select(static row => (ElementRow.GetElement(row.Key), row.Value, row.ExpiresAtMs));
+    /// <summary>Lazily enumerates the fields in byte order. The expiry is 0 for a field without a TTL.</summary>
+    public IEnumerable<(ReadOnlyMemory<byte> Field, ReadOnlyMemory<byte> Value, long ExpiresAtMs)> Fields() =>
+        collection.Rows().Select(static row => (ElementRow.GetElement(row.Key), row.Value, row.ExpiresAtMs));
 
-    /// <returns>Null when it is not there.</returns>
-    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> field) => rows.Get(field);
+    /// <summary>Returns a field's value, or null if the field is missing or expired.</summary>
+    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> field) => collection.Get(field);
 
-    /// <summary>When a field ends; 0 for never, and when it is not there.</summary>
-    public long GetExpiry(ReadOnlySpan<byte> field) => rows.Get(field) is null ? 0 : rows.GetExpiry(field);
+    /// <summary>Returns a field's expiry in cluster time, or 0 if it has no TTL, is missing or has expired.</summary>
+    public long GetExpiry(ReadOnlySpan<byte> field) => collection.Get(field) is null ? 0 : collection.GetExpiry(field);
 
-    /// <param name="expiresAtMs">0 for never.</param>
-    /// <returns>Whether it is new.</returns>
+    /// <summary>Sets a field's value and expiry.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    /// <returns>True if the field is new.</returns>
     public bool Put(ReadOnlySpan<byte> field, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
-        PutEnd(field, expiresAtMs);
-        return rows.Put(field, value, expiresAtMs);
+        UpdateExpiryIndex(field, expiresAtMs);
+        return collection.Put(field, value, expiresAtMs);
     }
 
-    /// <returns>Whether it was there.</returns>
+    /// <summary>Deletes a field.</summary>
+    /// <returns>False if the field was missing or expired.</returns>
     public bool Remove(ReadOnlySpan<byte> field)
     {
-        if (rows.Get(field) is null)
+        if (collection.Get(field) is null)
         {
             return false;
         }
 
-        PutEnd(field, 0);
-        return rows.Remove(field);
+        UpdateExpiryIndex(field, expiresAtMs: 0);
+        return collection.Remove(field);
     }
 
-    private void PutEnd(ReadOnlySpan<byte> field, long expiresAtMs)
+    // Must run before the field's row is changed, because it reads the previous expiry from that row.
+    private void UpdateExpiryIndex(ReadOnlySpan<byte> field, long expiresAtMs)
     {
-        var head = rows.Metadata;
-        if (!head.ExpiryIndexId.IsEmpty && rows.GetExpiry(field) is > 0 and var oldMs)
+        var metadata = collection.Metadata;
+        var previousExpiryMs = metadata.ExpiryIndexId.IsEmpty ? 0 : collection.GetExpiry(field);
+        if (previousExpiryMs > 0)
         {
-            txn.DeleteRow(FieldExpiryRow.CreateKey(head.ExpiryIndexId.Span, oldMs, field));
+            txn.DeleteRow(FieldExpiryRow.CreateKey(metadata.ExpiryIndexId.Span, previousExpiryMs, field));
         }
 
-        if (expiresAtMs > 0)
+        if (expiresAtMs <= 0)
         {
-            txn.RequireFormat(format: 1);
-            head.ExpiryIndexId = head.ExpiryIndexId.IsEmpty ? txn.CreateCollectionId() : head.ExpiryIndexId;
-            head.NextFieldExpiryMs = head.NextFieldExpiryMs == 0
-                ? expiresAtMs
-                : Math.Min(expiresAtMs, head.NextFieldExpiryMs);
-            txn.PutRow(FieldExpiryRow.CreateKey(head.ExpiryIndexId.Span, expiresAtMs, field), default, DataType.String);
+            return;
         }
+
+        txn.RequireFormat(MinFormatForFieldExpiry);
+        if (metadata.ExpiryIndexId.IsEmpty)
+        {
+            metadata.ExpiryIndexId = txn.CreateCollectionId();
+        }
+
+        if (metadata.NextFieldExpiryMs == 0 || expiresAtMs < metadata.NextFieldExpiryMs)
+        {
+            metadata.NextFieldExpiryMs = expiresAtMs;
+        }
+
+        txn.PutRow(FieldExpiryRow.CreateKey(metadata.ExpiryIndexId.Span, expiresAtMs, field), default, DataType.String);
     }
 
-    // They are deleted soon, and there are few at a time.
-    private long CountEnded() => rows.Metadata.NextFieldExpiryMs is > 0 and var nextMs && nextMs <= txn.NowMs
-        ? txn.Scan(key.Span, FieldExpiryRow.GetExpiredRange(rows.Metadata.ExpiryIndexId.Span, nextMs, txn.NowMs))
-            .LongCount()
-        : 0;
+    // Active expiration deletes expired fields promptly, so this scan is short.
+    private long CountExpiredFields()
+    {
+        var metadata = collection.Metadata;
+        if (metadata.NextFieldExpiryMs <= 0 || metadata.NextFieldExpiryMs > txn.NowMs)
+        {
+            return 0;
+        }
+
+        var range = FieldExpiryRow.GetExpiredRange(metadata.ExpiryIndexId.Span, metadata.NextFieldExpiryMs, txn.NowMs);
+        return txn.Scan(key.Span, range).LongCount();
+    }
 }

@@ -3,171 +3,228 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A list. Each element stands under its place, a number; the places are so far apart that others fit between. As long
-/// as nothing came between two elements or left from there, an index leads straight to its place.
+/// A Redis list in a transaction. Each element is a row named by a 64-bit position. Pushes leave a gap between
+/// positions, so that <c>LINSERT</c> rarely has to move other elements.
 /// </summary>
-internal sealed class RedisList(StoredCollection elements)
+/// <remarks>
+/// While the positions are evenly spaced, access by index is O(1). An insertion or removal in the middle makes the list
+/// sparse, and access by index then scans from the nearer end.
+/// </remarks>
+internal sealed class RedisList(StoredCollection collection)
 {
-    private const long Step = 1 << 16; // A million pushes a second on one side take four years to run out of places.
+    // At a million pushes per second on one side, the positions last for four years.
+    private const long Spacing = 1 << 16;
 
-    public long Count => elements.Count;
+    public long Count => collection.Count;
 
-    private CollectionMetadata Head => elements.Metadata;
+    private CollectionMetadata Metadata => collection.Metadata;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisList? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.List) is { } elements ? new RedisList(elements) : null;
+        StoredCollection.Find(txn, key, DataType.List) is { } collection ? new RedisList(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisList FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.List));
 
     /// <inheritdoc cref="StoredCollection.Flush"/>
-    public void Flush() => elements.Flush();
+    public void Flush() => collection.Flush();
 
-    /// <summary>Some elements, beginning with one that is there.</summary>
-    /// <param name="isReverse">Whether those before it follow, and not those behind it.</param>
-    public IEnumerable<ReadOnlyMemory<byte>> Range(long from, long count, bool isReverse = false) =>
-        count == 1 ? [elements.Get(KeyOf(PlaceOf(from))) ?? default]
-        : count > 1 ? Elements(PlaceOf(from), isReverse).Take(Clamp(count)).Select(element => element.Value)
-        : [];
+    /// <summary>Enumerates up to <paramref name="count"/> elements, starting at a valid index.</summary>
+    /// <param name="isReverse">Whether to move toward the head instead of the tail.</param>
+    public IEnumerable<ReadOnlyMemory<byte>> Range(long from, long count, bool isReverse = false) => count switch
+    {
+        <= 0 => [],
+        1 => [collection.Get(EncodePosition(GetPosition(from))) ?? default],
+        _ => Scan(GetPosition(from), isReverse).Take(ClampToInt(count)).Select(element => element.Value),
+    };
 
+    /// <summary>Adds an element at the head (left) or the tail.</summary>
     public void Push(ReadOnlyMemory<byte> value, bool isLeft)
     {
-        (Head.HeadPosition, Head.TailPosition, Head.IsSparse) = Count == 0 ? (0, 0, false)
-            : isLeft ? (Head.HeadPosition - Step, Head.TailPosition, Head.IsSparse)
-            : (Head.HeadPosition, Head.TailPosition + Step, Head.IsSparse);
-        elements.PutRow(KeyOf(isLeft ? Head.HeadPosition : Head.TailPosition), value);
-        Head.Count++;
+        if (Count == 0)
+        {
+            Metadata.HeadPosition = 0;
+            Metadata.TailPosition = 0;
+            Metadata.IsSparse = false;
+        }
+        else
+        {
+            ExtendOutward(isLeft);
+        }
+
+        collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value);
+        Metadata.Count++;
     }
 
-    /// <summary>Takes all elements out but so many from one on, which must be there.</summary>
+    /// <summary>Keeps only <paramref name="count"/> elements starting at an index. The range must be valid.</summary>
     public void Trim(long from, long count)
     {
         if (count >= Count / 2)
         {
-            Drop(Count - from - count, isLeft: false);
-            Drop(from, isLeft: true);
+            RemoveFromEnd(Count - from - count, isLeft: false);
+            RemoveFromEnd(from, isLeft: true);
             return;
         }
 
-        var kept = Range(from, count).ToList(); // It is less work to write these anew.
-        elements.Clear();
+        // Rewriting the few remaining elements is cheaper than deleting all the others.
+        var kept = Range(from, count).ToList();
+        collection.Clear();
         kept.ForEach(value => Push(value, isLeft: false));
     }
 
-    /// <summary>Puts another value in the place of an element that is there.</summary>
-    public void Set(long index, ReadOnlyMemory<byte> value) => elements.PutRow(KeyOf(PlaceOf(index)), value);
+    /// <summary>Replaces the element at a valid index.</summary>
+    public void Set(long index, ReadOnlyMemory<byte> value) =>
+        collection.PutRow(EncodePosition(GetPosition(index)), value);
 
-    /// <summary>Puts a value beside the first element that equals another one.</summary>
-    /// <returns>False when none does.</returns>
+    /// <summary>Inserts a value before or after the first element that equals <paramref name="pivotValue"/>.</summary>
+    /// <returns>False if the pivot was not found.</returns>
     public bool Insert(ReadOnlyMemory<byte> pivotValue, ReadOnlyMemory<byte> value, bool isBefore)
     {
-        var (index, pivot) = Elements(Head.HeadPosition)
+        var (pivotIndex, pivot) = Scan(Metadata.HeadPosition)
             .Index()
-            .FirstOrDefault(element => IsEqual(element.Item.Value, pivotValue), (-1, default));
-        if (index < 0)
+            .FirstOrDefault(element => element.Item.Value.Span.SequenceEqual(pivotValue.Span), (-1, default));
+        if (pivotIndex < 0)
         {
             return false;
         }
 
-        if (Elements(pivot.Place, isReverse: isBefore)
+        var neighbor = Scan(pivot.Position, isReverse: isBefore)
             .Skip(1)
-            .Select(element => (long?)element.Place)
-            .FirstOrDefault() is not { } next)
+            .Select(element => (long?)element.Position)
+            .FirstOrDefault();
+        if (neighbor is not { } neighborPosition)
         {
             Push(value, isLeft: isBefore);
             return true;
         }
 
-        var (low, high) = isBefore ? (next, pivot.Place) : (pivot.Place, next);
+        var low = isBefore ? neighborPosition : pivot.Position;
+        var high = isBefore ? pivot.Position : neighborPosition;
         if (high - low == 1)
         {
-            (low, high) = index < Count / 2 ? (Shift(low, isLeft: true), high) : (low, Shift(high, isLeft: false));
+            // The gap is used up. Make room by moving the shorter side of the list.
+            if (pivotIndex < Count / 2)
+            {
+                low = ShiftOutward(low, isLeft: true);
+            }
+            else
+            {
+                high = ShiftOutward(high, isLeft: false);
+            }
         }
 
-        elements.PutRow(KeyOf(low + ((high - low) / 2)), value);
-        Head.Count++;
-        Head.IsSparse = true;
+        collection.PutRow(EncodePosition(low + ((high - low) / 2)), value);
+        Metadata.Count++;
+        Metadata.IsSparse = true;
         return true;
     }
 
-    /// <summary>Takes out the elements that equal a value.</summary>
-    /// <param name="count">How many at most: the first ones, or below zero the last ones; 0 for all.</param>
-    /// <returns>How many there were.</returns>
+    /// <summary>Removes elements that equal a value, as <c>LREM</c> does.</summary>
+    /// <param name="count">The maximum to remove from the head, or from the tail if negative. 0 removes all.</param>
+    /// <returns>The number of elements removed.</returns>
     public long Remove(ReadOnlyMemory<byte> value, long count)
     {
-        var places = Elements(count < 0 ? Head.TailPosition : Head.HeadPosition, isReverse: count < 0)
-            .Where(element => IsEqual(element.Value, value))
-            .Select(element => element.Place)
-            .Take(count == 0 ? int.MaxValue : Clamp(count < 0 ? -(count + 1) + 1 : count))
+        var isFromTail = count < 0;
+        var limit = count == 0 ? int.MaxValue : ClampToInt(isFromTail ? -count : count);
+        var positions = Scan(isFromTail ? Metadata.TailPosition : Metadata.HeadPosition, isReverse: isFromTail)
+            .Where(element => element.Value.Span.SequenceEqual(value.Span))
+            .Select(element => element.Position)
+            .Take(limit)
             .ToList();
-        places.ForEach(place => elements.RemoveRow(KeyOf(place)));
-        Head.Count -= places.Count;
-        if (places.Count > 0 && Count > 0)
+        positions.ForEach(position => collection.RemoveRow(EncodePosition(position)));
+        Metadata.Count -= positions.Count;
+        if (positions.Count > 0 && Count > 0)
         {
-            Head.IsSparse = true;
-            Head.HeadPosition = Elements(Head.HeadPosition).FirstOrDefault().Place;
-            Head.TailPosition = Elements(Head.TailPosition, isReverse: true).FirstOrDefault().Place;
+            Metadata.IsSparse = true;
+            Metadata.HeadPosition = Scan(Metadata.HeadPosition).FirstOrDefault().Position;
+            Metadata.TailPosition = Scan(Metadata.TailPosition, isReverse: true).FirstOrDefault().Position;
         }
 
-        return places.Count;
+        return positions.Count;
     }
 
-    private static bool IsEqual(ReadOnlyMemory<byte> a, ReadOnlyMemory<byte> b) => a.Span.SequenceEqual(b.Span);
+    private static int ClampToInt(long count) => (int)Math.Clamp(count, 0, int.MaxValue);
 
-    private static int Clamp(long count) => (int)Math.Clamp(count, 0, int.MaxValue);
-
-    // In the order of the bytes, those below zero come first.
-    private static byte[] KeyOf(long place)
+    // Flipping the sign bit makes negative positions sort before positive ones in byte order.
+    private static byte[] EncodePosition(long position)
     {
-        var key = new byte[sizeof(long)];
-        BinaryPrimitives.WriteInt64BigEndian(key, place ^ long.MinValue);
-        return key;
+        var bytes = new byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64BigEndian(bytes, position ^ long.MinValue);
+        return bytes;
     }
 
-    private IEnumerable<(long Place, ReadOnlyMemory<byte> Value)> Elements(long from, bool isReverse = false) =>
-        elements.Elements(from: KeyOf(from), isReverse: isReverse)
-            .Select(row => (BinaryPrimitives.ReadInt64BigEndian(row.Element.Span) ^ long.MinValue, row.Value));
+    private static long DecodePosition(ReadOnlySpan<byte> bytes) =>
+        BinaryPrimitives.ReadInt64BigEndian(bytes) ^ long.MinValue;
 
-    private void Drop(long count, bool isLeft)
+    private IEnumerable<(long Position, ReadOnlyMemory<byte> Value)> Scan(long fromPosition, bool isReverse = false) =>
+        collection.Elements(from: EncodePosition(fromPosition), isReverse: isReverse)
+            .Select(row => (DecodePosition(row.Element.Span), row.Value));
+
+    private long GetPosition(long index)
     {
-        // One more, which is the end from now on.
-        var (end, step) = isLeft ? (Head.HeadPosition, Step) : (Head.TailPosition, -Step);
-        var places = Head.IsSparse && count > 0 ? Elements(end, isReverse: !isLeft).Select(element => element.Place)
-            : Enumerable.Range(0, int.MaxValue).Select(i => end + (i * step));
-        var taken = places.Take(Clamp(count + 1)).ToList();
-        foreach (var place in taken.Take(Clamp(count)))
+        if (!Metadata.IsSparse)
         {
-            elements.RemoveRow(KeyOf(place));
-            Head.Count--;
+            return Metadata.HeadPosition + (index * Spacing);
         }
 
-        (Head.HeadPosition, Head.TailPosition) = isLeft
-            ? (taken.LastOrDefault(), Head.TailPosition)
-            : (Head.HeadPosition, taken.LastOrDefault());
+        var element = index < Count / 2
+            ? Scan(Metadata.HeadPosition).ElementAtOrDefault(ClampToInt(index))
+            : Scan(Metadata.TailPosition, isReverse: true).ElementAtOrDefault(ClampToInt(Count - 1 - index));
+        return element.Position;
     }
 
-    // Counted from the nearer end, where it cannot be computed.
-    private long PlaceOf(long index) =>
-        !Head.IsSparse ? Head.HeadPosition + (index * Step)
-        : index < Count / 2 ? Elements(Head.HeadPosition).ElementAtOrDefault(Clamp(index)).Place
-        : Elements(Head.TailPosition, isReverse: true).ElementAtOrDefault(Clamp(Count - 1 - index)).Place;
-
-    // Moves an element and all up to an end one step away, and says where it is now. The outermost goes first, since
-    // the next one may take its place.
-    private long Shift(long from, bool isLeft)
+    private void RemoveFromEnd(long count, bool isLeft)
     {
-        var by = isLeft ? -Step : Step;
-        foreach (var (place, value) in Elements(from, isReverse: isLeft).Reverse())
+        var endPosition = isLeft ? Metadata.HeadPosition : Metadata.TailPosition;
+        var stride = isLeft ? Spacing : -Spacing;
+        var inwardPositions = Metadata.IsSparse && count > 0
+            ? Scan(endPosition, isReverse: !isLeft).Select(element => element.Position)
+            : Enumerable.Range(0, int.MaxValue).Select(i => endPosition + (i * stride));
+
+        // The position after the removed ones becomes the new head or tail.
+        var positions = inwardPositions.Take(ClampToInt(count + 1)).ToList();
+        foreach (var position in positions.Take(ClampToInt(count)))
         {
-            elements.RemoveRow(KeyOf(place));
-            elements.PutRow(KeyOf(place + by), value);
+            collection.RemoveRow(EncodePosition(position));
+            Metadata.Count--;
         }
 
-        (Head.HeadPosition, Head.TailPosition) = isLeft
-            ? (Head.HeadPosition + by, Head.TailPosition)
-            : (Head.HeadPosition, Head.TailPosition + by);
-        return from + by;
+        if (isLeft)
+        {
+            Metadata.HeadPosition = positions.LastOrDefault();
+        }
+        else
+        {
+            Metadata.TailPosition = positions.LastOrDefault();
+        }
+    }
+
+    /// <summary>Moves the elements from a position to the head or tail outward by one spacing.</summary>
+    /// <returns>The new position of the element at <paramref name="fromPosition"/>.</returns>
+    private long ShiftOutward(long fromPosition, bool isLeft)
+    {
+        // The outermost element moves first, because the next one may move into its position.
+        var offset = isLeft ? -Spacing : Spacing;
+        foreach (var (position, value) in Scan(fromPosition, isReverse: isLeft).Reverse())
+        {
+            collection.RemoveRow(EncodePosition(position));
+            collection.PutRow(EncodePosition(position + offset), value);
+        }
+
+        ExtendOutward(isLeft);
+        return fromPosition + offset;
+    }
+
+    private void ExtendOutward(bool isLeft)
+    {
+        if (isLeft)
+        {
+            Metadata.HeadPosition -= Spacing;
+        }
+        else
+        {
+            Metadata.TailPosition += Spacing;
+        }
     }
 }

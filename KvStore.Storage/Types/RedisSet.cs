@@ -3,39 +3,40 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A set in a transaction. Its members are numbered without gaps, and each stands in two rows, by its name and by its
-/// number: so one that is picked at random is found at once, and all are equally likely.
+/// A Redis set in a transaction. The members occupy the slots 0 to <see cref="Count"/> - 1 without gaps, and each has
+/// two rows: member to slot, and slot to member. A uniformly random member can therefore be found with one read.
 /// </summary>
-internal sealed class RedisSet(StoredCollection rows) : IScoredSet
+internal sealed class RedisSet(StoredCollection collection) : IScoredSet
 {
-    private const byte ByName = 0;
-    private const byte ByNumber = 1;
-    private const int PickedMax = 100_000; // From here on it is better to read all.
+    private const byte MemberTag = 0;
+    private const byte SlotTag = 1;
+    private const int MaxSampledByLookup = 100_000; // For a larger sample, one full scan is faster.
 
-    /// <summary>What the names of the rows begin with that are named by a member.</summary>
-    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { ByName };
+    /// <summary>The prefix of the element rows that are named by a member.</summary>
+    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { MemberTag };
 
-    /// <summary>The rows that it stands in.</summary>
-    public StoredCollection Collection { get; } = rows;
+    /// <summary>The underlying rows and metadata.</summary>
+    public StoredCollection Collection { get; } = collection;
 
     public long Count => Collection.Count;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Set) is { } rows ? new RedisSet(rows) : null;
+        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
 
-    public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(RowOf(member)) is not null;
+    public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(GetMemberElement(member)) is not null;
 
     public double? GetScore(ReadOnlySpan<byte> member) => Contains(member) ? 1 : null;
 
     public IEnumerable<ScoredMember> Members() =>
         Collection.Elements(MemberPrefix).Select(row => new ScoredMember(row.Element[1..], 1));
 
-    /// <returns>Whether it is new.</returns>
+    /// <summary>Adds a member.</summary>
+    /// <returns>False if the set already contains it.</returns>
     public bool Add(ReadOnlyMemory<byte> member)
     {
         if (Contains(member.Span))
@@ -47,69 +48,76 @@ internal sealed class RedisSet(StoredCollection rows) : IScoredSet
         return true;
     }
 
-    /// <summary>Adds one that is not there, without a look.</summary>
-    public void AddNew(ReadOnlyMemory<byte> member) => Place(member, RowOf(Collection.Metadata.Count++));
+    /// <summary>Adds a member that the caller knows to be absent, which saves a read.</summary>
+    public void AddNew(ReadOnlyMemory<byte> member)
+    {
+        var slotElement = GetSlotElement(Count);
+        Collection.Metadata.Count++;
+        AssignSlot(member, slotElement);
+    }
 
-    /// <returns>Whether it was there.</returns>
+    /// <summary>Removes a member.</summary>
+    /// <returns>False if the set does not contain it.</returns>
     public bool Remove(ReadOnlySpan<byte> member)
     {
-        if (Collection.Get(RowOf(member)) is not { } place)
+        if (Collection.Get(GetMemberElement(member)) is not { } freedSlotElement)
         {
             return false;
         }
 
-        // The last one takes its number.
-        var last = RowOf(--Collection.Metadata.Count);
-        Place(Collection.Get(last) ?? default, place);
-        Collection.RemoveRow(last);
-        Collection.RemoveRow(RowOf(member));
+        // The member in the last slot moves into the freed one, so that no gap remains.
+        Collection.Metadata.Count--;
+        var lastSlotElement = GetSlotElement(Count);
+        AssignSlot(Collection.Get(lastSlotElement) ?? default, freedSlotElement);
+        Collection.RemoveRow(lastSlotElement);
+        Collection.RemoveRow(GetMemberElement(member));
         return true;
     }
 
-    /// <summary>Some members at random, none of them twice; all if there are no more.</summary>
+    /// <summary>Returns a uniform sample of distinct members, or all members if the set has no more.</summary>
     public IReadOnlyList<ReadOnlyMemory<byte>> GetRandomMembers(long count)
     {
-        if (count >= Count || count > PickedMax)
+        if (count >= Count || count > MaxSampledByLookup)
         {
-            var all = Members().Select(member => member.Member).ToArray();
-            if (count >= all.Length)
+            var members = Members().Select(scored => scored.Member).ToArray();
+            if (count >= members.Length)
             {
-                return all;
+                return members;
             }
 
-            Random.Shared.Shuffle(all);
-            return all[..(int)count];
+            Random.Shared.Shuffle(members);
+            return members[..(int)count];
         }
 
-        // Each selection is as likely as any other (R. Floyd, 1987).
-        var numbers = new HashSet<long>();
-        for (var last = Count - count; last < Count; last++)
+        // R. Floyd's sampling algorithm (1987).
+        var slots = new HashSet<long>();
+        for (var maxSlot = Count - count; maxSlot < Count; maxSlot++)
         {
-            var number = Random.Shared.NextInt64(last + 1);
-            numbers.Add(numbers.Contains(number) ? last : number);
+            var slot = Random.Shared.NextInt64(maxSlot + 1);
+            slots.Add(slots.Contains(slot) ? maxSlot : slot);
         }
 
-        return [.. numbers.Select(At)];
+        return [.. slots.Select(GetMemberAt)];
     }
 
-    /// <summary>Any member, as likely as any other.</summary>
-    public ReadOnlyMemory<byte> GetRandomMember() => At(Random.Shared.NextInt64(Count));
+    /// <summary>Returns a uniformly random member.</summary>
+    public ReadOnlyMemory<byte> GetRandomMember() => GetMemberAt(Random.Shared.NextInt64(Count));
 
-    private static byte[] RowOf(ReadOnlySpan<byte> member) => [ByName, .. member];
+    private static byte[] GetMemberElement(ReadOnlySpan<byte> member) => [MemberTag, .. member];
 
-    private static byte[] RowOf(long number)
+    private static byte[] GetSlotElement(long slot)
     {
-        var row = new byte[1 + sizeof(long)];
-        row[0] = ByNumber;
-        BinaryPrimitives.WriteInt64BigEndian(row.AsSpan(1), number);
-        return row;
+        var element = new byte[1 + sizeof(long)];
+        element[0] = SlotTag;
+        BinaryPrimitives.WriteInt64BigEndian(element.AsSpan(1), slot);
+        return element;
     }
 
-    private ReadOnlyMemory<byte> At(long number) => Collection.Get(RowOf(number)) ?? default;
+    private ReadOnlyMemory<byte> GetMemberAt(long slot) => Collection.Get(GetSlotElement(slot)) ?? default;
 
-    private void Place(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> place)
+    private void AssignSlot(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> slotElement)
     {
-        Collection.PutRow(RowOf(member.Span), place);
-        Collection.PutRow(place.Span, member);
+        Collection.PutRow(GetMemberElement(member.Span), slotElement);
+        Collection.PutRow(slotElement.Span, member);
     }
 }

@@ -3,95 +3,95 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// Members of a sorted set that stand side by side, by score or by name: from one border on, and before the other.
-/// </summary>
-internal readonly record struct MemberRange(byte[] Start, byte[] End);
-
-/// <summary>
-/// A sorted set in a transaction. Each member stands in two rows: one has its name, and holds its score; the other has
-/// both in its name, so these rows are in the order of the scores.
+/// A Redis sorted set in a transaction. Each member has two element rows. The member row is named by the member and
+/// holds its score. The score row is empty and named by the score and the member, so these rows sort by score.
 /// </summary>
 internal sealed class RedisSortedSet : IScoredSet
 {
-    private const byte ByName = 0;
-    private const byte ByScore = 1;
-    private const int EndBytesMax = 64; // The head is written with each change, and a member may be long.
+    private const byte MemberTag = 0;
+    private const byte ScoreTag = 1;
 
-    private bool _isLowestGone;
-    private bool _isHighestGone;
+    // The bounds in the metadata are truncated, because the metadata is rewritten on every change.
+    private const int MaxBoundBytes = 64;
 
-    public RedisSortedSet(StoredCollection rows)
+    private bool _isLowerBoundStale;
+    private bool _isUpperBoundStale;
+
+    public RedisSortedSet(StoredCollection collection)
     {
-        Collection = rows;
-        rows.Saving = UpdateEnds;
+        Collection = collection;
+        collection.BeforeFlush = TightenBounds;
     }
 
     /// <inheritdoc cref="RedisSet.MemberPrefix"/>
-    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { ByName };
+    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { MemberTag };
 
-    /// <summary>All members, in the order of their scores, and of their bytes where those are equal.</summary>
-    public static MemberRange All { get; } = new([ByScore], [ByScore + 1]);
+    /// <summary>The range of all members, ordered by score and then by their bytes.</summary>
+    public static MemberRange All { get; } = new([ScoreTag], [ScoreTag + 1]);
 
-    /// <inheritdoc cref="RedisSet.Collection"/>
+    /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection { get; }
 
     public long Count => Collection.Count;
 
-    private CollectionMetadata Head => Collection.Metadata;
+    private CollectionMetadata Metadata => Collection.Metadata;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSortedSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.SortedSet) is { } rows ? new RedisSortedSet(rows) : null;
+        StoredCollection.Find(txn, key, DataType.SortedSet) is { } collection ? new RedisSortedSet(collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSortedSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.SortedSet));
 
-    /// <summary>The border before all members with a score, or behind them.</summary>
+    /// <summary>Returns the range bound just before, or just after, all members with a score.</summary>
     public static byte[] ScoreBound(double score, bool isAfter)
     {
-        var border = new byte[1 + Score.Bytes];
-        border[0] = ByScore;
-        BinaryPrimitives.WriteUInt64BigEndian(border.AsSpan(1), Score.ToSortable(score) + (isAfter ? 1UL : 0));
-        return border;
+        var bound = new byte[1 + Score.Bytes];
+        bound[0] = ScoreTag;
+        BinaryPrimitives.WriteUInt64BigEndian(bound.AsSpan(1), Score.ToSortable(score) + (isAfter ? 1UL : 0));
+        return bound;
     }
 
-    /// <summary>The border before a member, or behind it, where they are in the order of their bytes.</summary>
+    /// <summary>Returns the lexicographic range bound just before, or just after, a member.</summary>
     public static byte[] LexBound(ReadOnlySpan<byte> member, bool isAfter) =>
-        isAfter ? [ByName, .. member, 0] : [ByName, .. member];
+        isAfter ? [MemberTag, .. member, 0] : [MemberTag, .. member];
 
-    /// <summary>The same before the first member, or behind the last one.</summary>
-    public static byte[] InfiniteLexBound(bool isAfter) => [isAfter ? ByScore : ByName];
+    /// <summary>Returns the lexicographic range bound before all members (<c>-</c>) or after them (<c>+</c>).</summary>
+    public static byte[] InfiniteLexBound(bool isAfter) => [isAfter ? ScoreTag : MemberTag];
 
     public double? GetScore(ReadOnlySpan<byte> member) =>
-        Collection.Get(LexBound(member, isAfter: false)) is { } score ? Score.Read(score.Span) : null;
+        Collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
 
     public IEnumerable<ScoredMember> Members() =>
         Range(new MemberRange(InfiniteLexBound(isAfter: false), InfiniteLexBound(isAfter: true)));
 
-    /// <summary>The members in a range, which are read as they are asked for.</summary>
-    /// <param name="count">How many at most.</param>
+    /// <summary>Lazily enumerates up to <paramref name="count"/> members in a score or lexicographic range.</summary>
     public IEnumerable<ScoredMember> Range(MemberRange range, bool isReverse = false, long count = long.MaxValue)
     {
-        var from = range.Start;
-        var end = range.End;
-        if (from[0] == ByScore)
+        var (start, end) = range;
+        if (start[0] == ScoreTag)
         {
-            from = from.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0
-                ? Head.ScoreLowerBound.ToByteArray()
-                : from;
-            end = end.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) > 0
-                ? Head.ScoreUpperBound.ToByteArray()
-                : end;
+            // Skip the tombstones that popping members leaves at both ends.
+            if (start.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
+            {
+                start = Metadata.ScoreLowerBound.ToByteArray();
+            }
+
+            if (end.AsSpan().SequenceCompareTo(Metadata.ScoreUpperBound.Span) > 0)
+            {
+                end = Metadata.ScoreUpperBound.ToByteArray();
+            }
         }
 
-        return Collection.Between(from, end, isReverse, count).Select(row => row.Element.Span[0] == ByName
+        return Collection.Between(start, end, isReverse, count).Select(row => row.Element.Span[0] == MemberTag
             ? new ScoredMember(row.Element[1..], Score.Read(row.Value.Span))
             : new ScoredMember(row.Element[(1 + Score.Bytes)..], Score.Read(row.Element.Span[1..])));
     }
 
     /// <summary>
-    /// The members from one place to another, in the order of their scores. Places below zero count from the end.
+    /// Enumerates the members in an inclusive range of ranks, scanning from the nearer end of the set. Negative ranks
+    /// count from the end.
     /// </summary>
     public IEnumerable<ScoredMember> RangeByRank(long first, long last, bool isReverse = false)
     {
@@ -102,13 +102,13 @@ internal sealed class RedisSortedSet : IScoredSet
             return [];
         }
 
-        // From the end that is nearer.
-        var behind = Count - 1 - last;
-        return first <= behind ? Range(All, isReverse, last + 1).Skip((int)first)
-            : Range(All, !isReverse, Count - first).Skip((int)behind).Reverse();
+        var countAfterLast = Count - 1 - last;
+        return first <= countAfterLast
+            ? Range(All, isReverse, last + 1).Skip((int)first)
+            : Range(All, !isReverse, Count - first).Skip((int)countAfterLast).Reverse();
     }
 
-    /// <summary>How many members are before one; null when it is none.</summary>
+    /// <summary>Returns a member's zero-based rank, or null if it is not a member. The cost is O(rank).</summary>
     public long? GetRank(ReadOnlySpan<byte> member, bool isReverse)
     {
         if (GetScore(member) is not { } score)
@@ -116,69 +116,78 @@ internal sealed class RedisSortedSet : IScoredSet
             return null;
         }
 
-        var row = RowOf(member, score);
-        return Range(isReverse ? All with { Start = [.. row, 0] } : All with { End = row }).LongCount();
+        var element = GetScoreElement(member, score);
+        return Range(isReverse ? All with { Start = [.. element, 0] } : All with { End = element }).LongCount();
     }
 
-    /// <summary>Adds a member, or gives it another score.</summary>
-    /// <param name="oldScore">The score that it has; null when it is new.</param>
+    /// <summary>Adds a member or changes its score.</summary>
+    /// <param name="oldScore">The member's current score, or null if it is not a member.</param>
     public void Put(ReadOnlySpan<byte> member, double score, double? oldScore)
     {
         Remove(member, oldScore);
-        var row = RowOf(member, score);
-        Collection.PutRow(LexBound(member, isAfter: false), row.AsMemory(1, Score.Bytes));
-        Collection.PutRow(row, default);
-        Head.Count++;
-        Head.ScoreLowerBound = Head.ScoreLowerBound.IsEmpty
-            || row.AsSpan().SequenceCompareTo(Head.ScoreLowerBound.Span) < 0 ? StartOf(row) : Head.ScoreLowerBound;
-        Head.ScoreUpperBound = row.AsSpan().SequenceCompareTo(Head.ScoreUpperBound.Span) >= 0
-            ? EndOf(row)
-            : Head.ScoreUpperBound;
+        var element = GetScoreElement(member, score);
+        Collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
+        Collection.PutRow(element, default);
+        Metadata.Count++;
+
+        if (Metadata.ScoreLowerBound.IsEmpty || element.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
+        {
+            Metadata.ScoreLowerBound = ToLowerBound(element);
+        }
+
+        if (element.AsSpan().SequenceCompareTo(Metadata.ScoreUpperBound.Span) >= 0)
+        {
+            Metadata.ScoreUpperBound = ToUpperBound(element);
+        }
     }
 
-    /// <summary>Takes out a member.</summary>
-    /// <param name="score">The one that it has; null when it is no member.</param>
-    /// <returns>Whether it was there.</returns>
+    /// <summary>Removes a member.</summary>
+    /// <param name="score">The member's current score, or null if it is not a member.</param>
+    /// <returns>False if <paramref name="score"/> is null.</returns>
     public bool Remove(ReadOnlySpan<byte> member, double? score)
     {
-        if (score is not { } known)
+        if (score is not { } currentScore)
         {
             return false;
         }
 
-        var row = RowOf(member, known);
-        Collection.RemoveRow(LexBound(member, isAfter: false));
-        Collection.RemoveRow(row);
-        Head.Count--;
-        _isLowestGone |= StartOf(row).Equals(Head.ScoreLowerBound);
-        _isHighestGone |= EndOf(row).Equals(Head.ScoreUpperBound);
+        var element = GetScoreElement(member, currentScore);
+        Collection.RemoveRow(GetMemberElement(member));
+        Collection.RemoveRow(element);
+        Metadata.Count--;
+        _isLowerBoundStale |= ToLowerBound(element).Equals(Metadata.ScoreLowerBound);
+        _isUpperBoundStale |= ToUpperBound(element).Equals(Metadata.ScoreUpperBound);
         return true;
     }
 
-    private void UpdateEnds()
-    {
-        var one = Math.Min(Count, 1);
-        if (_isLowestGone && Range(All, count: one).ToList() is [var lowest])
-        {
-            Head.ScoreLowerBound = StartOf(RowOf(lowest.Member.Span, lowest.Score));
-        }
+    private static byte[] GetMemberElement(ReadOnlySpan<byte> member) => [MemberTag, .. member];
 
-        if (_isHighestGone && Range(All, isReverse: true, one).ToList() is [var highest])
-        {
-            Head.ScoreUpperBound = EndOf(RowOf(highest.Member.Span, highest.Score));
-        }
-
-        _isLowestGone = false;
-        _isHighestGone = false;
-    }
-
-    private static byte[] RowOf(ReadOnlySpan<byte> member, double score) =>
+    private static byte[] GetScoreElement(ReadOnlySpan<byte> member, double score) =>
         [.. ScoreBound(score, isAfter: false), .. member];
 
-    // A name that is not behind a row, and one that is.
-    private static ByteString StartOf(ReadOnlySpan<byte> row) =>
-        ByteString.CopyFrom(row[..Math.Min(row.Length, EndBytesMax)]);
+    // Returns a short name that sorts at or before the score row.
+    private static ByteString ToLowerBound(ReadOnlySpan<byte> element) =>
+        ByteString.CopyFrom(element[..Math.Min(element.Length, MaxBoundBytes)]);
 
-    private static ByteString EndOf(ReadOnlySpan<byte> row) =>
-        ByteString.CopyFrom(row.Length <= EndBytesMax ? [.. row, 0] : ElementRow.GetUpperBound(row[..EndBytesMax]));
+    // Returns a short name that sorts after the score row.
+    private static ByteString ToUpperBound(ReadOnlySpan<byte> element) => ByteString.CopyFrom(
+        element.Length <= MaxBoundBytes ? [.. element, 0] : ElementRow.GetUpperBound(element[..MaxBoundBytes]));
+
+    // Moves the bounds to the new lowest and highest members, once per command rather than once per removal.
+    private void TightenBounds()
+    {
+        var limit = Math.Min(Count, 1);
+        if (_isLowerBoundStale && Range(All, count: limit).ToList() is [var lowest])
+        {
+            Metadata.ScoreLowerBound = ToLowerBound(GetScoreElement(lowest.Member.Span, lowest.Score));
+        }
+
+        if (_isUpperBoundStale && Range(All, isReverse: true, limit).ToList() is [var highest])
+        {
+            Metadata.ScoreUpperBound = ToUpperBound(GetScoreElement(highest.Member.Span, highest.Score));
+        }
+
+        _isLowerBoundStale = false;
+        _isUpperBoundStale = false;
+    }
 }

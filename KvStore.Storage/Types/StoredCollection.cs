@@ -3,51 +3,60 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A hash, list, set, sorted set or stream in a transaction. What stands under its key tells of it, and each element is
-/// a row of its own: so a change costs what it changes. What stands under the key is written once the command is done.
+/// The rows of a hash, list, set, sorted set or stream, accessed through a transaction. The key holds the
+/// <see cref="CollectionMetadata"/> and each element is a separate <see cref="ElementRow"/>, so the cost of a change
+/// does not depend on the size of the collection. The data types build their own layouts on these rows.
 /// </summary>
+/// <remarks>
+/// Element rows are written to the transaction immediately. The metadata is modified in memory and written once per
+/// command: the first change registers the collection, and <see cref="Transaction.FlushCollections"/> flushes it.
+/// </remarks>
 internal sealed class StoredCollection(
     Transaction txn, ReadOnlyMemory<byte> key, DataType type, CollectionMetadata metadata, long expiresAtMs = 0)
+    : IModifiedCollection
 {
-    private const int FirstPageMax = 10; // Most want a few, or all.
-    private const int PageMax = 1_000;
+    private const int FirstPageRows = 10; // Most commands want either a few elements or all of them.
+    private const int PageRows = 1_000;
 
-    private bool _isChanged;
+    private bool _isModified;
 
-    /// <summary>What stands under its key.</summary>
+    /// <summary>The metadata. Changes to it are saved only if the collection is marked as modified.</summary>
     public CollectionMetadata Metadata => metadata;
 
-    /// <summary>Brings the head up to date before it is written.</summary>
-    public Action? Saving { get; set; }
+    /// <summary>Lets the data type update derived metadata just before <see cref="Flush"/> writes it.</summary>
+    public Action? BeforeFlush { get; set; }
 
     public long Count => metadata.Count;
 
-    /// <summary>Finds the collection of a key.</summary>
-    /// <returns>Null when the key holds nothing.</returns>
-    /// <exception cref="WrongTypeException">It holds another kind of value.</exception>
-    public static StoredCollection? Find(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
-        txn.Read(key.Span, type) is { Value: { } metadata } found
-            ? new StoredCollection(
-                txn, key, type, CollectionMetadata.Parser.ParseFrom(metadata.Span), found.ExpiresAtMs)
+    /// <summary>Opens the collection under a key.</summary>
+    /// <returns>Null if the key does not exist.</returns>
+    /// <exception cref="WrongTypeException">The key holds a different type.</exception>
+    public static StoredCollection? Find(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
+    {
+        var row = txn.Read(key.Span, type);
+        return row.Value is { } value
+            ? new StoredCollection(txn, key, type, CollectionMetadata.Parser.ParseFrom(value.Span), row.ExpiresAtMs)
             : null;
+    }
 
-    /// <summary>Finds it, or begins one, which is there once it has an element.</summary>
-    /// <exception cref="WrongTypeException">The key holds another kind of value.</exception>
+    /// <summary>Opens the collection under a key, or an empty one that is stored once it is modified.</summary>
+    /// <exception cref="WrongTypeException">The key holds a different type.</exception>
     public static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         Find(txn, key, type) ?? Create(txn, key, type);
 
-    /// <summary>Begins an empty one, in place of what the key holds.</summary>
-    /// <param name="expiresAtMs">When it ends; 0 for never.</param>
+    /// <summary>Creates an empty collection that replaces the key's current value when it is flushed.</summary>
+    /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static StoredCollection Create(
         Transaction txn, ReadOnlyMemory<byte> key, DataType type, long expiresAtMs = 0)
     {
         txn.DeleteElements(key.Span);
-        return new StoredCollection(
-            txn, key, type, new CollectionMetadata { Id = txn.CreateCollectionId() }, expiresAtMs);
+        var metadata = new CollectionMetadata { Id = txn.CreateCollectionId() };
+        return new StoredCollection(txn, key, type, metadata, expiresAtMs);
     }
 
-    /// <summary>Copies the elements of a value, if it has any.</summary>
-    /// <returns>The value with elements of its own, for <see cref="Transaction.Move"/>.</returns>
+    /// <summary>Copies a collection's elements to a new ID. A string is returned unchanged.</summary>
+    /// <param name="value">The current value of <paramref name="key"/>.</param>
+    /// <returns>The value of the copy, to be stored with <see cref="Transaction.Move"/>.</returns>
     public static ReadResult Copy(Transaction txn, ReadOnlyMemory<byte> key, ReadResult value)
     {
         if (value.Type == DataType.String)
@@ -56,50 +65,41 @@ internal sealed class StoredCollection(
         }
 
         var metadata = CollectionMetadata.Parser.ParseFrom(value.Value!.Value.Span);
-        var from = new StoredCollection(txn, key, value.Type, metadata);
-        var copy = new CollectionMetadata(metadata) { Id = CopyRows(metadata.Id) };
+        var source = new StoredCollection(txn, key, value.Type, metadata);
+        var copy = new CollectionMetadata(metadata) { Id = source.CopyRows(metadata.Id) };
         if (!metadata.ExpiryIndexId.IsEmpty)
         {
-            copy.ExpiryIndexId = CopyRows(metadata.ExpiryIndexId);
+            copy.ExpiryIndexId = source.CopyRows(metadata.ExpiryIndexId);
         }
 
         return value with { Value = copy.ToByteArray() };
-
-        ByteString CopyRows(ByteString id)
-        {
-            var copyId = txn.CreateCollectionId();
-            foreach (var row in from.Read(ElementRow.GetRange(id.Span), long.MaxValue))
-            {
-                txn.PutRow(
-                    ElementRow.CreateKey(copyId.Span, ElementRow.GetElement(row.Key).Span),
-                    row.Value,
-                    DataType.String,
-                    row.ExpiresAtMs);
-            }
-
-            return copyId;
-        }
     }
 
-    /// <summary>What an element holds; null when it is not there.</summary>
-    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element) => txn.Read(RowOf(element)).Value;
+    /// <summary>Returns an element's value, or null if the element is missing or expired.</summary>
+    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> element) => txn.Read(GetRowKey(element)).Value;
 
-    /// <summary>When an element ends, or has ended; 0 for never, and when it is not there.</summary>
-    public long GetExpiry(ReadOnlySpan<byte> element) => txn.ReadRow(RowOf(element)).ExpiresAtMs;
+    /// <summary>Returns an element's expiry, even if it has passed, or 0 if it has no TTL or no row.</summary>
+    public long GetExpiry(ReadOnlySpan<byte> element) => txn.ReadRow(GetRowKey(element)).ExpiresAtMs;
 
-    /// <summary>Puts an element into it, and counts it if it is new.</summary>
-    /// <param name="expiresAtMs">0 for never.</param>
-    /// <returns>Whether it is new.</returns>
+    /// <summary>Adds or replaces an element and maintains <see cref="Count"/>.</summary>
+    /// <param name="expiresAtMs">The element's expiry in cluster time, or 0 for no TTL.</param>
+    /// <returns>True if the element was missing or expired.</returns>
     public bool Put(ReadOnlySpan<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
-        var old = txn.ReadRow(RowOf(element));
+        var previous = txn.ReadRow(GetRowKey(element));
         PutRow(element, value, expiresAtMs);
-        metadata.Count += old.Value is null ? 1 : 0; // What has ended is counted until it is deleted.
-        return old.Value is null || (old.ExpiresAtMs > 0 && old.AsOf(txn.NowMs).Value is null);
+        if (previous.Value is null)
+        {
+            metadata.Count++;
+            return true;
+        }
+
+        // An expired element is new to the client, but it is still counted until active expiration deletes it.
+        return previous.ExpiresAtMs > 0 && previous.AsOf(txn.NowMs).Value is null;
     }
 
-    /// <summary>Takes an element out.</summary>
-    /// <returns>Whether it was there.</returns>
+    /// <summary>Removes an element and maintains <see cref="Count"/>.</summary>
+    /// <returns>False if the element was missing or expired.</returns>
     public bool Remove(ReadOnlySpan<byte> element)
     {
         if (Get(element) is null)
@@ -112,32 +112,33 @@ internal sealed class StoredCollection(
         return true;
     }
 
-    /// <summary>Writes a row without a look whether it is there; <see cref="Count"/> stays as it is.</summary>
+    /// <summary>Writes an element row without reading it first and without changing <see cref="Count"/>.</summary>
     public void PutRow(ReadOnlySpan<byte> element, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
-        txn.PutRow(RowOf(element), value, DataType.String, expiresAtMs);
+        txn.PutRow(GetRowKey(element), value, DataType.String, expiresAtMs);
         MarkModified();
     }
 
-    /// <inheritdoc cref="PutRow"/>
+    /// <summary>Deletes an element row without reading it first and without changing <see cref="Count"/>.</summary>
     public void RemoveRow(ReadOnlySpan<byte> element)
     {
-        txn.DeleteRow(RowOf(element));
+        txn.DeleteRow(GetRowKey(element));
         MarkModified();
     }
 
-    /// <summary>Has the head written, though no row may have changed.</summary>
+    /// <summary>Schedules the metadata to be written. Methods that write element rows call this themselves.</summary>
     public void MarkModified()
     {
-        if (!_isChanged)
+        if (!_isModified)
         {
-            _isChanged = true;
-            txn.WriteAtEnd(Flush);
+            _isModified = true;
+            txn.TrackModified(this);
         }
     }
 
     /// <summary>
-    /// Takes out all elements of one that was found. What is put into it then is logged alone, however many those were.
+    /// Removes all elements of a stored collection by switching to a new ID, so the size of the log entry does not
+    /// depend on how many there were.
     /// </summary>
     public void Clear()
     {
@@ -147,49 +148,54 @@ internal sealed class StoredCollection(
         MarkModified();
     }
 
-    /// <summary>Its elements, in the order of their bytes; read as they are asked for.</summary>
-    /// <param name="prefix">Only those that begin so.</param>
-    /// <param name="from">Where to begin: at this element, or at the next one in the direction.</param>
+    /// <summary>Lazily enumerates the names and values of the unexpired elements, in byte order.</summary>
+    /// <param name="prefix">Restricts the result to names with this prefix.</param>
+    /// <param name="from">The inclusive starting point in the direction of the scan, or null for the beginning.</param>
     public IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Elements(
         ReadOnlyMemory<byte> prefix = default, ReadOnlyMemory<byte>? from = null, bool isReverse = false) =>
         Rows(prefix, from, isReverse).Select(static row => (ElementRow.GetElement(row.Key), row.Value));
 
-    /// <summary>The same with their ends.</summary>
+    /// <summary>Lazily enumerates the unexpired element rows, with their full keys and expiry times.</summary>
     /// <inheritdoc cref="Elements"/>
     public IEnumerable<StateRow> Rows(
         ReadOnlyMemory<byte> prefix = default, ReadOnlyMemory<byte>? from = null, bool isReverse = false)
     {
         var range = ElementRow.GetRange(metadata.Id.Span, prefix.Span) with { IsReverse = isReverse };
-        if (from is { } first)
+        if (from is { } start)
         {
-            // The least key behind another one has a zero more.
+            // Appending a zero byte gives the next possible key, which makes the upper bound include the start.
             range = isReverse
-                ? range with { End = (byte[])[.. RowOf(first.Span), 0] }
-                : range with { Start = RowOf(first.Span) };
+                ? range with { End = (byte[])[.. GetRowKey(start.Span), 0] }
+                : range with { Start = GetRowKey(start.Span) };
         }
 
-        return Read(range, long.MaxValue).Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > txn.NowMs);
+        return ScanPages(range, long.MaxValue).Where(row => row.ExpiresAtMs == 0 || row.ExpiresAtMs > txn.NowMs);
     }
 
-    /// <summary>The same, from one name on and before another.</summary>
+    /// <summary>
+    /// Lazily enumerates the elements with names in [<paramref name="from"/>, <paramref name="end"/>), ignoring TTLs.
+    /// </summary>
     /// <param name="count">
-    /// How many at most. No more are looked for, since many that are deleted may stand behind them.
+    /// The maximum number of elements. Prefer it to <c>Take</c>: reading ahead can run into many tombstones.
     /// </param>
     public IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Between(
         ReadOnlySpan<byte> from, ReadOnlySpan<byte> end, bool isReverse = false, long count = long.MaxValue) =>
-        Read(new RowRange(RowOf(from), RowOf(end), isReverse), count)
+        ScanPages(new RowRange(GetRowKey(from), GetRowKey(end), isReverse), count)
             .Select(static row => (ElementRow.GetElement(row.Key), row.Value));
 
-    /// <summary>Writes what stands under the key now. An empty collection is none, unless it is a stream.</summary>
+    /// <summary>
+    /// Writes the metadata row if the collection was modified. As in Redis, an empty collection is deleted instead,
+    /// unless it is a stream. Call this directly only if the command itself reads the key again.
+    /// </summary>
     public void Flush()
     {
-        if (!_isChanged)
+        if (!_isModified)
         {
             return;
         }
 
-        Saving?.Invoke();
-        _isChanged = false;
+        BeforeFlush?.Invoke();
+        _isModified = false;
         if (Count > 0 || type == DataType.Stream)
         {
             txn.PutRow(key, metadata.ToByteArray(), type, expiresAtMs);
@@ -200,23 +206,43 @@ internal sealed class StoredCollection(
         }
     }
 
-    private IEnumerable<StateRow> Read(RowRange range, long count)
+    /// <returns>The new ID under which the copies are stored.</returns>
+    private ByteString CopyRows(ByteString sourceId)
     {
-        for (var page = FirstPageMax; count > 0; page = PageMax)
+        var copyId = txn.CreateCollectionId();
+        foreach (var row in ScanPages(ElementRow.GetRange(sourceId.Span), long.MaxValue))
         {
-            range = range with { Limit = (int)Math.Min(page, count) };
-            var rows = txn.Scan(key.Span, range).ToList();
-            foreach (var row in rows)
+            var copyKey = ElementRow.CreateKey(copyId.Span, ElementRow.GetElement(row.Key).Span);
+            txn.PutRow(copyKey, row.Value, DataType.String, row.ExpiresAtMs);
+        }
+
+        return copyId;
+    }
+
+    private IEnumerable<StateRow> ScanPages(RowRange range, long maxRows)
+    {
+        var pageRows = FirstPageRows;
+        while (maxRows > 0)
+        {
+            range = range with { Limit = (int)Math.Min(pageRows, maxRows) };
+            var page = txn.Scan(key.Span, range).ToList();
+            foreach (var row in page)
             {
                 yield return row;
             }
 
-            count = rows.Count < range.Limit ? 0 : count - rows.Count;
-            range = rows.Count == 0 ? range
-                : range.IsReverse ? range with { End = rows[^1].Key }
-                : range with { Start = (byte[])[.. rows[^1].Key.Span, 0] };
+            if (page.Count < range.Limit)
+            {
+                yield break;
+            }
+
+            maxRows -= page.Count;
+            pageRows = PageRows;
+            range = range.IsReverse
+                ? range with { End = page[^1].Key }
+                : range with { Start = (byte[])[.. page[^1].Key.Span, 0] };
         }
     }
 
-    private byte[] RowOf(ReadOnlySpan<byte> element) => ElementRow.CreateKey(metadata.Id.Span, element);
+    private byte[] GetRowKey(ReadOnlySpan<byte> element) => ElementRow.CreateKey(metadata.Id.Span, element);
 }

@@ -1,30 +1,21 @@
 namespace KvStore.Storage.Types;
 
-/// <summary>What becomes of an entry's places in groups when it is deleted.</summary>
-internal enum StreamDeletePolicy
-{
-    /// <summary>Who was given it still has to acknowledge it.</summary>
-    KeepReferences,
-
-    /// <summary>Nobody has to any more.</summary>
-    DeleteReferences,
-
-    /// <summary>It stays as long as a group has yet to read it, or a consumer to acknowledge it.</summary>
-    AcknowledgedOnly,
-}
-
-/// <summary>Deletes entries of a stream, with a look at its groups.</summary>
+/// <summary>Deletes stream entries according to a <see cref="StreamDeletePolicy"/>.</summary>
 internal sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy policy)
 {
-    private readonly List<ConsumerGroup> _groups = policy == StreamDeletePolicy.KeepReferences
-        ? []
-        : [.. ConsumerGroup.GetAll(stream)];
+    private const long NotFound = -1;
+    private const long Deleted = 1;
+    private const long StillReferenced = 2;
 
-    /// <summary>Whether somebody needs the entry, and so it stays.</summary>
-    public bool IsStillReferenced(StreamId id) => policy == StreamDeletePolicy.AcknowledgedOnly
+    private readonly List<ConsumerGroup> _groups =
+        policy == StreamDeletePolicy.KeepReferences ? [] : [.. ConsumerGroup.GetAll(stream)];
+
+    /// <summary>Returns whether the policy keeps an entry because a group has yet to read or acknowledge it.</summary>
+    public bool IsStillReferenced(StreamId id) =>
+        policy == StreamDeletePolicy.AcknowledgedOnly
         && _groups.Exists(group => id > group.LastDeliveredId || group.FindPending(id) is not null);
 
-    /// <summary>Has the consumers forget an entry that goes, if they are to.</summary>
+    /// <summary>Removes an entry from all pending entries lists, if the policy asks for that.</summary>
     public void RemoveReferences(StreamId id)
     {
         if (policy == StreamDeletePolicy.DeleteReferences)
@@ -33,15 +24,16 @@ internal sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy 
         }
     }
 
-    /// <returns>1 when it is gone, 2 when somebody needs it, and -1 when it was not there: as Redis says it.</returns>
+    /// <summary>Deletes an entry if the policy allows it.</summary>
+    /// <returns>The status code of <c>XDELEX</c>: 1 if deleted, 2 if still referenced, or -1 if not found.</returns>
     public long Remove(StreamId id)
     {
         if (IsStillReferenced(id))
         {
-            return 2;
+            return StillReferenced;
         }
 
         RemoveReferences(id);
-        return stream.Remove(id) ? 1 : -1;
+        return stream.Remove(id) ? Deleted : NotFound;
     }
 }

@@ -1,17 +1,17 @@
 namespace KvStore.Storage.Types;
 
-/// <summary>
-/// What an entry of a stream is called: a time in milliseconds since 1970, and a number within that millisecond.
-/// </summary>
-/// <param name="Value">Both in one number: greater ones come later.</param>
+/// <summary>A stream entry ID: a Unix time in milliseconds and a sequence number within that millisecond.</summary>
+/// <param name="Value">The time in the high 64 bits and the sequence number in the low 64 bits.</param>
 internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
 {
+    /// <summary>The size of the big-endian binary form.</summary>
     public const int Bytes = 16;
 
     public static readonly StreamId Min = new(UInt128.MinValue);
     public static readonly StreamId Max = new(UInt128.MaxValue);
 
-    public StreamId(ulong ms, ulong sequence) : this(new UInt128(ms, sequence))
+    public StreamId(ulong ms, ulong sequence)
+        : this(new UInt128(ms, sequence))
     {
     }
 
@@ -31,21 +31,26 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
 
     public static bool operator >=(StreamId a, StreamId b) => a.Value >= b.Value;
 
-    /// <summary>From 16 bytes, or from none for the least.</summary>
+    /// <summary>Decodes the binary form. An empty span, as in an unset protobuf field, is <see cref="Min"/>.</summary>
     public static StreamId Read(ReadOnlySpan<byte> bytes) =>
         bytes.IsEmpty ? Min : new(BinaryPrimitives.ReadUInt128BigEndian(bytes));
 
-    /// <summary>Reads it as clients write it.</summary>
-    /// <param name="sequence">What it has when only the time is given.</param>
+    /// <summary>Parses <c>ms-sequence</c> or <c>ms</c>, or returns null if the text is malformed.</summary>
+    /// <param name="sequence">The sequence number to use if the text has none.</param>
     public static StreamId? Parse(ReadOnlySpan<byte> text, ulong sequence = 0)
     {
         var dash = text.IndexOf((byte)'-');
-        return TryParse(dash < 0 ? text : text[..dash], out var ms)
-                && (dash < 0 || TryParse(text[(dash + 1)..], out sequence))
-            ? new StreamId(ms, sequence) : null;
+        if (!TryParseNumber(dash < 0 ? text : text[..dash], out var ms))
+        {
+            return null;
+        }
 
-        static bool TryParse(ReadOnlySpan<byte> text, out ulong sequence) =>
-            ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out sequence);
+        if (dash >= 0 && !TryParseNumber(text[(dash + 1)..], out sequence))
+        {
+            return null;
+        }
+
+        return new StreamId(ms, sequence);
     }
 
     public byte[] ToBytes()
@@ -58,4 +63,7 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public int CompareTo(StreamId other) => Value.CompareTo(other.Value);
 
     public override string ToString() => $"{Ms}-{Sequence}";
+
+    private static bool TryParseNumber(ReadOnlySpan<byte> text, out ulong number) =>
+        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number);
 }

@@ -3,35 +3,35 @@ using System.Text.RegularExpressions;
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>
-/// What differs from Redis and is to differ: <c>docs/commands.md</c> says so, in its section on that.
+/// The intended differences from Redis, which <c>docs/commands.md</c> lists and the comparison ignores.
 /// </summary>
 internal static class KnownDifferences
 {
-    /// <summary>Commands that are left out.</summary>
-    public static readonly HashSet<string> Commands =
+    /// <summary>Commands that are never generated.</summary>
+    public static readonly HashSet<string> ExcludedCommands =
     [
-        // It picks something at random.
+        // The result is random.
         "RANDOMKEY",
-        // There is one database.
+        // KvStore has only one database.
         "MOVE",
-        // They say how a server keeps its values.
+        // These expose the server's internal representation.
         "OBJECT|ENCODING", "OBJECT|REFCOUNT", "OBJECT|IDLETIME", "MEMORY|USAGE", "DUMP", "RESTORE",
-        // Redis sends it to itself.
+        // Redis uses this command internally.
         "XIDMPRECORD",
-        // They are for people.
+        // Help texts are worded differently.
         "OBJECT|HELP", "XGROUP|HELP", "XINFO|HELP",
     ];
 
-    /// <summary>Options that are left out: there is one database.</summary>
-    public static readonly HashSet<string> Options = ["DB"];
+    /// <summary>Options that are never generated, because KvStore has only one database.</summary>
+    public static readonly HashSet<string> ExcludedOptions = ["DB"];
 
-    private const int DigitsMax = 17;
+    private const int MaxDigits = 17;
 
-    // Errors where Redis has none, as the page says.
-    private static readonly string[] Limits =
-        ["ERR a key is text", "ERR invalid cursor", "unknown subcommand", "found invalid token", "a string value"];
+    // Fragments of the errors for input that Redis accepts and KvStore does not.
+    private static readonly string[] LimitErrors =
+        ["ERR invalid key:", "ERR invalid cursor", "unknown subcommand", "found invalid token", "a string value"];
 
-    private static readonly HashSet<string> Unordered =
+    private static readonly HashSet<string> UnorderedCommands =
     [
         "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SPOP", "HKEYS", "HVALS", "HGETALL", "KEYS", "SCAN", "SSCAN", "HSCAN",
         "ZSCAN",
@@ -39,133 +39,147 @@ internal static class KnownDifferences
         "GEORADIUSBYMEMBER_RO",
     ];
 
-    private static readonly HashSet<string> InPairs = ["HGETALL", "HSCAN", "ZSCAN"];
+    private static readonly HashSet<string> PairedCommands = ["HGETALL", "HSCAN", "ZSCAN"];
 
-    private static readonly Regex Places = new("(table|function|userdata): [0-9a-fx]+");
+    private static readonly Regex LuaAddresses = new("(table|function|userdata): [0-9a-fx]+");
 
-    // What XADD makes of the time.
-    private static readonly Regex NewIds = new("\\b1[0-9]{12}-[0-9]+");
+    // The IDs that XADD derives from the current time.
+    private static readonly Regex GeneratedStreamIds = new("\\b1[0-9]{12}-[0-9]+");
 
-    // What XINFO STREAM tells of IDMP and XNACK.
-    private static readonly HashSet<string> NewFacts =
+    // The fields of XINFO STREAM that describe IDMP and XNACK.
+    private static readonly HashSet<string> UnsupportedStreamFields =
         [
             "idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates",
             "nacked-count"
         ];
 
-    private static readonly HashSet<string> Durations = ["TTL", "PTTL", "HTTL", "HPTTL"];
+    private static readonly HashSet<string> TtlCommands = ["TTL", "PTTL", "HTTL", "HPTTL"];
 
-    /// <summary>Whether the store refuses what Redis takes, so that from here on they differ.</summary>
-    public static bool IsLimit(string[][] requests, ServerReply reply) =>
-        reply.Items.Any(item => IsLimit(requests, item))
-            // Equal registers may be written as other runs.
+    /// <summary>Returns whether a reply shows a documented limit, after which the two states may differ.</summary>
+    public static bool HitsLimit(string[][] requests, ServerReply reply) =>
+        reply.Items.Any(item => HitsLimit(requests, item))
+            // Equal HyperLogLog registers can have different run-length encodings.
             || reply.Text?.StartsWith("HYLL", StringComparison.Ordinal) == true
-            || (reply.Kind == '-' && Limits.Any(limit => reply.Text!.Contains(limit, StringComparison.Ordinal)))
-            || HasAllDigits(requests, reply);
+            || (reply.Kind == '-' && LimitErrors.Any(limit => reply.Text!.Contains(limit, StringComparison.Ordinal)))
+            || HasRoundingDifference(requests, reply);
 
-    /// <summary>Whether a sum shows that the store adds decimal fractions, and Redis as many bits as fit.</summary>
-    public static bool HasAllDigits(string[][] requests, ServerReply reply) =>
-        reply.Items.Any(item => HasAllDigits(requests, item))
-            || (reply.Text?.Length > DigitsMax
+    /// <summary>
+    /// Returns whether a float sum is long enough to show that KvStore adds in decimal and Redis in binary.
+    /// </summary>
+    public static bool HasRoundingDifference(string[][] requests, ServerReply reply) =>
+        reply.Items.Any(item => HasRoundingDifference(requests, item))
+            || (reply.Text?.Length > MaxDigits
                 && requests.Any(request => request.Any(static word => word.EndsWith("BYFLOAT"))));
 
     /// <summary>
-    /// Whether the requests that a difference needs search for places among scores that <c>GEOADD</c> has not made.
+    /// Returns whether the requests run a geo search over scores that did not come from <c>GEOADD</c>.
     /// </summary>
-    public static bool SearchesOtherScores(IEnumerable<string[]> requests)
+    public static bool SearchesNonGeoScores(IEnumerable<string[]> requests)
     {
         var words = requests.SelectMany(request => request).ToList();
         return words.Exists(word => word.Contains("GEOSEARCH") || word.Contains("GEORADIUS"))
             && words.Exists(word => word is "ZADD" or "ZINCRBY" or "ZUNIONSTORE" or "ZINTERSTORE");
     }
 
-    /// <summary>Whether Redis itself has several replies to a request.</summary>
-    public static bool IsAmbiguous(string[] request) => HasBadDigest(request) || request[0] switch
+    /// <summary>Returns whether Redis's own reply to a request is unspecified.</summary>
+    public static bool IsNondeterministic(string[] request) => HasBadDigest(request) || request[0] switch
     {
         "SORT" or "SORT_RO" => request.Contains("BY")
             && (request.Contains("ALPHA") || (IsUnordered(request) && request.Contains("LIMIT"))),
-        "LSET" => request.Contains("9223372036854775807"), // Redis writes to another place.
+        "LSET" => request.Contains("9223372036854775807"), // Redis writes to a different index.
         "SPOP" or "SCAN" or "SSCAN" or "HSCAN" or "ZSCAN" => request[^1] != "1000",
         "HRANDFIELD" or "SRANDMEMBER" or "ZRANDMEMBER" => !request.Contains("1000"),
-        // Where they may store what they find.
+        // ANY may store different members.
         "GEOSEARCHSTORE" or "GEORADIUS" or "GEORADIUSBYMEMBER" => request.Contains("ANY"),
-        "XREADGROUP" => request.Contains("BLOCK"), // Only whoever was given something is a consumer then.
+        "XREADGROUP" => request.Contains("BLOCK"), // With BLOCK, a consumer is created only if it receives an entry.
         _ => false,
     };
 
-    /// <summary>
-    /// What the replies to a request must have in common: of an error the first word, and of a time the size.
-    /// </summary>
-    public static string CommonPart(string[] request, ServerReply reply)
+    /// <summary>Reduces a reply to what both servers must agree on, such as the first word of an error.</summary>
+    public static string Normalize(string[] request, ServerReply reply)
     {
-        var isPassedOn = request[0] == "EVAL" && request.Length > 3;
-        // A table in a script has no order.
-        var isUnordered = reply.Kind == '%' || (isPassedOn && request[1].Contains("setresp"));
-        var command = isPassedOn ? request[3..] : request;
+        var isWrappedInScript = request[0] == "EVAL" && request.Length > 3;
+        var command = isWrappedInScript ? request[3..] : request;
         var name = command[0];
-        var items = reply.Items;
-        if (reply.Kind == ',')
+        switch (reply.Kind)
         {
-            return $",{0 + double.Parse(reply.Text!.Replace("inf", "Infinity", StringComparison.Ordinal), CultureInfo.InvariantCulture)}";
-        }
-
-        if (reply.Kind == '-')
-        {
-            return $"-{reply.Text!.Split(' ')[0]}";
-        }
-
-        if (reply.Kind == ':' && long.TryParse(reply.Text, CultureInfo.InvariantCulture, out var number))
-        {
-            return Durations.Contains(name) && number > 0
-                    ? $":about {Math.Round(number / (name.Contains("PT") ? 1e5 : 1e2))}"
-                : number is > 1_600_000_000 and < 2_000_000_000 or > 1_600_000_000_000 and < 2_000_000_000_000
-                    ? ":about now"
-                : reply.ToString();
+            case ',':
+                var text = reply.Text!.Replace("inf", "Infinity", StringComparison.Ordinal);
+                return $",{0 + double.Parse(text, CultureInfo.InvariantCulture)}"; // Adding 0 turns -0 into 0.
+            case '-':
+                return $"-{reply.Text!.Split(' ')[0]}";
+            case ':' when long.TryParse(reply.Text, CultureInfo.InvariantCulture, out var number):
+                return NormalizeInteger(name, number);
         }
 
         if (command.Contains("ANY") && name.StartsWith("GEO", StringComparison.Ordinal))
         {
-            return $"any {items.Count}";
+            return $"any {reply.Items.Count}";
         }
 
-        if (items.Count == 0)
+        if (reply.Items.Count == 0)
         {
-            // Redis has more digits than a score needs in ZSCAN, and for some large ones. A script may show where a
-            // table stands.
-            var isScore = double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score)
-                && name is ['Z', ..] or ['B', 'Z', ..];
-            return isScore && (name == "ZSCAN" || Math.Abs(score) > 1e20) ? $"{score}"
-                : NewIds.Replace(Places.Replace(reply.ToString(), "…"), "now")
-                    .Replace("-0\"", "0\"", StringComparison.Ordinal)
-                    .Replace("-nan", "nan", StringComparison.Ordinal);
+            return NormalizeScalar(name, reply);
         }
 
-        // Since when a consumer has an entry, or has asked for nothing.
-        var isEntry = name == "XPENDING" && items.Count == 4 && items[2].Kind == ':';
-        items = [.. items.Where((item, i) => !IsNew(item) && (i == 0 || !IsNew(items[i - 1])))];
-        var texts = items.Select((item, i) =>
-            (isEntry && i == 2) || (i > 0 && items[i - 1].Text is "idle" or "inactive") ? "…"
-                : CommonPart(request, item));
-        if (isUnordered || IsUnordered(command))
+        // A map has no order, and neither does the Lua table that a script makes of a RESP3 reply.
+        var items = NormalizeItems(request, name, reply.Items);
+        if (reply.Kind == '%' || (isWrappedInScript && request[1].Contains("setresp")) || IsUnordered(command))
         {
-            texts = texts
-                .Chunk(reply.Kind == '%' || InPairs.Contains(name) ? 2 : 1)
-                .Select(static one => string.Join(' ', one))
+            items = items.Chunk(reply.Kind == '%' || PairedCommands.Contains(name) ? 2 : 1)
+                .Select(static group => string.Join(' ', group))
                 .Order(StringComparer.Ordinal);
         }
 
-        return $"{reply.Kind}[{string.Join(' ', texts)}]";
+        return $"{reply.Kind}[{string.Join(' ', items)}]";
     }
 
-    // Redis 8.8 replies twice to a SET with GET and one of these.
+    // Rounds TTLs to hundreds of seconds, and hides timestamps of the current time.
+    private static string NormalizeInteger(string command, long number)
+    {
+        if (TtlCommands.Contains(command) && number > 0)
+        {
+            return $":about {Math.Round(number / (command.Contains("PT") ? 1e5 : 1e2))}";
+        }
+
+        var isNow = number is > 1_600_000_000 and < 2_000_000_000 or > 1_600_000_000_000 and < 2_000_000_000_000;
+        return isNow ? ":about now" : $":{number}";
+    }
+
+    private static string NormalizeScalar(string command, ServerReply reply)
+    {
+        // Redis prints more digits than a score needs in ZSCAN, and for some large scores.
+        var isScore = double.TryParse(reply.Text, CultureInfo.InvariantCulture, out var score)
+            && command is ['Z', ..] or ['B', 'Z', ..];
+        if (isScore && (command == "ZSCAN" || Math.Abs(score) > 1e20))
+        {
+            return $"{score}";
+        }
+
+        return GeneratedStreamIds.Replace(LuaAddresses.Replace(reply.ToString(), "…"), "now")
+            .Replace("-0\"", "0\"", StringComparison.Ordinal)
+            .Replace("-nan", "nan", StringComparison.Ordinal);
+    }
+
+    // Drops the unsupported stream fields, and hides the idle times of consumers and pending entries.
+    private static IEnumerable<string> NormalizeItems(string[] request, string command, IReadOnlyList<ServerReply> all)
+    {
+        var isPendingEntry = command == "XPENDING" && all.Count == 4 && all[2].Kind == ':';
+        var items = all.Where((item, i) => !IsUnsupported(item) && (i == 0 || !IsUnsupported(all[i - 1]))).ToList();
+        return items.Select((item, i) => IsIdleTime(i) ? "…" : Normalize(request, item));
+
+        bool IsIdleTime(int i) => (isPendingEntry && i == 2) || (i > 0 && items[i - 1].Text is "idle" or "inactive");
+    }
+
+    // Redis 8.8 replies twice to SET with GET and a malformed digest.
     private static bool HasBadDigest(string[] request) =>
         request.Zip(request.Skip(1).Append(""))
             .Any(pair => pair.First is "IFDEQ" or "IFDNE" && pair.Second.Length != 16);
 
-    private static bool IsNew(ServerReply name) => NewFacts.Contains(name.Text!);
+    private static bool IsUnsupported(ServerReply name) => UnsupportedStreamFields.Contains(name.Text!);
 
-    // Whoever sorts by a pattern that is none wants no order.
-    private static bool IsUnordered(string[] request) => Unordered.Contains(request[0])
+    // SORT BY a pattern without '*' skips sorting.
+    private static bool IsUnordered(string[] request) => UnorderedCommands.Contains(request[0])
         || (request[0] is "SORT" or "SORT_RO"
             && request
                 .SkipWhile(static word => word != "BY")

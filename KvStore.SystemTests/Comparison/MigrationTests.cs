@@ -3,17 +3,19 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>Values on their way from real servers to the store, and back.</summary>
+/// <summary>
+/// Moves values between real servers and KvStore with <c>MIGRATE</c>, <c>DUMP</c> and <c>RESTORE</c>.
+/// </summary>
 [Collection(FlushableCluster.Name)]
 public sealed class MigrationTests(FlushableCluster cluster)
 {
-    // Each small, and as long as servers keep it in another form. What is read tells all of it.
+    // Each data type in its compact encoding, and large enough for the server to use another encoding.
     private static readonly (string Key, string Write, string Read)[] Values =
     [
         ("text", "redis.call('SET', KEYS[1], 'two words')", "GET text"),
         ("number", "redis.call('SET', KEYS[1], -70000)", "GET number"),
         ("long", "redis.call('SET', KEYS[1], string.rep('abc', 10000))", "GET long"),
-        ("ending", "redis.call('SET', KEYS[1], 1, 'PXAT', '33000000000000')", "EXPIRETIME ending"),
+        ("expiring", "redis.call('SET', KEYS[1], 1, 'PXAT', '33000000000000')", "EXPIRETIME expiring"),
         ("list", "redis.call('RPUSH', KEYS[1], 'a', '', 5000)", "LRANGE list 0 -1"),
         ("list2", "for i = 1, 600 do redis.call('RPUSH', KEYS[1], i, string.rep('x', i)) end", "LRANGE list2 0 -1"),
         ("set", "redis.call('SADD', KEYS[1], 'a', 'b', 5000)", "SORT set ALPHA"),
@@ -37,56 +39,53 @@ public sealed class MigrationTests(FlushableCluster cluster)
         ("estimate2", "for i = 1, 20000 do redis.call('PFADD', KEYS[1], i) end", "PFCOUNT estimate2"),
     ];
 
-    public static TheoryData<string> Servers =>
-        [
-            .. new[] { RedisServer.Installed, RedisServer.Newest, RedisServer.Valkey }.OfType<string>()
-                .DefaultIfEmpty("")
-        ];
-
     [Theory]
-    [MemberData(nameof(Servers))]
-    public async Task Values_migrate_from_a_real_server_and_go_back(string program)
+    [InlineData("redis-server")]
+    [InlineData("valkey-server")]
+    public async Task Values_migrate_from_a_real_server_and_back(string program)
     {
-        await using var server = await RedisServer.StartAsync(program);
-        using var there = await RedisClient.ConnectAsync(server.Port);
-        using var here = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        Assert.Equal("+OK", await here.ExecuteAsync("FLUSHALL"));
+        await using var server = await RedisServer.StartAsync(Prerequisites.FindProgram(program));
+        using var redis = await RedisClient.ConnectAsync(server.Port);
+        using var kvstore = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("+OK", await kvstore.ExecuteAsync("FLUSHALL"));
         foreach (var (key, write, _) in Values)
         {
-            Assert.Equal("$-1", await there.ExecuteAsync($"EVAL \"{write}\" 1 {key}"));
+            Assert.Equal("$-1", await redis.ExecuteAsync($"EVAL \"{write}\" 1 {key}"));
         }
 
-        Assert.Equal("+OK", await there.ExecuteAsync(
+        Assert.Equal("+OK", await redis.ExecuteAsync(
             $"MIGRATE 127.0.0.1 {cluster.GetRedisPort("leader")} \"\" 0 30000 COPY REPLACE KEYS "
             + string.Join(' ', Values.Select(value => value.Key))));
 
         string[] reads = [.. Values.Select(value => value.Read), "XPENDING stream readers", "XLEN stream"];
         foreach (var read in reads)
         {
-            Assert.Equal(await there.ExecuteAsync(read), await here.ExecuteAsync(read));
+            Assert.Equal(await redis.ExecuteAsync(read), await kvstore.ExecuteAsync(read));
         }
 
-        await using var from = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")}");
-        await using var to = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{server.Port},allowAdmin=true");
-        await to.GetServers()[0].FlushAllDatabasesAsync();
+        await using var source =
+            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")}");
+        await using var destination =
+            await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{server.Port},allowAdmin=true");
+        await destination.GetServers()[0].FlushAllDatabasesAsync();
         foreach (var (key, _, _) in Values)
         {
-            await to.GetDatabase().KeyRestoreAsync(key, (await from.GetDatabase().KeyDumpAsync(key))!);
+            await destination.GetDatabase().KeyRestoreAsync(key, (await source.GetDatabase().KeyDumpAsync(key))!);
         }
 
-        foreach (var read in reads.Except(["EXPIRETIME ending"]))
+        foreach (var read in reads.Except(["EXPIRETIME expiring"]))
         {
-            Assert.Equal(await here.ExecuteAsync(read), await there.ExecuteAsync(read));
+            Assert.Equal(await kvstore.ExecuteAsync(read), await redis.ExecuteAsync(read));
         }
 
-        // What has come goes on there as if it had never left.
+        // The restored values must behave the same under further writes.
         string[] writes =
             ["PFADD estimate 10", "PFADD estimate2 20000", "XADD stream 900-1 a 1 b 2", "XADD stream 900-2 c 3"];
         foreach (var write in writes)
         {
-            Assert.Equal(await here.ExecuteAsync(write), await there.ExecuteAsync(write));
+            Assert.Equal(await kvstore.ExecuteAsync(write), await redis.ExecuteAsync(write));
         }
 
-        Assert.Equal(await here.ExecuteAsync("XRANGE stream - +"), await there.ExecuteAsync("XRANGE stream - +"));
+        Assert.Equal(await kvstore.ExecuteAsync("XRANGE stream - +"), await redis.ExecuteAsync("XRANGE stream - +"));
     }
 }

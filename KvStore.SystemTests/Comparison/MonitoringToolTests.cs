@@ -7,14 +7,14 @@ namespace KvStore.SystemTests.Comparison;
 public sealed class MonitoringToolTests(FlushableCluster cluster)
 {
     [Fact]
-    public async Task Prometheus_sees_how_many_keys_there_are()
+    public async Task The_Prometheus_exporter_reports_the_key_count()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("FLUSHALL");
         await client.ExecuteAsync("MSET a 1 b 2");
         var address = $"127.0.0.1:{FreePort.Next()}";
         using var exporter = Process.Start(
-            RedisServer.FindTool("prometheus-redis-exporter")!,
+            Prerequisites.FindProgram("prometheus-redis-exporter"),
             ["-redis.addr", $"redis://127.0.0.1:{cluster.GetRedisPort("leader")}", "-web.listen-address", address]);
         using var http = new HttpClient();
 
@@ -29,7 +29,7 @@ public sealed class MonitoringToolTests(FlushableCluster cluster)
                 }
                 catch (HttpRequestException)
                 {
-                    return false; // It is yet to listen.
+                    return false; // The exporter is not listening yet.
                 }
             });
         }
@@ -40,14 +40,14 @@ public sealed class MonitoringToolTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task The_tool_of_Valkey_finds_the_largest_keys()
+    public async Task Valkey_cli_finds_the_largest_keys()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("FLUSHALL");
         await client.ExecuteAsync("MSET small 1 large 1234567890");
 
         var found = await ChildProcess.RunAsync(
-            RedisServer.FindTool("valkey-cli")!,
+            Prerequisites.FindProgram("valkey-cli"),
             ["-p", $"{cluster.GetRedisPort("leader")}", "--bigkeys"],
             TimeSpan.FromMinutes(1));
 

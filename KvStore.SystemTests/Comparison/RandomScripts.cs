@@ -1,11 +1,11 @@
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>
-/// Small scripts: a command that a client sends too, and expressions made of everything that Lua has there.
+/// Generates small Lua scripts: wrappers around a command, and random expressions.
 /// </summary>
 internal static class RandomScripts
 {
-    /// <summary>Names all that scripts can call.</summary>
+    /// <summary>A script that lists every function in the Lua environment.</summary>
     public const string ListFunctions = """
         local names = {}
         for library, members in pairs(_G) do
@@ -21,16 +21,17 @@ internal static class RandomScripts
         return names
         """;
 
-    /// <summary>They pass their arguments on.</summary>
-    public static readonly string[] Callers =
+    /// <summary>Scripts that run their arguments as a command.</summary>
+    public static readonly string[] CommandWrappers =
     [
         "return redis.call(unpack(ARGV))",
         "return redis.pcall(unpack(ARGV))",
         "redis.setresp(3) return redis.call(unpack(ARGV))",
-        "local it = redis.pcall(unpack(ARGV)) return {type(it), (type(it) == 'string' or type(it) == 'table' and it.err) and it}",
+        "local reply = redis.pcall(unpack(ARGV)) "
+            + "return {type(reply), (type(reply) == 'string' or type(reply) == 'table' and reply.err) and reply}",
     ];
 
-    private const string Show = """
+    private const string DescribeTemplate = """
         local function show(value)
             if type(value) == 'number' then return string.format('%.17g', value) end
             if type(value) == 'string' then return '"' .. value .. '"' end
@@ -99,23 +100,25 @@ internal static class RandomScripts
 
     private static readonly string[] Operators = ["+", "-", "*", "/", "^", "..", "==", "~=", "<", "<=", "and", "or"];
 
-    /// <summary>Makes a script that returns an expression, or shows what it is.</summary>
-    public static string Make(Random random, string[] functions)
+    /// <summary>Generates a script that returns a random expression, or a description of its value.</summary>
+    public static string Generate(Random random, string[] functions)
     {
-        // Where Lua has met -0, it takes 0 for that too.
-        var expression = Express(depth: 3).Replace("(-0)", "0", StringComparison.Ordinal);
+        // Lua 5.1 merges the constants -0 and 0 within a function, so scripts avoid -0.
+        var expression = GenerateExpression(depth: 3).Replace("(-0)", "0", StringComparison.Ordinal);
         return random.Next(3) == 0
             ? $"return {expression}"
-            : Show.Replace("EXPRESSION", expression, StringComparison.Ordinal);
+            : DescribeTemplate.Replace("EXPRESSION", expression, StringComparison.Ordinal);
 
-        string Express(int depth) => (depth == 0 ? 0 : random.Next(6)) switch
+        string GenerateExpression(int depth) => (depth == 0 ? 0 : random.Next(6)) switch
         {
             0 => random.GetItems(Values, 1)[0],
-            1 => $"({Express(depth - 1)} {random.GetItems(Operators, 1)[0]} {Express(depth - 1)})",
-            2 => $"({random.GetItems(["-", "#", "not "], 1)[0]}{Express(depth - 1)})",
-            _ => $"{random.GetItems(functions, 1)[0]}({List(random.Next(4), depth - 1)})",
+            1 =>
+                $"({GenerateExpression(depth - 1)} {random.GetItems(Operators, 1)[0]} {GenerateExpression(depth - 1)})",
+            2 => $"({random.GetItems(["-", "#", "not "], 1)[0]}{GenerateExpression(depth - 1)})",
+            _ => $"{random.GetItems(functions, 1)[0]}({GenerateArguments(random.Next(4), depth - 1)})",
         };
 
-        string List(int count, int depth) => string.Join(", ", Enumerable.Range(0, count).Select(_ => Express(depth)));
+        string GenerateArguments(int count, int depth) =>
+            string.Join(", ", Enumerable.Range(0, count).Select(_ => GenerateExpression(depth)));
     }
 }

@@ -4,7 +4,7 @@ using KvStore.Tests.Redis;
 namespace KvStore.SystemTests.Comparison;
 
 /// <summary>
-/// A real Redis or Valkey, without persistence, for a test that holds the store against it. It ends with the test.
+/// A real Redis or Valkey process without persistence. Disposing it kills the process.
 /// </summary>
 internal sealed class RedisServer : IAsyncDisposable
 {
@@ -16,27 +16,11 @@ internal sealed class RedisServer : IAsyncDisposable
         Port = port;
     }
 
-    /// <summary>The program that the system has installed; null when there is none.</summary>
-    public static string? Installed { get; } = In(Environment.GetEnvironmentVariable("PATH"), "redis-server");
-
-    /// <summary>
-    /// The newest Redis that the tests know, of the folders in <c>KVSTORE_PEERS</c>; null when there is none.
-    /// </summary>
-    public static string? Newest { get; } = In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), "redis-server");
-
-    /// <summary>The newest Valkey, from the same folders.</summary>
-    public static string? Valkey { get; } = In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), "valkey-server");
-
     public int Port { get; }
 
-    /// <summary>Another program for Redis, from these folders or the system; null when there is none.</summary>
-    public static string? FindTool(string name) =>
-        In(Environment.GetEnvironmentVariable("KVSTORE_PEERS"), name)
-        ?? In(Environment.GetEnvironmentVariable("PATH"), name);
-
-    /// <summary>Starts a server on a free port, and waits until it answers.</summary>
-    /// <param name="program">One of those above.</param>
-    /// <param name="options">More arguments, such as <c>--appendonly yes</c>.</param>
+    /// <summary>Starts a server on a free port, and waits until it replies.</summary>
+    /// <param name="program">The path of <c>redis-server</c> or <c>valkey-server</c>.</param>
+    /// <param name="options">Additional arguments, such as <c>--appendonly yes</c>.</param>
     public static async Task<RedisServer> StartAsync(string program, params string[] options)
     {
         var port = FreePort.Next();
@@ -44,7 +28,7 @@ internal sealed class RedisServer : IAsyncDisposable
             Process.Start(
                 program,
                 ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options]), port);
-        await Eventually.IsTrueAsync($"{program} listens", async () =>
+        await Eventually.IsTrueAsync($"{program} to listen", async () =>
         {
             try
             {
@@ -65,10 +49,4 @@ internal sealed class RedisServer : IAsyncDisposable
         await _process.WaitForExitAsync();
         _process.Dispose();
     }
-
-    private static string? In(string? folders, string program) =>
-        (folders ?? "")
-            .Split(Path.PathSeparator)
-            .Select(folder => Path.Combine(folder, program))
-            .FirstOrDefault(File.Exists);
 }

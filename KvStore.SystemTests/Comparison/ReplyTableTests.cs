@@ -1,6 +1,6 @@
 using Google.Protobuf;
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis.Commands;
 using KvStore.Resp;
 using KvStore.Tests.Redis;
 
@@ -20,14 +20,14 @@ public sealed class ReplyTableTests
     [MemberData(nameof(AclTests.ReplyTables), MemberType = typeof(AclTests))]
     public async Task Redis_gives_these_replies(string subject, string table)
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        await CommandTests.AssertRepliesAsync(server.Port, subject, table);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+        await ReplyTable.AssertRepliesAsync(server.Port, subject, table);
     }
 
     [Fact]
     public async Task Redis_gives_these_replies_to_functions()
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
         using var client = await RedisClient.ConnectAsync(server.Port);
         foreach (var (command, reply) in FunctionTests.Table)
         {
@@ -37,14 +37,14 @@ public sealed class ReplyTableTests
 
     [Theory]
     [MemberData(nameof(TrackingTests.Scenarios), MemberType = typeof(TrackingTests))]
-    public async Task Redis_tells_the_same(string subject, string talk)
+    public async Task Redis_sends_these_invalidations(string subject, string scenario)
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
-        await TrackingTests.AssertScenarioAsync(server.Port, subject, talk);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+        await TrackingTests.AssertScenarioAsync(server.Port, subject, scenario);
     }
 
     [Fact]
-    public async Task Every_command_needs_the_rights_that_it_needs_in_Redis()
+    public async Task Every_command_needs_the_same_permissions_as_in_Redis()
     {
         string[] special =
         [
@@ -71,41 +71,44 @@ public sealed class ReplyTableTests
             "subscribe 1 2",
             "psubscribe 1",
         ];
-        string[] own = ["sentinel", "post", "host:"];
-        var commands = Command.All.Where(command => !own.Contains(command.Name)).SelectMany(command =>
-            command.Subcommands is []
-                ? [command.Name]
-                : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
+        string[] notInRedis = ["sentinel", "post", "host:"];
+        var commands = BuiltInCommands.Table.All.Where(command => !notInRedis.Contains(command.Name))
+            .SelectMany(command =>
+                command.Subcommands is []
+                    ? [command.Name]
+                    : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
         string[] rules =
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
-            .. CommandRule.AllCategories.Select(category => $"~* &* +@{CommandRule.NameOf(category)}"),
+            .. CommandRule.AllCategories.Select(category => $"~* &* +@{CommandRule.GetCategoryName(category)}"),
             "~* &* +get +config|get -@read +client",
         ];
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
         using var redis = await RedisClient.ConnectAsync(server.Port);
         foreach (var rule in rules)
         {
             var user = new User("ana", ByteString.Empty);
-            Assert.All(rule.Split(' '), word => Assert.Null(user.Apply(word)));
+            Assert.All(rule.Split(' '), word => Assert.Null(user.Apply(word, BuiltInCommands.Table)));
             Assert.Equal("+OK", await redis.ExecuteAsync($"ACL SETUSER ana reset {rule}"));
             foreach (var request in commands.Concat(special))
             {
-                var asked = request;
+                var padded = request;
                 var reply = await redis.ExecuteAsync($"ACL DRYRUN ana {request}");
                 while (reply.StartsWith("-ERR wrong number", StringComparison.Ordinal))
                 {
-                    reply = await redis.ExecuteAsync($"ACL DRYRUN ana {asked += " 1"}");
+                    padded += " 1";
+                    reply = await redis.ExecuteAsync($"ACL DRYRUN ana {padded}");
                 }
 
-                var words = asked
+                var words = padded
                     .Split(' ')
                     .Select(word => (ReadOnlyMemory<byte>)Encoding.ASCII.GetBytes(word))
                     .ToArray();
-                var denial = user.Check(Command.Find(words[0].Span)!, Arguments.Create(words))?.Describe(user);
+                var denial =
+                    user.Check(BuiltInCommands.Table.Find(words[0].Span)!, Arguments.Create(words))?.Describe(user);
                 Assert.Equal(
-                    $"{rule}: {asked}: {reply}",
-                    $"{rule}: {asked}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
+                    $"{rule}: {padded}: {reply}",
+                    $"{rule}: {padded}: {(denial is null ? "+OK" : $"${denial.Length} {denial}")}");
             }
         }
     }

@@ -2,41 +2,41 @@ using System.IO.Hashing;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>The syntax of a command, from which it makes requests.</summary>
-/// <param name="Group">What kind of value it is for.</param>
-/// <param name="Name">In capitals; behind a | is the name of a part.</param>
-/// <param name="Arguments">As <c>COMMAND DOCS</c> has them.</param>
+/// <summary>Generates random requests from the syntax of one command.</summary>
+/// <param name="Group">The command's group in <c>COMMAND DOCS</c>, usually a data type.</param>
+/// <param name="Name">The upper-case name; <c>COMMAND|SUBCOMMAND</c> for a subcommand.</param>
+/// <param name="Arguments">The argument descriptions from <c>COMMAND DOCS</c>.</param>
 internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<ServerReply> Arguments)
 {
     /// <summary>
-    /// A sorted set whose members have one score. Only of such a one is it said what a range of names finds.
+    /// A sorted set whose members all have the same score. Redis defines lexicographic ranges only for such sets.
     /// </summary>
-    public const string SameScores = "same";
+    public const string EqualScoresKey = "same";
 
     private static readonly string[] Integers = ["0", "1", "2", "3", "5", "10", "100", "-1", "-2", "-3", "-100"];
 
-    private static readonly string[] Fractions =
+    private static readonly string[] Floats =
     [
         "0", "1", "2", "-1", ".1", "0.2", "0.3", "1.5", "-2.25", "3.", "1e3", "1e-7", "100000000000000000000",
         "3.14159265358979", "inf",
         "-inf", "+inf", "1.7976931348623157e308", "5e-324", "0.30000000000000004",
     ];
 
-    private static readonly string[] Texts =
+    private static readonly string[] Strings =
     [
         "a", "b", "c", "d", "1", "2", "3", "10", "-5", "0.5", "1.25e2", "inf", "", "x y", "é", "foobar", "\u0001\u0002",
         "9223372036854775807",
         "A rather long text, as it does not fit into the compact form that a server has for short ones.",
     ];
 
-    // What fits nowhere, or almost.
-    private static readonly string[] Edges =
+    // Values that are invalid or at a limit for most arguments.
+    private static readonly string[] EdgeCases =
     [
         "1 ", "01", "1.0", "1e1", "nan", "x", "9223372036854775807", "9223372036854775808",
         "18446744073709551615", "99999999999999999999", "*", "[",
     ];
 
-    private static readonly string[] Ids =
+    private static readonly string[] StreamIds =
     [
         "0",
         "0-0",
@@ -53,73 +53,75 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
         "18446744073709551615-18446744073709551615",
     ];
 
-    /// <summary>Makes a request; few of them are wrong.</summary>
-    public string[] Write(Random random)
+    /// <summary>Generates a request. A small fraction of the requests are invalid.</summary>
+    public string[] Generate(Random random)
     {
         var words = Name.Split('|').ToList();
-        var first = words.Count;
-        var count = random.Next(1, 4); // Of all that is repeated: so many keys have as many weights.
+        var firstArgument = words.Count;
+        // All repeated arguments share one count, so that there are as many weights as keys, for example.
+        var repeatCount = random.Next(1, 4);
         foreach (var argument in Arguments)
         {
-            Write(argument);
+            AddArgument(argument);
         }
 
-        if (words.Contains("BYLEX") || (Name.Contains("LEX") && words.Count > first))
+        if (words.Contains("BYLEX") || (Name.Contains("LEX") && words.Count > firstArgument))
         {
-            words[Name == "ZRANGESTORE" ? first + 1 : first] = SameScores;
+            words[Name == "ZRANGESTORE" ? firstArgument + 1 : firstArgument] = EqualScoresKey;
         }
 
-        if (random.Next(60) == 0 && Group != "hyperloglog" && words.Count > first)
+        if (random.Next(60) == 0 && Group != "hyperloglog" && words.Count > firstArgument)
         {
-            words.RemoveAt(random.Next(first, words.Count));
+            words.RemoveAt(random.Next(firstArgument, words.Count));
         }
 
         return [.. words];
 
-        void Write(ServerReply argument)
+        void AddArgument(ServerReply argument)
         {
             var flags = argument["flags"]?.Items.Select(static flag => flag.Text).ToHashSet() ?? [];
             var token = argument["token"]?.Text;
-            if (KnownDifferences.Options.Contains(token ?? "") || (flags.Contains("optional") && random.Next(3) > 0))
+            if (KnownDifferences.ExcludedOptions.Contains(token ?? "")
+                || (flags.Contains("optional") && random.Next(3) > 0))
             {
                 return;
             }
 
-            for (var i = 0; i < (flags.Contains("multiple") ? count : 1); i++)
+            for (var i = 0; i < (flags.Contains("multiple") ? repeatCount : 1); i++)
             {
                 if (token is not null && (i == 0 || flags.Contains("multiple_token")))
                 {
                     words.Add(token);
                 }
 
-                var parts = argument["arguments"]?.Items ?? [];
+                var children = argument["arguments"]?.Items ?? [];
                 switch (argument["type"]!.Text)
                 {
                     case "pure-token":
                         break;
                     case "oneof":
-                        Write(Pick([.. parts]));
+                        AddArgument(Pick([.. children]));
                         break;
                     case "block":
-                        parts.ToList().ForEach(Write);
+                        children.ToList().ForEach(AddArgument);
                         break;
                     case var type:
                         words.Add(
                             type != "key" && random.Next(100) == 0
-                                ? Pick(Edges)
-                                : ValueOf(type!, argument["name"]!.Text!));
+                                ? Pick(EdgeCases)
+                                : GenerateValue(type!, argument["name"]!.Text!));
                         break;
                 }
             }
         }
 
-        string ValueOf(string type, string name) => (type, name) switch
+        string GenerateValue(string type, string name) => (type, name) switch
         {
-            // Those have a form of their own.
+            // HyperLogLogs use separate keys, because their bytes may differ from Redis's.
             ("key", _) => Group == "hyperloglog" ? Pick("p", "q") : Pick("a", "b", "c", "d"),
-            (_, "numkeys" or "numfields" or "numids") => count.ToString(CultureInfo.InvariantCulture),
+            (_, "numkeys" or "numfields" or "numids") => repeatCount.ToString(CultureInfo.InvariantCulture),
             (_, "timeout") => "0.01",
-            // Whole hundreds of seconds, so that the time that a test takes does not matter.
+            // Whole hundreds of seconds, so that elapsed time does not affect the comparison.
             (_, "seconds" or "ttl") => Pick("100", "500", "100000", "0", "-1"),
             (_, "milliseconds" or "ms" or "min-idle-time") => Pick("100000", "500000", "0", "-1"),
             (_, "unix-time-seconds") => Pick("33177117420", "33177117000", "1", "0"),
@@ -128,7 +130,7 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
             (_, "cursor") => "0",
             (_, "lowerbound" or "upperbound") => Pick(Integers),
             (_, "ifdeq-digest" or "ifdne-digest") =>
-                Convert.ToHexStringLower(XxHash3.Hash(Encoding.UTF8.GetBytes(Pick(Texts)))),
+                Convert.ToHexStringLower(XxHash3.Hash(Encoding.UTF8.GetBytes(Pick(Strings)))),
             (_, "count")
                 when Name.EndsWith("SCAN", StringComparison.Ordinal) || Name == "SPOP" || Name.Contains("RAND") =>
                 "1000",
@@ -143,21 +145,26 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
             (_, "latitude") => Pick("38.115556", "37.502669", "-85.05112878", "85", "0", "2.5"),
             (_, "radius" or "width" or "height") => Pick("0", "1", "100", "200.5", "1000", "20000000", "-1"),
             (_, "min" or "max" or "start" or "stop" or "end") when Group == "sorted-set" && !Name.Contains("RANK") =>
-                Pick(
-                    [
-                        .. Name.EndsWith("LEX", StringComparison.Ordinal) || random.Next(3) == 0
-                                ? ["-", "+", "[a", "(a", "(b", "[c", "["]
-                            : random.Next(2) == 0 ? Integers : [.. Fractions, "(1", "(0.2", "(inf"]
-                    ]),
+                PickRangeBound(),
             (_, "threshold" or "start" or "end" or "id" or "lastid" or "last-id" or "max-deleted-id")
                 when Group == "stream" =>
-                random.Next(5) == 0 ? Pick("-", "+", "$", ">", "(1-1", "(2", "3-*", "7-*") : Pick(Ids),
+                random.Next(5) == 0 ? Pick("-", "+", "$", ">", "(1-1", "(2", "3-*", "7-*") : Pick(StreamIds),
             (_, "increment" or "float") when type == "double" =>
                 Pick("0", "1", "-1", "0.5", "1.25", "-2.75", "1e3", "100.125"),
             ("integer", _) => Pick(Integers),
-            ("double", _) => Pick(Fractions),
-            _ => Pick(Texts),
+            ("double", _) => Pick(Floats),
+            _ => Pick(Strings),
         };
+
+        string PickRangeBound()
+        {
+            if (Name.EndsWith("LEX", StringComparison.Ordinal) || random.Next(3) == 0)
+            {
+                return Pick("-", "+", "[a", "(a", "(b", "[c", "[");
+            }
+
+            return random.Next(2) == 0 ? Pick(Integers) : Pick([.. Floats, "(1", "(0.2", "(inf"]);
+        }
 
         T Pick<T>(params T[] values) => random.GetItems(values, 1)[0];
     }

@@ -1,19 +1,19 @@
 using System.Buffers;
 using System.Net.Sockets;
+using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>Sends the same random requests to a Redis server and to the store, and compares the replies.</summary>
+/// <summary>Sends the same random requests to a Redis server and to KvStore, and compares the replies.</summary>
 internal sealed class ServerComparison : IDisposable
 {
-    private const int Requests = 60;
-    private const string End = "the end of the replies";
+    private const int StepsPerSeed = 60;
+    private const string EndMarker = "the end of the replies";
 
-    // They change a setting, have no bound, tell of the process, or take what makes no sense in a way of their own.
-    private static readonly string[] LeftOut =
+    // These change a setting, can allocate without bound, depend on the process, or treat invalid input differently.
+    private static readonly string[] ExcludedLuaFunctions =
     [
         "string.rep", "table.insert", "string.dump",
         "struct.size", "tostring", "next", "pcall", "xpcall", "error", "getmetatable", "select", "load", "loadstring",
@@ -29,8 +29,8 @@ internal sealed class ServerComparison : IDisposable
         "cjson.decode_array_with_array_mt",
     ];
 
-    // All that there is at the end.
-    private static readonly string[][] State =
+    // Reads that reveal the complete final state of every key.
+    private static readonly string[][] FinalReads =
     [
         .. new[] { "a", "b", "c", "d" }.SelectMany(key => new[]
         {
@@ -43,140 +43,156 @@ internal sealed class ServerComparison : IDisposable
 
     private readonly TcpClient _client;
     private readonly BufferedStream _stream;
-    private readonly RandomRequests _random;
+    private readonly RandomRequests _generator;
 
     public ServerComparison(int port)
     {
         _client = new TcpClient("127.0.0.1", port);
         _stream = new BufferedStream(_client.GetStream());
-        var docs = Ask("COMMAND", "DOCS");
-        var functions = Ask("EVAL", RandomScripts.ListFunctions, "0");
-        _random = new RandomRequests(docs, [.. functions.Items.Select(name => name.Text!)
-            .Where(name =>
-                !LeftOut.Contains(name)
-                && name.Split('.')[0] is not ("redis" or "coroutine" or "__redis__err__handler"))]);
+        var docs = Execute("COMMAND", "DOCS");
+        var functions = Execute("EVAL", RandomScripts.ListFunctions, "0").Items
+            .Select(name => name.Text!)
+            .Where(name => !ExcludedLuaFunctions.Contains(name))
+            .Where(name => name.Split('.')[0] is not ("redis" or "coroutine" or "__redis__err__handler"));
+        _generator = new RandomRequests(docs, [.. functions]);
     }
 
-    /// <summary>How many requests were compared.</summary>
-    public long Compared { get; private set; }
+    /// <summary>The number of replies compared so far.</summary>
+    public long ComparedCount { get; private set; }
 
     /// <summary>Compares the replies of one seed.</summary>
     /// <returns>
-    /// A few requests that show a difference, with both replies to the last one; null when there is none.
+    /// A minimized sequence of requests with both replies to the last one; null if all replies match.
     /// </returns>
     public string? Compare(int seed)
     {
-        var requests = _random.Make(seed, Requests).Concat(State.Select(read => new[] { read })).ToList();
+        var requests = _generator
+            .Generate(seed, StepsPerSeed)
+            .Concat(FinalReads.Select(read => new[] { read }))
+            .ToList();
         var isResp3 = seed % 2 == 1;
-        if (Difference(requests) is not { } last)
+        if (FindDifference(requests) is not { } last)
         {
             return null;
         }
 
+        // Shrink the failing sequence by removing ever smaller runs of steps.
         requests = requests[..(last + 1)];
         for (var size = requests.Count / 2; size > 0; size /= 2)
         {
-            for (var at = 0; at + size < requests.Count;)
+            for (var index = 0; index + size < requests.Count;)
             {
-                List<string[][]> fewer = [.. requests[..at], .. requests[(at + size)..]];
-                if (Difference(fewer) is { } place)
+                List<string[][]> fewer = [.. requests[..index], .. requests[(index + size)..]];
+                if (FindDifference(fewer) is { } differingStep)
                 {
-                    requests = fewer[..(place + 1)];
+                    requests = fewer[..(differingStep + 1)];
                 }
                 else
                 {
-                    at += size;
+                    index += size;
                 }
             }
         }
 
-        // A moment may have made it, between two commands of a server.
-        var isRepeated = Enumerable.Range(0, 5).All(_ => Difference(requests) is not null);
-        return isRepeated && !KnownDifferences.SearchesOtherScores(requests.SelectMany(step => step)) ? Tell() : null;
+        // A difference that does not reproduce was caused by timing, such as a clock tick between two commands.
+        var isReproducible = Enumerable.Range(0, 5).All(_ => FindDifference(requests) is not null);
+        return isReproducible && !KnownDifferences.SearchesNonGeoScores(requests.SelectMany(step => step))
+            ? Describe()
+            : null;
 
-        int? Difference(List<string[][]> steps)
+        int? FindDifference(List<string[][]> steps)
         {
-            if (AskServer(steps, isResp3) is not { } theirs)
+            if (RunOnRedis(steps, isResp3) is not { } expected)
             {
                 return null;
             }
 
-            var ours = AskStore(steps, isResp3);
-            var at = Enumerable.Range(0, steps.Count)
-                .FirstOrDefault(i => Common(steps[i], theirs[i]) != Common(steps[i], ours[i]), -1);
-            return at < 0 || steps.Take(at + 1).Zip(ours, KnownDifferences.IsLimit).Any(isLimit => isLimit)
-                || steps.Take(at + 1).Zip(theirs, KnownDifferences.HasAllDigits).Any(hasAll => hasAll) ? null : at;
+            var actual = RunOnKvStore(steps, isResp3);
+            var index = Enumerable.Range(0, steps.Count)
+                .FirstOrDefault(i => Normalize(steps[i], expected[i]) != Normalize(steps[i], actual[i]), -1);
+            var stepsSoFar = steps[..(index + 1)];
+            var isKnown = stepsSoFar.Zip(actual, KnownDifferences.HitsLimit).Contains(true)
+                || stepsSoFar.Zip(expected, KnownDifferences.HasRoundingDifference).Contains(true);
+            return index < 0 || isKnown ? null : index;
         }
 
-        string Tell()
+        string Describe()
         {
-            var theirs = AskServer(requests, isResp3)![^1];
-            var ours = AskStore(requests, isResp3)[^1];
+            var expected = RunOnRedis(requests, isResp3)![^1];
+            var actual = RunOnKvStore(requests, isResp3)[^1];
             var lines = requests.Select(step =>
                 string.Join(" ; ", step.Select(request => string.Join(' ', request.Select(Quote)))));
-            return $"seed {seed}{(isResp3 ? ", RESP3" : "")}:\n  {string.Join("\n  ", lines)}\n    Redis: {theirs}\n    here:  {ours}";
+            return $"""
+                Seed {seed}, {(isResp3 ? "RESP3" : "RESP2")}:
+                  {string.Join(Environment.NewLine + "  ", lines)}
+                    Redis:   {expected}
+                    KvStore: {actual}
+                """;
         }
     }
 
     public void Dispose() => _client.Dispose();
 
-    // What waits for others stands in a transaction, where it does not.
-    private static bool IsTogether(string[][] step) =>
-        step.Length > 1 || Command.Find(Encoding.ASCII.GetBytes(step[0][0])) is BlockingCommand;
+    // Blocking commands run in a transaction, where they do not block.
+    private static bool RunsInTransaction(string[][] step) =>
+        step.Length > 1 || BuiltInCommands.Table.Find(Encoding.ASCII.GetBytes(step[0][0])) is BlockingCommand;
 
-    private static string Common(string[][] step, ServerReply reply) =>
-        !IsTogether(step) || reply.Items.Count != step.Length ? KnownDifferences.CommonPart(step[0], reply)
-            : string.Join(' ', step.Zip(reply.Items, KnownDifferences.CommonPart));
+    private static string Normalize(string[][] step, ServerReply reply) =>
+        !RunsInTransaction(step) || reply.Items.Count != step.Length ? KnownDifferences.Normalize(step[0], reply)
+            : string.Join(' ', step.Zip(reply.Items, KnownDifferences.Normalize));
 
     private static string Quote(string word) =>
-        word.Length > 0 && word.All(static sign => sign is > ' ' and <= '~' and not '"') ? word : $"\"{word}\"";
+        word.Length > 0 && word.All(static character => character is > ' ' and <= '~' and not '"')
+            ? word
+            : $"\"{word}\"";
 
-    private static List<ServerReply> AskStore(List<string[][]> steps, bool isResp3)
+    private static List<ServerReply> RunOnKvStore(List<string[][]> steps, bool isResp3)
     {
         using var store = new CommandHarness { NowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() };
         return steps.ConvertAll(step =>
         {
             var output = new ArrayBufferWriter<byte>();
-            (IsTogether(step) ? store.ExecuteTransaction(step) : store.Execute(step[0])).WriteTo(output, isResp3);
+            (RunsInTransaction(step) ? store.ExecuteTransaction(step) : store.Execute(step[0]))
+                .WriteTo(output, isResp3);
             return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray()));
         });
     }
 
-    private ServerReply Ask(params string[] request)
+    private ServerReply Execute(params string[] request)
     {
         _stream.Write(RequestReaderTests.Encode(request));
         _stream.Flush();
         return ServerReply.Read(_stream);
     }
 
-    // Null when Redis has replied twice to one of them: then nobody knows which reply is whose.
-    private List<ServerReply>? AskServer(List<string[][]> steps, bool isResp3)
+    // Returns null if Redis replied twice to a request, because replies can then no longer be matched to requests.
+    private List<ServerReply>? RunOnRedis(List<string[][]> steps, bool isResp3)
     {
-        Ask("FLUSHALL");
-        Ask("HELLO", isResp3 ? "3" : "2");
+        Execute("FLUSHALL");
+        Execute("HELLO", isResp3 ? "3" : "2");
         foreach (var step in steps)
         {
-            string[][] sent = !IsTogether(step) ? step : [["MULTI"], .. step, ["EXEC"]];
+            string[][] sent = !RunsInTransaction(step) ? step : [["MULTI"], .. step, ["EXEC"]];
             Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(request)));
         }
 
-        _stream.Write(RequestReaderTests.Encode(["ECHO", End]));
+        _stream.Write(RequestReaderTests.Encode(["ECHO", EndMarker]));
         _stream.Flush();
         var replies = steps.ConvertAll(step =>
         {
-            for (var i = 0; IsTogether(step) && i <= step.Length; i++)
+            for (var i = 0; RunsInTransaction(step) && i <= step.Length; i++)
             {
                 ServerReply.Read(_stream);
             }
 
             return ServerReply.Read(_stream);
         });
-        while (ServerReply.Read(_stream).Text != End)
+        while (ServerReply.Read(_stream).Text != EndMarker)
         {
             replies = null;
         }
 
-        Compared += replies?.Count ?? 0;
+        ComparedCount += replies?.Count ?? 0;
         return replies;
     }
 }

@@ -1,14 +1,16 @@
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary><c>dotnet run --project KvStore.Tests -- compare 60</c> does the same for an hour.</summary>
+/// <summary>
+/// Runs a <see cref="ServerComparison"/> on fixed seeds. <see cref="CompareCommand"/> explores new ones.
+/// </summary>
 public sealed class ServerComparisonTests
 {
     private const int Seeds = 500;
 
     [Fact]
-    public async Task Random_requests_have_the_replies_of_Redis()
+    public async Task Random_requests_get_the_same_replies_as_from_Redis()
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Newest!);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
         using var comparison = new ServerComparison(server.Port);
 
         Assert.Empty(Enumerable.Range(1, Seeds).Select(comparison.Compare).OfType<string>());

@@ -1,23 +1,23 @@
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>A reply as it came over the wire: RESP2 or RESP3.</summary>
-/// <param name="Kind">Its sign: <c>$</c> for a string.</param>
-/// <param name="Text">With one character for each byte; null for a nil.</param>
-/// <param name="Items">Of an array, a set or a map, whose keys and values take turns.</param>
+/// <summary>A parsed RESP2 or RESP3 reply. The parser is independent of the product's.</summary>
+/// <param name="Kind">The type prefix, such as <c>$</c> for a bulk string.</param>
+/// <param name="Text">The content, with one character per byte; null for a nil reply.</param>
+/// <param name="Items">The elements of an array or set, or the alternating keys and values of a map.</param>
 internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<ServerReply> Items)
 {
-    /// <summary>Reads one.</summary>
-    /// <exception cref="EndOfStreamException">The server has ended the connection.</exception>
+    /// <summary>Reads one reply.</summary>
+    /// <exception cref="EndOfStreamException">The server closed the connection.</exception>
     public static ServerReply Read(Stream input)
     {
         var kind = (char)ReadByte(input);
-        var head = ReadLine(input);
+        var header = ReadLine(input);
         if (kind is not ('$' or '=' or '*' or '~' or '%' or '>'))
         {
-            return new(kind, head, []);
+            return new(kind, header, []);
         }
 
-        var count = int.Parse(head, CultureInfo.InvariantCulture);
+        var count = int.Parse(header, CultureInfo.InvariantCulture);
         if (count < 0)
         {
             return new(kind, null, []);
@@ -33,18 +33,21 @@ internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<Server
         return new(kind, Encoding.Latin1.GetString(bytes, 0, count), []);
     }
 
-    /// <summary>What stands behind a name, in a map or an array of names and values.</summary>
+    /// <summary>Looks up a name in a map, or in an array of alternating names and values.</summary>
     public ServerReply? this[string name] => Items.Chunk(2).FirstOrDefault(pair => pair[0].Text == name)?[1];
 
-    /// <summary>The reply in one line.</summary>
-    public override string ToString() =>
-        Items.Count > 0 ? $"{Kind}[{string.Join(' ', Items)}]"
-        : Text is null ? $"{Kind}nil"
-        : Kind == '$' ? $"\"{Visible(Text)}\""
-        : $"{Kind}{Visible(Text)}";
+    /// <summary>Formats the reply on one line.</summary>
+    public override string ToString() => this switch
+    {
+        { Items.Count: > 0 } => $"{Kind}[{string.Join(' ', Items)}]",
+        { Text: null } => $"{Kind}nil",
+        { Kind: '$' } => $"\"{Escape(Text)}\"",
+        _ => $"{Kind}{Escape(Text)}",
+    };
 
-    private static string Visible(string text) =>
-        string.Concat(text.Select(sign => sign is >= ' ' and <= '~' ? $"{sign}" : $"\\x{(int)sign:x2}"));
+    private static string Escape(string text) =>
+        string.Concat(
+            text.Select(character => character is >= ' ' and <= '~' ? $"{character}" : $"\\x{(int)character:x2}"));
 
     private static string ReadLine(Stream input)
     {
@@ -57,6 +60,9 @@ internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<Server
         return line.ToString().TrimEnd('\r');
     }
 
-    private static int ReadByte(Stream input) =>
-        input.ReadByte() is >= 0 and var next ? next : throw new EndOfStreamException();
+    private static int ReadByte(Stream input)
+    {
+        var next = input.ReadByte();
+        return next >= 0 ? next : throw new EndOfStreamException();
+    }
 }

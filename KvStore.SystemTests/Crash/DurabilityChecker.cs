@@ -2,61 +2,68 @@ using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
 
-/// <summary>Holds what clients were told against what the nodes have in the end.</summary>
+/// <summary>Checks a node's final state against the responses that clients received.</summary>
 internal static class DurabilityChecker
 {
-    /// <summary>Everything that breaks a promise, in words.</summary>
-    /// <param name="writes">All writes of the keys that begin with <paramref name="name"/>.</param>
-    /// <param name="name">Begins the keys.</param>
-    /// <param name="state">What all nodes have.</param>
+    /// <summary>Returns a description of every violated guarantee.</summary>
+    /// <param name="writes">All writes to the keys that start with <paramref name="keyPrefix"/>.</param>
     public static IEnumerable<string> FindViolations(
-        IReadOnlyCollection<RecordedWrite> writes, string name, StateResponse state)
+        IReadOnlyCollection<RecordedWrite> writes, string keyPrefix, StateResponse state)
     {
-        foreach (var key in writes.GroupBy(write => write.Key))
+        var wrongValues = writes.GroupBy(write => write.Key).Select(key => CheckKey(key, state)).OfType<string>();
+        var unwrittenKeys = state.Store.Keys
+            .Where(key => key.StartsWith(keyPrefix, StringComparison.Ordinal))
+            .Except(writes.Select(write => write.Key))
+            .Select(key => $"Accurate Outcomes: {key} exists, but no client wrote it.");
+        return wrongValues.Concat(unwrittenKeys).Concat(CheckLogOrder(writes));
+    }
+
+    private static string? CheckKey(IGrouping<string, RecordedWrite> writes, StateResponse state)
+    {
+        var key = writes.Key;
+        var lastCommitted = writes.Where(IsCommitted).MaxBy(write => write.Version);
+        if (!state.Store.TryGetValue(key, out var value))
         {
-            var newest = key.Where(write => write.Outcome == ObservedOutcome.Committed).MaxBy(write => write.Version);
-            if (!state.Store.TryGetValue(key.Key, out var value))
-            {
-                if (newest is { ExpiresSoon: false })
-                {
-                    yield return $"COMMITTED STAYS: lost {newest}.";
-                }
-
-                continue;
-            }
-
-            var version = state.Versions[key.Key];
-            var written = key.SingleOrDefault(write => write.Value == value);
-            if (written is null or { Outcome: ObservedOutcome.Rejected })
-            {
-                yield return $"HONEST: {key.Key} is '{value}' at version {version}: {written?.ToString() ?? "nobody wrote that"}.";
-            }
-            else if (version < newest?.Version || (version == newest?.Version && written != newest))
-            {
-                yield return $"COMMITTED STAYS: version {version} of {key.Key} is {written}, in place of {newest}.";
-            }
+            return lastCommitted is { ExpiresSoon: false } ? $"Leader Completeness: lost {lastCommitted}." : null;
         }
 
-        var keys = state.Store.Keys.Where(key => key.StartsWith(name, StringComparison.Ordinal));
-        foreach (var key in keys.Except(writes.Select(write => write.Key)))
+        var version = state.Versions[key];
+        var source = writes.SingleOrDefault(write => write.Value == value);
+        if (source is null or { Outcome: ObservedOutcome.Rejected })
         {
-            yield return $"HONEST: {key} is there, and nobody wrote it.";
+            var explanation = source?.ToString() ?? "no client wrote that value";
+            return $"Accurate Outcomes: {key} is '{value}' at version {version}: {explanation}.";
         }
 
-        // One log: a committed write that began after another had ended comes after it, in a term that is not older.
-        RecordedWrite? before = null, begunLast = null;
-        foreach (var write in writes.Where(write => write.Outcome == ObservedOutcome.Committed)
-            .OrderBy(write => write.Version))
+        if (version < lastCommitted?.Version || (version == lastCommitted?.Version && source != lastCommitted))
         {
-            if (write.Version == before?.Version
-                || write.Term < before?.Term
-                || write.CompletedAt < begunLast?.InvokedAt)
+            return $"Leader Completeness: version {version} of {key} is {source}, instead of {lastCommitted}.";
+        }
+
+        return null;
+    }
+
+    // Committed writes form one log: indexes are unique, terms never decrease, and the order agrees with real time.
+    private static IEnumerable<string> CheckLogOrder(IEnumerable<RecordedWrite> writes)
+    {
+        RecordedWrite? previous = null;
+        RecordedWrite? lastInvoked = null;
+        foreach (var write in writes.Where(IsCommitted).OrderBy(write => write.Version))
+        {
+            if (write.Version == previous?.Version
+                || write.Term < previous?.Term
+                || write.CompletedAt < lastInvoked?.InvokedAt)
             {
-                yield return $"SAME LOG: {write} cannot follow {before} and {begunLast}.";
+                yield return $"Log Matching: {write} cannot follow {previous} and {lastInvoked}.";
             }
 
-            before = write;
-            begunLast = begunLast is null || write.InvokedAt > begunLast.InvokedAt ? write : begunLast;
+            previous = write;
+            if (lastInvoked is null || write.InvokedAt > lastInvoked.InvokedAt)
+            {
+                lastInvoked = write;
+            }
         }
     }
+
+    private static bool IsCommitted(RecordedWrite write) => write.Outcome == ObservedOutcome.Committed;
 }

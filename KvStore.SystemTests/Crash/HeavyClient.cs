@@ -2,59 +2,66 @@ using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Crash;
 
-/// <summary>One client that asks for as much as the commands allow, again and again, whoever leads.</summary>
+/// <summary>A Redis client that repeatedly sends very large commands and transactions, to each node in turn.</summary>
 internal sealed class HeavyClient : IAsyncDisposable
 {
-    private const int Keys = 20_000;
+    private const int KeyCount = 20_000;
+    private const int TransactionSize = 9_000;
 
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(20);
-    private static readonly string[] Names = [.. Enumerable.Range(0, Keys).Select(i => $"greedy-{i}")];
+    private static readonly TimeSpan ReplyTimeout = TimeSpan.FromSeconds(20);
 
     private readonly Cluster _cluster;
-    private readonly CancellationTokenSource _end = new();
-    private readonly Task _work;
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Task _running;
 
     private HeavyClient(Cluster cluster)
     {
         _cluster = cluster;
-        _work = Task.Run(RunAsync);
+        _running = Task.Run(RunAsync);
     }
 
     public static HeavyClient Start(Cluster cluster) => new(cluster);
 
     public async ValueTask DisposeAsync()
     {
-        await _end.CancelAsync();
-        await _work;
-        _end.Dispose();
+        await _stopping.CancelAsync();
+        await _running;
+        _stopping.Dispose();
+    }
+
+    private static string[] CreateCommands()
+    {
+        var keys = Enumerable.Range(0, KeyCount).Select(i => $"heavy-{i}").ToList();
+        var counters = keys.ConvertAll(key => $"{key}n");
+        var value = new string('v', 50);
+        return
+        [
+            $"MSET {string.Join(' ', keys.Select(key => $"{key} {value}"))}",
+            $"MGET {string.Join(' ', keys)}",
+            $"EXISTS {string.Join(' ', keys)}",
+            "MULTI",
+            .. counters.Take(TransactionSize).Select(counter => $"INCR {counter}"),
+            "EXEC",
+            $"DEL {string.Join(' ', keys.Concat(counters))}",
+        ];
     }
 
     private async Task RunAsync()
     {
-        var all = string.Join(' ', Names);
-        string[] commands =
-        [
-            $"MSET {string.Join(' ', Names.Select(name => $"{name} {new string('v', 50)}"))}",
-            $"MGET {all}",
-            $"EXISTS {all}",
-            "MULTI",
-            .. Names.Take(9_000).Select(name => $"INCR {name}n"),
-            "EXEC",
-            $"DEL {all} {string.Join(' ', Names.Select(name => $"{name}n"))}",
-        ];
-        for (var i = 0; !_end.IsCancellationRequested; i++)
+        var commands = CreateCommands();
+        for (var i = 0; !_stopping.IsCancellationRequested; i++)
         {
             try
             {
                 using var client = await _cluster.ConnectRedisAsync(Cluster.Nodes[i % Cluster.Nodes.Count]);
                 foreach (var command in commands)
                 {
-                    await client.ExecuteAsync(command).WaitAsync(AnswerLimit, _end.Token);
+                    await client.ExecuteAsync(command).WaitAsync(ReplyTimeout, _stopping.Token);
                 }
             }
             catch (Exception e) when (NetworkFailure.Matches(e))
             {
-                // It tries the next node.
+                // The node is down or unreachable. The next iteration tries another one.
             }
         }
     }

@@ -2,137 +2,148 @@ using System.Collections.Immutable;
 
 namespace KvStore.SystemTests.Crash;
 
-/// <summary>What a client wants of a key.</summary>
-internal enum OperationKind
-{
-    Read,
-    Write,
-
-    /// <summary>Write, if the value still is one that was read before.</summary>
-    CompareAndSet,
-
-    /// <summary>Count up by one.</summary>
-    Increment,
-}
-
-/// <summary>What a client asked, and what it heard.</summary>
-/// <param name="Value">What it wrote, or read, or counted to; null for no value.</param>
-/// <param name="Expected">Of a <see cref="OperationKind.CompareAndSet"/>: the value that must be there.</param>
-/// <param name="InvokedAt">Its place in the order of all beginnings and ends.</param>
-/// <param name="CompletedAt">The place of its end; null when nobody knows whether it was done.</param>
-/// <param name="ConditionFailed">The condition did not hold.</param>
-internal sealed record Operation(
-    string Key,
-    OperationKind Kind,
-    string? Value,
-    string? Expected,
-    long InvokedAt,
-    long? CompletedAt,
-    bool ConditionFailed = false)
-{
-    /// <summary>Whether this can have happened when the key had a value.</summary>
-    /// <param name="after">What the key has then.</param>
-    public bool TryApply(string? before, out string? after)
-    {
-        var count = int.TryParse(before, CultureInfo.InvariantCulture, out var number) ? number + 1 : 1;
-        (after, var isPossible) = Kind switch
-        {
-            OperationKind.Read => (before, before == Value),
-            OperationKind.Write => (Value, true),
-            OperationKind.CompareAndSet => (ConditionFailed ? before : Value, ConditionFailed != (before == Expected)),
-            _ => ($"{count}", CompletedAt is null || Value == $"{count}"),
-        };
-        return isPossible;
-    }
-}
-
 /// <summary>
-/// Whether there is one order of all operations on a key that explains every answer, in which each happens between its
-/// beginning and its end (M. Herlihy, J. Wing, 1990). The search is that of J. Wing and C. Gong (1993), which forgets
-/// nothing that it has tried, as G. Lowe's (2017) and Porcupine.
+/// Checks that the operations on one key can be put in a sequential order that explains every result, with each
+/// operation taking effect between its invocation and its completion (M. Herlihy and J. Wing, 1990).
 /// </summary>
-internal static class LinearizabilityChecker
+/// <remarks>
+/// The search is that of J. Wing and C. Gong (1993), with the memoization of G. Lowe (2017) that Porcupine also uses.
+/// A pending operation, whose outcome is unknown, may take effect at any time after its invocation, or never.
+/// </remarks>
+internal sealed class LinearizabilityChecker
 {
-    /// <summary>What cannot be explained, in words; null when all can.</summary>
-    /// <param name="history">The operations on one key.</param>
-    public static string? FindViolation(IEnumerable<Operation> history)
+    private readonly List<Operation> _completed;
+    private readonly List<Operation> _pending;
+    private readonly PriorityQueue<SearchState, (int PendingCount, int NegativeProgress)> _frontier = new();
+    private readonly Dictionary<(int Next, string Ahead, string? Value), List<ImmutableHashSet<int>>> _visited = [];
+
+    private LinearizabilityChecker(IEnumerable<Operation> history)
     {
-        var all = history.OrderBy(operation => operation.InvokedAt).ToList();
-        var known = all.FindAll(operation => operation.CompletedAt is not null);
-        var open = all.FindAll(operation => operation.CompletedAt is null);
-        var tried = new Dictionary<(int, string, string?), List<ImmutableHashSet<int>>>();
-        var left = new PriorityQueue<Point, (int, int)>([(new Point(0, [], [], null), default)]);
+        var operations = history.OrderBy(operation => operation.InvokedAt).ToList();
+        _completed = operations.FindAll(operation => operation.CompletedAt is not null);
+        _pending = operations.FindAll(operation => operation.CompletedAt is null);
+    }
+
+    /// <summary>Returns null if a key's history is linearizable, or else describes where the search failed.</summary>
+    public static string? FindViolation(IEnumerable<Operation> history) => new LinearizabilityChecker(history).Search();
+
+    private string? Search()
+    {
+        Enqueue(new SearchState(0, [], [], null));
         var farthest = 0;
-        while (left.TryDequeue(out var point, out _))
+        while (_frontier.TryDequeue(out var state, out _))
         {
-            if (point.Next == known.Count)
+            if (state.Next == _completed.Count)
             {
                 return null;
             }
 
-            // The fewer of the open ones have happened, the more can still be explained.
-            var key = (point.Next, string.Join(',', point.Ahead), point.Value);
-            var before = tried.TryGetValue(key, out var sets) ? sets : tried[key] = [];
-            if (before.Exists(point.Open.IsSupersetOf)) // Or as few as before.
+            if (TryVisit(state))
+            {
+                farthest = Math.Max(farthest, state.Next);
+                var horizon = GetEarliestCompletion(state);
+                EnqueuePendingSuccessors(state, horizon);
+                EnqueueCompletedSuccessors(state, horizon);
+            }
+        }
+
+        var preceding = string.Join(", ", _completed[Math.Max(0, farthest - 10)..farthest]);
+        return $"Linearizability: no order explains {_completed[farthest]} after {preceding}";
+    }
+
+    // Skips a state if it was already reached with a subset of its pending operations, which leaves more options.
+    private bool TryVisit(SearchState state)
+    {
+        var key = (state.Next, string.Join(',', state.Ahead), state.Value);
+        if (!_visited.TryGetValue(key, out var pendingSets))
+        {
+            pendingSets = [];
+            _visited[key] = pendingSets;
+        }
+
+        if (pendingSets.Exists(state.AppliedPending.IsSupersetOf))
+        {
+            return false;
+        }
+
+        pendingSets.Add(state.AppliedPending);
+        return true;
+    }
+
+    // Only an operation that was invoked before this time can be linearized next.
+    private long GetEarliestCompletion(SearchState state)
+    {
+        var earliest = long.MaxValue;
+        for (var i = state.Next; i < _completed.Count && _completed[i].InvokedAt < earliest; i++)
+        {
+            if (!state.Ahead.Contains(i))
+            {
+                earliest = Math.Min(earliest, _completed[i].CompletedAt!.Value);
+            }
+        }
+
+        return earliest;
+    }
+
+    private void EnqueuePendingSuccessors(SearchState state, long horizon)
+    {
+        var hasTriedIncrement = false;
+        for (var i = 0; i < _pending.Count && _pending[i].InvokedAt < horizon; i++)
+        {
+            // A write directly after another pending operation explains nothing that the write alone does not.
+            // Pending increments are interchangeable, so only the first one is tried.
+            var operation = _pending[i];
+            var isIncrement = operation.Kind == OperationKind.Increment;
+            if (state.AppliedPending.Contains(i)
+                || (state.LastWasPending && operation.Kind == OperationKind.Write)
+                || (isIncrement && hasTriedIncrement))
             {
                 continue;
             }
 
-            before.Add(point.Open);
-            farthest = Math.Max(farthest, point.Next);
-            PushNext(point);
-        }
-
-        return $"LATEST: no order explains {known[farthest]} after {string.Join(", ", known[Math.Max(0, farthest - 10)..farthest])}";
-
-        // Whatever began before the first end among those that are left can be next.
-        void PushNext(Point point)
-        {
-            var firstEnd = long.MaxValue;
-            for (var i = point.Next; i < known.Count && known[i].InvokedAt < firstEnd; i++)
+            hasTriedIncrement |= isIncrement;
+            if (operation.TryApply(state.Value, out var value) && value != state.Value)
             {
-                firstEnd = point.Ahead.Contains(i) ? firstEnd : Math.Min(firstEnd, known[i].CompletedAt!.Value);
-            }
-
-            var hasCounted = false;
-            for (var i = 0; i < open.Count && open[i].InvokedAt < firstEnd; i++)
-            {
-                // One that replaces another open one explains nothing that it does not explain alone, and one increment
-                // is like another.
-                var isOfUse = !point.Open.Contains(i) && !(point.IsOpenNow && open[i].Kind == OperationKind.Write)
-                    && !(hasCounted && open[i].Kind == OperationKind.Increment);
-                hasCounted |= isOfUse && open[i].Kind == OperationKind.Increment;
-                if (isOfUse && open[i].TryApply(point.Value, out var value) && value != point.Value)
-                {
-                    Push(point with { Open = point.Open.Add(i), Value = value, IsOpenNow = true });
-                }
-            }
-
-            for (var i = point.Next; i < known.Count && known[i].InvokedAt < firstEnd; i++)
-            {
-                if (!point.Ahead.Contains(i) && known[i].TryApply(point.Value, out var value))
-                {
-                    var next = point.Next;
-                    var ahead = point.Ahead.Add(i);
-                    for (; ahead.Contains(next); next++)
-                    {
-                        ahead = ahead.Remove(next);
-                    }
-
-                    Push(new Point(next, ahead, point.Open, value));
-                }
+                var applied = state.AppliedPending.Add(i);
+                Enqueue(state with { AppliedPending = applied, Value = value, LastWasPending = true });
             }
         }
-
-        void Push(Point point) => left.Enqueue(point, (point.Open.Count, -point.Next));
     }
 
-    /// <summary>How far a search has come.</summary>
-    /// <param name="Next">All known operations before this one have happened,</param>
-    /// <param name="Ahead">these beyond it,</param>
-    /// <param name="Open">and of those that nobody knows of, these.</param>
-    /// <param name="Value">What the key has now,</param>
-    /// <param name="IsOpenNow">and whether one of the latter has made it so.</param>
-    private sealed record Point(
-        int Next, ImmutableSortedSet<int> Ahead, ImmutableHashSet<int> Open, string? Value, bool IsOpenNow = false);
+    private void EnqueueCompletedSuccessors(SearchState state, long horizon)
+    {
+        for (var i = state.Next; i < _completed.Count && _completed[i].InvokedAt < horizon; i++)
+        {
+            if (state.Ahead.Contains(i) || !_completed[i].TryApply(state.Value, out var value))
+            {
+                continue;
+            }
+
+            var next = state.Next;
+            var ahead = state.Ahead.Add(i);
+            while (ahead.Contains(next))
+            {
+                ahead = ahead.Remove(next);
+                next++;
+            }
+
+            Enqueue(new SearchState(next, ahead, state.AppliedPending, value));
+        }
+    }
+
+    // States with the fewest pending operations come first, and among those, the ones with the most progress.
+    private void Enqueue(SearchState state) => _frontier.Enqueue(state, (state.AppliedPending.Count, -state.Next));
+
+    /// <summary>A partial linearization.</summary>
+    /// <param name="Next">The index of the first completed operation that is not linearized yet.</param>
+    /// <param name="Ahead">The indexes of later completed operations that are already linearized.</param>
+    /// <param name="AppliedPending">The indexes of the pending operations that are linearized.</param>
+    /// <param name="Value">The key's value after these operations.</param>
+    /// <param name="LastWasPending">Whether the last linearized operation is a pending one.</param>
+    private sealed record SearchState(
+        int Next,
+        ImmutableSortedSet<int> Ahead,
+        ImmutableHashSet<int> AppliedPending,
+        string? Value,
+        bool LastWasPending = false);
 }

@@ -8,183 +8,214 @@ using KvStore.Tests.Integration;
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
-/// Clients that read the latest value, write, replace what they have read, and count, all on a few keys and through
-/// every fault; and readers with a session at any node. They remember what they asked and heard, and when.
+/// Clients that issue linearizable reads, writes, compare-and-sets and increments on a few keys, and record the history
+/// for the <see cref="LinearizabilityChecker"/>. Each client also checks that its session reads are monotonic.
 /// </summary>
-internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string name, int seed) : IAsyncDisposable
+internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string keyPrefix, int seed) : IAsyncDisposable
 {
-    private const int Clients = 8;
-    private const int Keys = 4; // The first is counted.
-    private const int PauseMaxMs = 40;
+    private const int ClientCount = 8;
+    private const int KeyCount = 4;
+    private const int MaxThinkTimeMs = 40;
 
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
-    private readonly HttpClient _http = cluster.CreateClient(AnswerLimit);
-    private readonly ConcurrentQueue<Operation> _operations = [];
-    private readonly ConcurrentQueue<string> _faults = [];
+    private readonly HttpClient _http = cluster.CreateClient(RequestTimeout);
+    private readonly ConcurrentQueue<Operation> _history = [];
+    private readonly ConcurrentQueue<string> _sessionViolations = [];
     private Task _clients = Task.CompletedTask;
-    private long _clock;
-    private volatile bool _isEnded;
+    private long _logicalClock;
+    private volatile bool _isStopping;
 
-    /// <summary>How many operations have an answer, and how many are open.</summary>
+    private enum Status
+    {
+        Succeeded,
+        ConditionFailed,
+        Rejected,
+        SessionLost,
+        Unknown,
+    }
+
+    /// <summary>The number of operations with a known and with an unknown outcome.</summary>
     public string Summary =>
-        $"{_operations.Count(operation => operation.CompletedAt is not null)} operations with an answer, "
-            + $"{_operations.Count(operation => operation.CompletedAt is null)} without";
+        $"{_history.Count(operation => operation.CompletedAt is not null)} completed operations, "
+        + $"{_history.Count(operation => operation.CompletedAt is null)} with an unknown outcome";
 
-    public void Start() =>
-        _clients = Task.WhenAll(
-            Enumerable.Range(0, Clients).Select(client => RunAsync(client, new Random((seed * Clients) + client))));
+    // This key is only read and incremented.
+    private string CounterKey => $"{keyPrefix}0";
 
-    /// <summary>What no order of the operations explains, and what a session was shown that it must not see.</summary>
-    public IEnumerable<string> FindViolations() =>
-        _faults.Concat(_operations
-            .GroupBy(operation => operation.Key)
-            .Select(LinearizabilityChecker.FindViolation)
-            .OfType<string>());
+    public void Start() => _clients = Task.WhenAll(Enumerable.Range(0, ClientCount)
+        .Select(client => RunClientAsync(client, new Random((seed * ClientCount) + client))));
+
+    /// <summary>Returns a description of every violation of linearizability or of monotonic reads.</summary>
+    public IEnumerable<string> FindViolations() => _sessionViolations.Concat(
+        _history.GroupBy(operation => operation.Key).Select(LinearizabilityChecker.FindViolation).OfType<string>());
 
     public async ValueTask DisposeAsync()
     {
-        _isEnded = true;
+        _isStopping = true;
         await _clients;
         _http.Dispose();
     }
 
-    private async Task RunAsync(int client, Random random)
+    private static string PickNode(Random random) => Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
+
+    private async Task RunClientAsync(int client, Random random)
     {
         var node = Cluster.Nodes[0];
-        var known = new Dictionary<string, (string Tag, string Value)>();
-        var seen = 0L;
-        var token = (string?)null;
-        for (var number = 0; !_isEnded; number++)
+        var lastSeen = new Dictionary<string, (string ETag, string Value)>();
+        var session = default(Session);
+        for (var sequence = 0; !_isStopping; sequence++)
         {
-            var key = $"{name}{random.Next(Keys)}";
-            var isCounter = key == $"{name}0";
-            var value = $"{client} {number}";
-            var begunAt = Interlocked.Increment(ref _clock);
-            var act = random.Next(3) == 0 ? OperationKind.Read
-                : isCounter ? OperationKind.Increment
-                : known.ContainsKey(key) ? OperationKind.CompareAndSet
-                : OperationKind.Write;
-            var expected = act == OperationKind.CompareAndSet ? known[key] : default;
-            var answer = act switch
+            var key = $"{keyPrefix}{random.Next(KeyCount)}";
+            var kind = PickKind(random, key, canCompare: lastSeen.ContainsKey(key));
+            var value = kind == OperationKind.Read ? null : $"{client} {sequence}";
+            var expected = kind == OperationKind.CompareAndSet ? lastSeen[key] : default;
+            var operation = new Operation(key, kind, value, expected.Value, Tick(), CompletedAt: null);
+            var response = kind switch
             {
-                OperationKind.Read => await SendAsync(node, HttpMethod.Get, $"/keys/{key}?latest=true", null, null),
-                OperationKind.Increment => await CountAsync(node, key),
-                _ => await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.Tag),
+                OperationKind.Read => await SendAsync(node, HttpMethod.Get, $"/keys/{key}?latest=true"),
+                OperationKind.Increment => await IncrementAsync(node, key),
+                _ => await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.ETag),
             };
-            var operation =
-                new Operation(key, act, act == OperationKind.Read ? null : value, expected.Value, begunAt, null);
-            switch (answer)
+            if (!Record(operation, response))
             {
-                case { IsNowhere: true }:
-                case { IsOpen: true } when act == OperationKind.Read:
-                    node = Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
-                    break;
-                case { IsOpen: true }:
-                    _operations.Enqueue(operation);
-                    node = Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
-                    break;
-                default:
-                    _operations.Enqueue(operation with
-                    {
-                        Value = act is OperationKind.Read or OperationKind.Increment ? answer.Value : value,
-                        CompletedAt = Interlocked.Increment(ref _clock),
-                        ConditionFailed = answer.IsRefused,
-                    });
-                    break;
+                node = PickNode(random);
             }
 
-            known.Remove(key);
-            if (answer is { Tag: { } tag, IsRefused: false } && !isCounter)
+            lastSeen.Remove(key);
+            if (response.ETag is not null && key != CounterKey)
             {
-                known[key] = (tag, act == OperationKind.Read ? answer.Value! : value);
+                lastSeen[key] = (response.ETag, value ?? response.Value!);
             }
 
-            (seen, token) = await ReadInSessionAsync(Cluster.Nodes[random.Next(Cluster.Nodes.Count)], seen, token);
-            await Task.Delay(random.Next(PauseMaxMs));
+            session = await ReadInSessionAsync(PickNode(random), session);
+            await Task.Delay(random.Next(MaxThinkTimeMs));
         }
     }
 
-    // SESSION: a counter never goes back for who has seen it.
-    private async Task<(long Seen, string? Token)> ReadInSessionAsync(string node, long seen, string? token)
+    private long Tick() => Interlocked.Increment(ref _logicalClock);
+
+    private OperationKind PickKind(Random random, string key, bool canCompare)
     {
-        var answer = await SendAsync(
-            node, HttpMethod.Get, $"/keys/{name}0{(token is null ? "" : $"?after={token}")}", null, null);
-        if (answer is not { Value: { } text, Token: { } newest })
+        if (random.Next(3) == 0)
         {
-            return answer.IsSessionLost ? default : (seen, token);
+            return OperationKind.Read;
         }
 
-        var now = long.Parse(text);
-        if (now < seen)
+        if (key == CounterKey)
         {
-            _faults.Enqueue($"SESSION: {node} shows {now} after {token}, when {seen} had been seen.");
+            return OperationKind.Increment;
         }
 
-        return (now, newest);
+        return canCompare ? OperationKind.CompareAndSet : OperationKind.Write;
     }
 
-    private async Task<Answer> SendAsync(string node, HttpMethod method, string path, object? body, string? tag)
+    // Adds an operation to the history unless it certainly had no effect. Returns whether the operation completed.
+    private bool Record(Operation operation, Response response)
+    {
+        if (response.Status is Status.Succeeded or Status.ConditionFailed)
+        {
+            var returnsValue = operation.Kind is OperationKind.Read or OperationKind.Increment;
+            _history.Enqueue(operation with
+            {
+                Value = returnsValue ? response.Value : operation.Value,
+                CompletedAt = Tick(),
+                ConditionFailed = response.Status == Status.ConditionFailed,
+            });
+            return true;
+        }
+
+        if (response.Status == Status.Unknown && operation.Kind != OperationKind.Read)
+        {
+            _history.Enqueue(operation);
+        }
+
+        return false;
+    }
+
+    // Within a session, the counter must never appear to decrease, whichever node serves the read.
+    private async Task<Session> ReadInSessionAsync(string node, Session session)
+    {
+        var query = session.Token is null ? "" : $"?after={session.Token}";
+        var response = await SendAsync(node, HttpMethod.Get, $"/keys/{CounterKey}{query}");
+        if (response is not { Value: { } text, Token: { } token })
+        {
+            return response.Status == Status.SessionLost ? default : session;
+        }
+
+        var counter = long.Parse(text, CultureInfo.InvariantCulture);
+        if (counter < session.Counter)
+        {
+            _sessionViolations.Enqueue($"Monotonic reads: {node} returned {counter} in {session}.");
+        }
+
+        return new Session(counter, token);
+    }
+
+    private async Task<Response> SendAsync(
+        string node, HttpMethod method, string path, object? body = null, string? ifMatch = null)
     {
         using var request = new HttpRequestMessage(method, new Uri(cluster.GetHttpAddress(node), path));
         request.Content = body is null ? null : JsonContent.Create(body);
-        request.Headers.TryAddWithoutValidation("If-Match", tag is null ? [] : [tag]);
+        request.Headers.TryAddWithoutValidation("If-Match", ifMatch is null ? [] : [ifMatch]);
         try
         {
             using var response = await _http.SendAsync(request);
-            var json = JsonDocument.Parse(await response.Content.ReadAsStringAsync()).RootElement;
-            var newest = response.Headers.ETag?.ToString();
-            return response.StatusCode switch
+            var json = JsonElement.Parse(await response.Content.ReadAsStringAsync());
+            if (response.StatusCode == HttpStatusCode.OK)
             {
-                HttpStatusCode.OK when method == HttpMethod.Get => new(Text("value"), newest, Text("token")),
-                HttpStatusCode.OK =>
-                    new(null, newest, Text("token"), IsOpen: !json.GetProperty("committed").GetBoolean()),
-                HttpStatusCode.NotFound => new(null, null, null),
-                HttpStatusCode.PreconditionFailed => new(null, null, null, IsRefused: true),
-                HttpStatusCode.Gone => new(null, null, null, IsNowhere: true, IsSessionLost: true),
-                _ => new(null, null, null, IsNowhere: Text("outcome") != "unknown", IsOpen: true),
-            };
+                var isFinal = method == HttpMethod.Get || json.GetProperty("committed").GetBoolean();
+                var status = isFinal ? Status.Succeeded : Status.Unknown;
+                return new Response(status, GetText("value"), response.Headers.ETag?.ToString(), GetText("token"));
+            }
 
-            string? Text(string member) => json.TryGetProperty(member, out var found) ? found.GetString() : null;
+            return new Response(response.StatusCode switch
+            {
+                HttpStatusCode.NotFound => Status.Succeeded,
+                HttpStatusCode.PreconditionFailed => Status.ConditionFailed,
+                HttpStatusCode.Gone => Status.SessionLost,
+                _ => GetText("outcome") == "unknown" ? Status.Unknown : Status.Rejected,
+            });
+
+            string? GetText(string name) => json.TryGetProperty(name, out var property) ? property.GetString() : null;
         }
         catch (HttpRequestException e)
             when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })
         {
-            return new(null, null, null, IsNowhere: true);
+            return new Response(Status.Rejected);
         }
         catch (Exception e) when (NetworkFailure.Matches(e) || e is JsonException)
         {
-            return new(null, null, null, IsOpen: true);
+            return new Response(Status.Unknown);
         }
     }
 
-    private async Task<Answer> CountAsync(string node, string key)
+    private async Task<Response> IncrementAsync(string node, string key)
     {
         try
         {
-            using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(AnswerLimit);
-            var reply = await redis.ExecuteAsync($"INCR {key}").WaitAsync(AnswerLimit);
-            return reply[0] == ':' ? new(reply[1..], null, null)
-                : new(
-                    null,
-                    null,
-                    null,
-                    IsNowhere: reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal),
-                    IsOpen: true);
+            using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(RequestTimeout);
+            var reply = await redis.ExecuteAsync($"INCR {key}").WaitAsync(RequestTimeout);
+            if (reply[0] == ':')
+            {
+                return new Response(Status.Succeeded, reply[1..]);
+            }
+
+            var isRejected = reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal);
+            return new Response(isRejected ? Status.Rejected : Status.Unknown);
         }
         catch (SocketException)
         {
-            return new(null, null, null, IsNowhere: true);
+            return new Response(Status.Rejected); // The connection could not be established.
         }
         catch (Exception e) when (NetworkFailure.Matches(e))
         {
-            return new(null, null, null, IsOpen: true);
+            return new Response(Status.Unknown);
         }
     }
 
-    /// <param name="IsNowhere">Nothing came of it.</param>
-    /// <param name="IsOpen">Nobody knows.</param>
-    private sealed record Answer(
-        string? Value, string? Tag, string? Token, bool IsRefused = false, bool IsNowhere = false, bool IsOpen = false,
-        bool IsSessionLost = false);
+    /// <summary>The last counter value that a client has read, and the session token that came with it.</summary>
+    private readonly record struct Session(long Counter, string? Token);
+
+    private sealed record Response(Status Status, string? Value = null, string? ETag = null, string? Token = null);
 }

@@ -1,24 +1,22 @@
 namespace KvStore.SystemTests.Crash;
 
-/// <summary>What a client was told of a write.</summary>
+/// <summary>The outcome of a write, as its client observed it.</summary>
 internal enum ObservedOutcome
 {
-    /// <summary>Success, and committed: it survives everything.</summary>
+    /// <summary>The write was acknowledged as committed, so it must survive every fault.</summary>
     Committed,
 
-    /// <summary>
-    /// Success by its quorum, not committed, or no whole answer, or one that says so: it may stay or vanish.
-    /// </summary>
+    /// <summary>The write may or may not survive: it was uncommitted, timed out, or got no response.</summary>
     Unknown,
 
-    /// <summary>Rejected, refused, or never sent: it is nowhere.</summary>
+    /// <summary>The write was rejected or never sent, so it must not appear anywhere.</summary>
     Rejected,
 }
 
-/// <summary>A write with a value that no other write has, and what became of it.</summary>
-/// <param name="InvokedAt">Its client's place in the order of all beginnings and ends.</param>
-/// <param name="CompletedAt">The place of its end.</param>
-/// <param name="ExpiresSoon">Whether the value lives for a moment only. Then no other write has its key.</param>
+/// <summary>A write with a unique value, and the response that its client received.</summary>
+/// <param name="InvokedAt">When the request was sent, on a logical clock that all clients share.</param>
+/// <param name="CompletedAt">When the client stopped waiting, on the same clock.</param>
+/// <param name="ExpiresSoon">Whether the key expires during the test. No other write uses such a key.</param>
 internal sealed record RecordedWrite(
     string Key,
     string Value,

@@ -6,101 +6,106 @@ using KvStore.Tests.Integration;
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
-/// Clients that write through every fault, each to whichever node leads as far as it knows, and remember the answers.
+/// Clients that write continuously and record every response, for the <see cref="DurabilityChecker"/>. After a failed
+/// write, a client moves to a random node.
 /// </summary>
 internal sealed class WriteWorkload : IAsyncDisposable
 {
-    private const int Writers = 16;
-    private const int SharedKeys = 5;
-    private const int PauseMaxMs = 30; // So that no round makes more writes than can be compared in a moment.
+    private const int WriterCount = 16;
+    private const int SharedKeyCount = 5;
+    private const int MaxThinkTimeMs = 30; // Keeps the number of writes small enough to check quickly.
+    private const double ShortTtlSeconds = 2;
+    private const double LongTtlSeconds = 1800; // Longer than any round, but shorter than the largest clock jump.
 
-    private const double ShortSeconds = 2;
-    private const double LongSeconds = 1800; // Longer than any round, and less than clocks jump.
-
-    private static readonly TimeSpan AnswerLimit = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
 
     private readonly ConcurrentQueue<RecordedWrite> _writes = [];
     private readonly Cluster _cluster;
-    private readonly string _name;
+    private readonly string _keyPrefix;
     private readonly Task _writers;
-    private int _committed;
-    private long _clock;
-    private volatile bool _isEnded;
+    private int _committedCount;
+    private long _logicalClock;
+    private volatile bool _isStopping;
 
-    private WriteWorkload(Cluster cluster, string name, int seed)
+    private WriteWorkload(Cluster cluster, string keyPrefix, int seed)
     {
         _cluster = cluster;
-        _name = name;
-        _writers = Task.WhenAll(
-            Enumerable.Range(0, Writers).Select(writer => RunAsync(writer, new Random((seed * Writers) + writer))));
+        _keyPrefix = keyPrefix;
+        _writers = Task.WhenAll(Enumerable.Range(0, WriterCount)
+            .Select(writer => RunWriterAsync(writer, new Random((seed * WriterCount) + writer))));
     }
 
-    /// <summary>Every write that has ended, one way or the other.</summary>
+    /// <summary>Every write that has completed or timed out.</summary>
     public IReadOnlyCollection<RecordedWrite> Writes => _writes;
 
-    /// <summary>Starts the clients.</summary>
-    /// <param name="cluster">Where they write.</param>
-    /// <param name="name">Begins every key.</param>
-    /// <param name="seed">Decides on the keys.</param>
-    public static WriteWorkload Start(Cluster cluster, string name, int seed) => new(cluster, name, seed);
+    /// <summary>Starts the clients. The seed determines their keys.</summary>
+    public static WriteWorkload Start(Cluster cluster, string keyPrefix, int seed) => new(cluster, keyPrefix, seed);
 
-    /// <summary>Waits until so many more writes are committed.</summary>
+    /// <summary>Waits until <paramref name="count"/> more writes are committed.</summary>
     public Task WaitForCommittedAsync(int count)
     {
-        var target = _committed + count;
+        var target = _committedCount + count;
         return Eventually.WaitForAsync(
-            () => Task.FromResult(_committed),
-            now => now >= target || _writers.IsFaulted,
-            now => $"{now}",
+            () => Task.FromResult(_committedCount),
+            committed => committed >= target || _writers.IsFaulted,
+            committed => $"{committed}",
             $"{target} committed writes");
     }
 
-    /// <summary>Ends the clients; each has its last answer then.</summary>
+    /// <summary>Stops the clients, and waits for their last writes to complete.</summary>
     public async ValueTask DisposeAsync()
     {
-        _isEnded = true;
+        _isStopping = true;
         await _writers;
     }
 
-    private async Task RunAsync(int writer, Random random)
+    private async Task RunWriterAsync(int writer, Random random)
     {
         var node = _cluster.Leader;
-        for (var number = 0; !_isEnded; number++)
+        for (var sequence = 0; !_isStopping; sequence++)
         {
-            // Those that no other write replaces have an end: for some it comes soon, for the others not before the
-            // round is over.
+            // Shared keys are overwritten and have no TTL. All other keys are written once, with a short or long TTL.
             var isShared = random.Next(4) == 0;
-            var key = isShared ? $"{_name}shared-{random.Next(SharedKeys)}" : $"{_name}{writer}-{number}";
-            var value = $"{writer} {number}";
-            var isShort = !isShared && random.Next(4) == 0;
-            double? lifeSeconds = isShared ? null : isShort ? ShortSeconds : LongSeconds;
-            var begunAt = Interlocked.Increment(ref _clock);
-            var (fate, answer) = await SendAsync(node, key, value, lifeSeconds);
-            var endedAt = Interlocked.Increment(ref _clock);
-            _writes.Enqueue(
-                new RecordedWrite(key, value, fate, answer?.Version, answer?.Term, begunAt, endedAt, isShort));
-            _committed += fate == ObservedOutcome.Committed ? 1 : 0;
-            node = fate == ObservedOutcome.Committed ? node : Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
-            await Task.Delay(random.Next(PauseMaxMs));
+            var key = _keyPrefix + (isShared ? $"shared-{random.Next(SharedKeyCount)}" : $"{writer}-{sequence}");
+            var value = $"{writer} {sequence}";
+            var expiresSoon = !isShared && random.Next(4) == 0;
+            var ttlSeconds = expiresSoon ? ShortTtlSeconds : LongTtlSeconds;
+
+            var invokedAt = Interlocked.Increment(ref _logicalClock);
+            var (outcome, response) = await SendAsync(node, key, value, isShared ? null : ttlSeconds);
+            var completedAt = Interlocked.Increment(ref _logicalClock);
+            _writes.Enqueue(new RecordedWrite(
+                key, value, outcome, response?.Version, response?.Term, invokedAt, completedAt, expiresSoon));
+
+            if (outcome == ObservedOutcome.Committed)
+            {
+                Interlocked.Increment(ref _committedCount);
+            }
+            else
+            {
+                node = Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
+            }
+
+            await Task.Delay(random.Next(MaxThinkTimeMs));
         }
     }
 
-    private async Task<(ObservedOutcome Fate, WriteResponse? Answer)> SendAsync(
-        string node, string key, string value, double? lifeSeconds)
+    private async Task<(ObservedOutcome Outcome, WriteResponse? Response)> SendAsync(
+        string node, string key, string value, double? ttlSeconds)
     {
-        using var limit = new CancellationTokenSource(AnswerLimit);
+        using var timeout = new CancellationTokenSource(RequestTimeout);
         try
         {
-            var answer = lifeSeconds is { } seconds
-                ? await _cluster.WriteAsync(key, value, seconds, node, limit.Token)
-                : await _cluster.WriteAsync(key, value, node: node, cancellationToken: limit.Token);
-            return (answer switch
+            var response = await _cluster.WriteAsync(
+                key, value, node: node, ttlSeconds: ttlSeconds, cancellationToken: timeout.Token);
+            var outcome = response switch
             {
                 { IsAcknowledged: true, Committed: true } => ObservedOutcome.Committed,
                 { IsAcknowledged: true } or { Outcome: "unknown" } => ObservedOutcome.Unknown,
                 { Outcome: "rejected" } or { Code: HttpStatusCode.MethodNotAllowed } => ObservedOutcome.Rejected,
-                _ => throw new InvalidOperationException($"No answer to expect: {answer}."),
-            }, answer);
+                _ => throw new InvalidOperationException($"Unexpected response: {response}."),
+            };
+            return (outcome, response);
         }
         catch (HttpRequestException e)
             when (e.InnerException is SocketException { SocketErrorCode: SocketError.ConnectionRefused })

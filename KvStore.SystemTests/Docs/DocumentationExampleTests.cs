@@ -5,17 +5,16 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Docs;
 
-/// <summary>Runs the pages with commands as their reader does.</summary>
+/// <summary>Runs the console examples in the documentation, and compares their output with the page.</summary>
 [Collection(IntegrationTests.Name)]
 public sealed partial class DocumentationExampleTests(ClusterFixture fixture, ITestOutputHelper output)
     : ClusterTest(fixture, output)
 {
-    // Every line runs in a shell of its own, which begins where the one before it ended.
-    private const string Line = ". ./shell 2>/dev/null\neval \"$1\"\n{ declare -p; declare -f; } >shell";
+    // Each command runs in a new shell, which restores the previous shell's variables and functions from a file.
+    private const string RunCommandScript = ". ./shell 2>/dev/null\neval \"$1\"\n{ declare -p; declare -f; } >shell";
 
-    // The secret is not in this folder's settings, redis-cli prints as in a terminal, and what goes on for ever is
-    // ended.
-    private const string Shell = $$"""
+    // Stubs the user secrets, makes redis-cli print as it does in a terminal, and ends streaming requests.
+    private const string InitialShellState = $$"""
         dotnet() { echo 'Parameters:cluster-secret = {{Cluster.Secret}}'; }
         redis-cli() { command redis-cli --no-raw "$@"; }
         curl() { command curl -sS --max-time 5 "$@"; }
@@ -23,7 +22,7 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
 
     [Theory]
     [InlineData("tour.md", 3, 1000)]
-    [InlineData("commands.md", 5, 0)] // With W = 5 every node shows a write at once. The page needs redis-cli.
+    [InlineData("commands.md", 5, 0)] // With W = 5, a write is visible on every node when it returns.
     public async Task Every_command_prints_what_the_page_shows(string name, int quorum, int maxDelayMs)
     {
         Cluster.NeedsReplacement = true;
@@ -33,9 +32,9 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
         Directory.CreateDirectory(Path.Combine(folder.Path, "KvStore.AppHost"));
         Directory.CreateSymbolicLink(
             Path.Combine(folder.Path, "KvStore.AppHost", "data"), Cluster.GetDataDirectory(""));
-        await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), Shell);
+        await File.WriteAllTextAsync(Path.Combine(folder.Path, "shell"), InitialShellState);
 
-        var page = Port().Replace(await File.ReadAllTextAsync(Repository.GetPath("docs", name)), PortInTest);
+        var page = Port().Replace(await File.ReadAllTextAsync(Repository.GetPath("docs", name)), MapPort);
         Assert.NotEmpty(Step().Matches(page));
         foreach (Match step in Step().Matches(page))
         {
@@ -47,18 +46,18 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
             }
 
             var command = step.Groups["command"].Value;
-            var shown = step.Groups["shown"].Value.Trim();
-            var printed = await ChildProcess.RunAsync(
-                "bash", ["-c", Line, "bash", command], Cluster.Deadline, folder: folder.Path);
-            Output.WriteLine($"$ {command}\n{printed.Output}{printed.Error}");
+            var expected = step.Groups["shown"].Value.Trim();
+            var result = await ChildProcess.RunAsync(
+                "bash", ["-c", RunCommandScript, "bash", command], Cluster.Deadline, folder: folder.Path);
+            Output.WriteLine($"$ {command}\n{result.Output}{result.Error}");
             Assert.Matches(
-                $"(?s)^{Regex.Escape(shown).Replace("…", ".*", StringComparison.Ordinal)}$", printed.Output.Trim());
+                $"(?s)^{Regex.Escape(expected).Replace("…", ".*", StringComparison.Ordinal)}$", result.Output.Trim());
         }
 
         Cluster.NeedsReplacement = false;
     }
 
-    private string PortInTest(Match port)
+    private string MapPort(Match port)
     {
         var node = Cluster.Nodes[port.Value[3] - '0'];
         return $"{(port.Value[0] == '8' ? Cluster.GetHttpAddress(node) : Cluster.GetRedisAddress(node)).Port}";
@@ -67,7 +66,7 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
     [GeneratedRegex(@"\b(800|638)[0-5]\b")]
     private static partial Regex Port();
 
-    // A command with what it prints, or a button that the reader presses.
+    // Matches a command with its output, or an instruction to press Start in the dashboard.
     [GeneratedRegex(
         @"^\$ (?<command>.+)\n(?<shown>((?!\$ |```).*\n)*)|\*\*Start\*\* on `(?<start>\w+)`", RegexOptions.Multiline)]
     private static partial Regex Step();

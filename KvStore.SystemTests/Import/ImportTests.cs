@@ -1,17 +1,17 @@
-using KvStore.Cli.Import;
 using KvStore.SystemTests.Comparison;
+using KvStore.Tests.Cli;
 using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 
 namespace KvStore.SystemTests.Import;
 
-/// <summary>Whole servers on their way to a cluster, and back.</summary>
+/// <summary><c>kvstore import</c> between a cluster and real Redis and Valkey servers.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class ImportTests(FlushableCluster cluster)
 {
-    // Keys of all types, some of which end. KEYS names the first and how many.
-    private const string Fill = """
-        for i = KEYS[1], KEYS[1] + KEYS[2] - 1 do
+    // Creates ARGV[1] keys of each type. The strings have a TTL.
+    private const string PopulateScript = """
+        for i = 1, tonumber(ARGV[1]) do
           redis.call('SET', 'text:' .. i, i, 'PX', 90000000 + i)
           redis.call('HSET', 'hash:' .. i, 'a', i, 'b', 'x')
           redis.call('RPUSH', 'list:' .. i, i, 'x')
@@ -21,92 +21,93 @@ public sealed class ImportTests(FlushableCluster cluster)
         end
         """;
 
-    private Uri Target => new($"redis://127.0.0.1:{cluster.GetRedisPort("follower2")}"); // Which knows who leads.
+    public static TheoryData<string> Servers => [Prerequisites.RedisServer, Prerequisites.ValkeyServer];
 
-    public static TheoryData<string> Servers =>
-        [
-            .. new[] { RedisServer.Newest ?? RedisServer.Installed, RedisServer.Valkey }.OfType<string>()
-                .DefaultIfEmpty("")
-        ];
+    // A follower, so that the tool has to discover the leader.
+    private string Target => GetAddress(cluster.GetRedisPort("follower2"));
 
     [Theory]
     [MemberData(nameof(Servers))]
-    public async Task A_server_moves_while_it_is_written_to_and_goes_back(string program)
+    public async Task A_server_is_imported_while_it_takes_writes_and_can_be_exported_again(string program)
     {
         await using var server = await RedisServer.StartAsync(program, "--repl-diskless-sync-delay", "0");
-        using var source = await FlushAsync(server);
-        await source.ExecuteAsync($"EVAL \"{Fill}\" 2 1 2000");
-        using var stop = new CancellationTokenSource();
+        await FlushClusterAsync();
+        using var source = await RedisClient.ConnectAsync(server.Port);
+        await source.ExecuteAsync($"EVAL \"{PopulateScript}\" 0 2000");
+        using var interrupt = new CancellationTokenSource();
 
-        var move = Task.Run(() => new Importer(Target, stop.Token).Run(AddressOf(server)));
-        for (var i = 0; i < 2000 || !await IsFollowedAsync(source); i++)
+        var import = KvStoreCli.RunAsync(["import", GetAddress(server.Port), "--to", Target], [], interrupt.Token);
+        for (var i = 0; !import.IsCompleted && (i < 2000 || !await HasOnlineReplicaAsync(source)); i++)
         {
             await source.ExecuteAsync($"INCR counter:{i % 10}");
             await source.ExecuteAsync($"RPUSH list:{i % 2000} more");
             await source.ExecuteAsync($"DEL text:{i % 2000}");
         }
 
-        await stop.CancelAsync();
-        Assert.True(await move);
+        await interrupt.CancelAsync();
+        (await import).AssertSuccess();
 
         using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        foreach (var read in (string[])[
-            "DBSIZE",
-            "GET counter:3",
-            "LRANGE list:7 0 -1",
-            "PEXPIRETIME text:2000",
-            "ZRANGE scores:9 0 -1"
-        ])
+        string[] reads =
+            ["DBSIZE", "GET counter:3", "LRANGE list:7 0 -1", "PEXPIRETIME text:2000", "ZRANGE scores:9 0 -1"];
+        foreach (var read in reads)
         {
             Assert.Equal(await source.ExecuteAsync(read), await target.ExecuteAsync(read));
         }
 
+        // The export reads from a follower, which must have every key first.
+        await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
         await source.ExecuteAsync("FLUSHALL");
-        Assert.True(new Importer(AddressOf(server), stop.Token).Run(Target));
+        (await KvStoreCli.RunAsync("import", Target, "--to", GetAddress(server.Port), "--once")).AssertSuccess();
         Assert.Equal(await target.ExecuteAsync("DBSIZE"), await source.ExecuteAsync("DBSIZE"));
     }
 
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task What_the_cluster_lacks_at_the_end_is_told(bool isFile)
+    public async Task An_oversized_value_and_a_second_database_are_reported_as_missing(bool fromFile)
     {
         using var folder = new TemporaryFolder();
-        await using var server = await RedisServer.StartAsync(RedisServer.Installed!, "--dir", folder.Path);
-        using var source = await FlushAsync(server);
+        await using var server = await RedisServer.StartAsync(
+            Prerequisites.RedisServer, "--dir", folder.Path, "--repl-diskless-sync-delay", "0");
+        await FlushClusterAsync();
+        using var source = await RedisClient.ConnectAsync(server.Port);
         await source.ExecuteAsync("SET a 1");
         await source.ExecuteAsync("SAVE");
-        var from = isFile ? Path.Combine(folder.Path, "dump.rdb") : $"127.0.0.1:{server.Port}";
-        string[] command = [from, "--to", $"{Target}", "--once"];
-        Assert.Equal(0, await ImportCommand.RunAsync(command));
+        var from = fromFile ? Path.Combine(folder.Path, "dump.rdb") : $"127.0.0.1:{server.Port}";
+        string[] command = ["import", from, "--to", Target, "--once"];
+        (await KvStoreCli.RunAsync(command)).AssertSuccess();
 
         await source.ExecuteAsync("EVAL \"redis.call('SET', 'b', string.rep('x', 2000000))\" 0");
+        await source.ExecuteAsync("SELECT 3");
+        await source.ExecuteAsync("SET c 1");
         await source.ExecuteAsync("SAVE");
 
-        Assert.Equal(1, await ImportCommand.RunAsync(command));
-        Assert.Null(await ImportCommand.RunAsync([from]));
+        var result = (await KvStoreCli.RunAsync(command)).AssertExitCode(3);
+        Assert.Contains("'b': ERR", result.Output, StringComparison.Ordinal);
+        Assert.Contains("database 3 (keys: 1)", result.Output, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_move_goes_on_when_the_leader_that_it_was_told_of_is_gone()
+    public async Task An_import_continues_after_the_leader_that_it_was_given_stops()
     {
         await using var server =
-            await RedisServer.StartAsync(RedisServer.Installed!, "--repl-diskless-sync-delay", "0");
-        using var source = await FlushAsync(server);
-        await source.ExecuteAsync($"EVAL \"{Fill}\" 2 1 500");
-        using var stop = new CancellationTokenSource();
+            await RedisServer.StartAsync(Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0");
+        await FlushClusterAsync();
+        using var source = await RedisClient.ConnectAsync(server.Port);
+        await source.ExecuteAsync($"EVAL \"{PopulateScript}\" 0 500");
+        using var interrupt = new CancellationTokenSource();
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower2"));
+        var leader = GetAddress(cluster.GetRedisPort("leader"));
 
-        var move = Task.Run(() =>
-            new Importer(new Uri($"redis://127.0.0.1:{cluster.GetRedisPort("leader")}"), stop.Token)
-                .Run(AddressOf(server)));
+        var import = KvStoreCli.RunAsync(["import", GetAddress(server.Port), "--to", leader], [], interrupt.Token);
         await Eventually.IsTrueAsync(
-            "some keys to have come", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
+            "the first keys arrive", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
         try
         {
             await cluster.Nodes.StopNodeAsync("leader");
-            await stop.CancelAsync();
-            Assert.True(await move);
+            await interrupt.CancelAsync();
+            (await import).AssertSuccess();
         }
         finally
         {
@@ -116,39 +117,39 @@ public sealed class ImportTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Who_may_not_follow_a_server_moves_its_keys_one_by_one_and_needs_the_right_to_read_all()
+    public async Task A_user_without_PSYNC_imports_with_SCAN_but_needs_permission_to_read_everything()
     {
-        await using var server = await RedisServer.StartAsync(RedisServer.Installed!);
-        using var source = await FlushAsync(server);
+        await using var server = await RedisServer.StartAsync(Prerequisites.RedisServer);
+        await FlushClusterAsync();
+        using var source = await RedisClient.ConnectAsync(server.Port);
         await source.ExecuteAsync("SET a 1");
         await source.ExecuteAsync(
-            "FUNCTION LOAD \"#!lua name=moved\nredis.register_function('one', function() return 1 end)\"");
+            "FUNCTION LOAD \"#!lua name=imported\nredis.register_function('one', function() return 1 end)\"");
         await source.ExecuteAsync("ACL SETUSER reader on >secret ~* +@all -psync");
-        await source.ExecuteAsync("ACL SETUSER poor on >secret ~* +@read +ping");
+        await source.ExecuteAsync("ACL SETUSER restricted on >secret ~* +@read +ping");
 
-        Assert.True(MoveAs("reader"));
+        var result = (await ImportAsAsync("reader")).AssertSuccess();
 
+        Assert.Contains("does not allow replication", result.Error, StringComparison.Ordinal);
         using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         Assert.Equal("$1 1", await target.ExecuteAsync("GET a"));
         Assert.Equal(":1", await target.ExecuteAsync("FCALL one 0"));
-        Assert.Throws<IOException>(() => MoveAs("poor"));
+        (await ImportAsAsync("restricted")).AssertError(1, "needs permission to read all keys");
 
-        bool MoveAs(string user) =>
-            new Importer(Target, new CancellationToken(true))
-                .Run(new Uri($"redis://{user}:secret@127.0.0.1:{server.Port}"));
+        Task<CliResult> ImportAsAsync(string user) =>
+            KvStoreCli.RunAsync("import", $"redis://{user}:secret@127.0.0.1:{server.Port}", "--to", Target, "--once");
     }
 
-    private static Uri AddressOf(RedisServer server) => new($"redis://127.0.0.1:{server.Port}");
+    private static string GetAddress(int port) => $"redis://127.0.0.1:{port}";
 
-    private static async Task<bool> IsFollowedAsync(RedisClient source) =>
+    private static async Task<bool> HasOnlineReplicaAsync(RedisClient source) =>
         (await source.ExecuteAsync("INFO replication")).Contains("state=online", StringComparison.Ordinal);
 
-    private async Task<RedisClient> FlushAsync(RedisServer server)
+    private async Task FlushClusterAsync()
     {
-        using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        Assert.Equal("+OK", await target.ExecuteAsync("FLUSHALL"));
-        Assert.Equal("+OK", await target.ExecuteAsync("FUNCTION FLUSH"));
+        using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        Assert.Equal("+OK", await leader.ExecuteAsync("FLUSHALL"));
+        Assert.Equal("+OK", await leader.ExecuteAsync("FUNCTION FLUSH"));
         await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
-        return await RedisClient.ConnectAsync(server.Port);
     }
 }

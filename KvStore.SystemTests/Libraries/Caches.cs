@@ -9,14 +9,14 @@ using ZiggyCreatures.Caching.Fusion.Serialization.SystemTextJson;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Caches that several servers share.</summary>
+/// <summary>Scenarios for distributed caches.</summary>
 internal static class Caches
 {
     public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
     {
-        var connection = await cluster.GetRedisConnectionStringAsync();
+        var connectionString = await cluster.GetRedisConnectionStringAsync();
         var server = new ServiceCollection()
-            .AddStackExchangeRedisCache(options => options.Configuration = connection)
+            .AddStackExchangeRedisCache(options => options.Configuration = connectionString)
             .BuildServiceProvider();
         var cache = server.GetRequiredService<IDistributedCache>();
         await cache.SetStringAsync(
@@ -26,7 +26,7 @@ internal static class Caches
             "!",
             new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMilliseconds(100) });
         await Eventually.IsTrueAsync(
-            "the brief value to end", async () => await cache.GetStringAsync("cached briefly") is null);
+            "the short-lived entry to expire", async () => await cache.GetStringAsync("cached briefly") is null);
 
         return async () =>
         {
@@ -43,8 +43,8 @@ internal static class Caches
 
     public static async Task<Func<Task>> HybridAsync(Cluster cluster)
     {
-        var connection = await cluster.GetRedisConnectionStringAsync();
-        var observer = Start();
+        var connectionString = await cluster.GetRedisConnectionStringAsync();
+        var observer = StartServer();
         var shared = observer.GetRequiredService<IDistributedCache>();
         Assert.Equal("first", await GetAsync("first"));
         Assert.Equal("first", await GetAsync("second"));
@@ -53,7 +53,7 @@ internal static class Caches
         {
             await using (observer)
             {
-                // When it cannot read it makes the value anew, without an error.
+                // Wait for the new leader first: HybridCache silently recomputes a value that it cannot read.
                 await Eventually.SucceedsAsync(() => shared.RemoveAsync("another"));
                 Assert.Equal("first", await GetAsync("third"));
                 await Eventually.SucceedsAsync(() =>
@@ -62,11 +62,10 @@ internal static class Caches
             }
         };
 
-        // Each time on another server, which has nothing in memory. It writes the value a moment after it has returned
-        // it.
+        // Uses a new server with an empty local cache. HybridCache stores a value shortly after returning it.
         async Task<string> GetAsync(string name)
         {
-            await using var server = Start();
+            await using var server = StartServer();
             var value = await server.GetRequiredService<HybridCache>()
                 .GetOrCreateAsync("made by", _ => ValueTask.FromResult(name));
             await Eventually.IsTrueAsync(
@@ -74,10 +73,10 @@ internal static class Caches
             return value;
         }
 
-        ServiceProvider Start()
+        ServiceProvider StartServer()
         {
             var services =
-                new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = connection);
+                new ServiceCollection().AddStackExchangeRedisCache(options => options.Configuration = connectionString);
             services.AddHybridCache();
             return services.BuildServiceProvider();
         }
@@ -85,42 +84,41 @@ internal static class Caches
 
     public static async Task<Func<Task>> FusionAsync(Cluster cluster)
     {
-        var connection = await cluster.GetRedisConnectionStringAsync();
-        var one = Start();
-        var other = Start();
-        var writer = one.GetRequiredService<IFusionCache>();
-        var reader = other.GetRequiredService<IFusionCache>();
+        var connectionString = await cluster.GetRedisConnectionStringAsync();
+        var firstServer = StartServer();
+        var secondServer = StartServer();
+        var writer = firstServer.GetRequiredService<IFusionCache>();
+        var reader = secondServer.GetRequiredService<IFusionCache>();
         await ChangeAsync("Orhei");
         await ChangeAsync("Soroca");
 
         return async () =>
         {
-            await using (one)
-            await using (other)
+            await using (firstServer)
+            await using (secondServer)
             {
                 await ChangeAsync("Iaşi");
                 await ChangeAsync("Bălţi");
             }
         };
 
-        // What the other server has in memory is old by then, and the backplane tells it. In a failover that may be
-        // lost, without an error.
+        // The backplane invalidates the reader's local copy. A failover can lose that message, so the write is retried.
         Task ChangeAsync(string city) => Eventually.WaitForAsync(
             async () =>
             {
                 await writer.SetAsync("fusion city", city);
                 return await reader.GetOrDefaultAsync<string>("fusion city");
             },
-            seen => seen == city, seen => $"{seen}", city);
+            cached => cached == city, cached => $"{cached}", city);
 
-        ServiceProvider Start()
+        ServiceProvider StartServer()
         {
             var services = new ServiceCollection();
             services.AddFusionCache()
                 .WithDefaultEntryOptions(options => options.Duration = TimeSpan.FromHours(1))
                 .WithSerializer(new FusionCacheSystemTextJsonSerializer())
-                .WithDistributedCache(new RedisCache(new RedisCacheOptions { Configuration = connection }))
-                .WithBackplane(new RedisBackplane(new RedisBackplaneOptions { Configuration = connection }));
+                .WithDistributedCache(new RedisCache(new RedisCacheOptions { Configuration = connectionString }))
+                .WithBackplane(new RedisBackplane(new RedisBackplaneOptions { Configuration = connectionString }));
             return services.BuildServiceProvider();
         }
     }

@@ -3,7 +3,7 @@ using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Clients beside StackExchange.Redis.</summary>
+/// <summary>Scenarios for .NET clients other than StackExchange.Redis.</summary>
 internal static class Clients
 {
     public static async Task<Func<Task>> CsRedisAsync(Cluster cluster)
@@ -24,7 +24,7 @@ internal static class Clients
                     }
                     catch (Exception)
                     {
-                        return false; // It has no exceptions of its own.
+                        return false; // CSRedisCore throws plain exceptions.
                     }
                 });
                 Assert.Equal("Soroca", await client.GetAsync("by CSRedis"));

@@ -1,83 +1,76 @@
-using System.Reflection;
 using KvStore.Tests.Integration;
-using Xunit.Sdk;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>A program of this folder, and what must be installed for it; without that the test is skipped.</summary>
-/// <param name="file">
-/// It prints <c>ready</c> in the middle of its work, reads until the leader is dead, and ends with 0 if all was right.
-/// </param>
-/// <param name="library">A path that is there where its library is.</param>
-[AttributeUsage(AttributeTargets.Method, AllowMultiple = true)]
-internal sealed class ProgramAttribute(string file, string library) : DataAttribute
+/// <summary>
+/// Runs a script from this folder as a <see cref="LibraryScenario"/>. The script prints <c>ready</c> after its first
+/// half, waits for its standard input to close, runs its second half, and exits with 0 on success.
+/// </summary>
+internal static class ForeignProgram
 {
-    private const string Python = "/usr/bin/python3"; // Debian's, to which its packages belong.
+    private static readonly TimeSpan OutputTimeout = TimeSpan.FromMinutes(2);
 
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(2);
-
-    private static readonly string NodeModules = Environment.GetEnvironmentVariable("KVSTORE_NODE_MODULES") ?? "";
-
-    public string File => file;
-
-    private string LibraryPath =>
-        file.EndsWith(".js", StringComparison.Ordinal) ? Path.Combine(NodeModules, library) : library;
-
-    public override string? Skip
+    /// <summary>Runs the script's first half, and returns a function that runs the second.</summary>
+    public static async Task<Func<Task>> RunAsync(string file, Cluster cluster)
     {
-        get => Path.Exists(LibraryPath) ? null : $"{library} is not installed; .ci/run installs it.";
-        set => throw new NotSupportedException();
-    }
-
-    public override IEnumerable<object[]> GetData(MethodInfo testMethod) => [[file]];
-
-    /// <summary>Runs it as far as its middle.</summary>
-    public async Task<Func<Task>> BeginAsync(Cluster cluster)
-    {
-        var program = Path.GetExtension(file) switch { ".py" => Python, ".php" => "php", ".rb" => "ruby", _ => "node" };
-        var process = Process.Start(new ProcessStartInfo("/bin/sh", ["-c", "exec \"$0\" \"$@\" 2>&1", program, file])
-        {
-            WorkingDirectory = Repository.GetPath("KvStore.Tests", "Libraries"),
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            Environment =
-            {
-                ["KVSTORE_NODES"] =
-                    string.Join(',', Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)),
-                ["NODE_PATH"] = NodeModules,
-                ["PYTHONDONTWRITEBYTECODE"] = "1",
-            },
-        })!;
-        var printed = new StringBuilder();
-        await ReadAsync("ready");
+        var process = Start(file, cluster);
+        var output = new StringBuilder();
+        await ReadUntilAsync("ready");
 
         return async () =>
         {
             using (process)
             {
                 process.StandardInput.Close();
-                await ReadAsync(last: null);
+                await ReadUntilAsync(lastLine: null);
                 await process.WaitForExitAsync();
-                Assert.True(process.ExitCode == 0, $"{file} ends with {process.ExitCode}. It printed:\n{printed}");
+                Assert.True(process.ExitCode == 0, $"{file} exited with {process.ExitCode}. Output:\n{output}");
             }
         };
 
-        async Task ReadAsync(string? last)
+        // A null line stands for the end of the output.
+        async Task ReadUntilAsync(string? lastLine)
         {
             try
             {
                 string? line;
-                while ((line = await process.StandardOutput.ReadLineAsync().WaitAsync(Limit)) != last)
+                while ((line = await process.StandardOutput.ReadLineAsync().WaitAsync(OutputTimeout)) != lastLine)
                 {
-                    Assert.True(line is not null, $"{file} ended early. It printed:\n{printed}");
-                    printed.AppendLine(line);
+                    Assert.True(line is not null, $"{file} exited early. Output:\n{output}");
+                    output.AppendLine(line);
                 }
             }
             catch (TimeoutException e)
             {
                 process.Kill(entireProcessTree: true);
-                throw new TimeoutException($"{file} takes too long. It printed:\n{printed}", e);
+                throw new TimeoutException($"{file} timed out. Output:\n{output}", e);
             }
         }
+    }
+
+    private static Process Start(string file, Cluster cluster)
+    {
+        var interpreter = Path.GetExtension(file) switch
+        {
+            ".py" => "/usr/bin/python3", // The system's Python, which can import the distribution's packages.
+            ".php" => "php",
+            ".rb" => "ruby",
+            _ => "node",
+        };
+        var addresses = Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority);
+
+        // The shell merges standard error into standard output.
+        return Process.Start(new ProcessStartInfo("/bin/sh", ["-c", "exec \"$0\" \"$@\" 2>&1", interpreter, file])
+        {
+            WorkingDirectory = Repository.GetPath("KvStore.SystemTests", "Libraries"),
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            Environment =
+            {
+                ["KVSTORE_NODES"] = string.Join(',', addresses),
+                ["NODE_PATH"] = Prerequisites.NodeModules,
+                ["PYTHONDONTWRITEBYTECODE"] = "1",
+            },
+        })!;
     }
 }

@@ -6,64 +6,64 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>A grain that keeps its state in the store.</summary>
+/// <summary>An Orleans grain with persistent state and a reminder.</summary>
 public interface ICity : IGrainWithStringKey
 {
-    /// <summary>What it keeps.</summary>
+    /// <summary>Returns the grain's state.</summary>
     Task<CityState> ReadAsync();
 
-    /// <summary>Gives it another name.</summary>
+    /// <summary>Changes the name, and persists the state.</summary>
     Task RenameAsync(string name);
 
-    /// <summary>Has it reminded of something.</summary>
-    Task RemindAsync(string of);
+    /// <summary>Registers a reminder that fires after 2 s.</summary>
+    Task RegisterReminderAsync(string reminderName);
 
-    /// <summary>Ends such a reminder.</summary>
-    /// <returns>Whether there was one.</returns>
-    Task<bool> ForgetAsync(string of);
+    /// <summary>Unregisters a reminder.</summary>
+    /// <returns>Whether the reminder existed.</returns>
+    Task<bool> UnregisterReminderAsync(string reminderName);
 }
 
-/// <summary>What a city keeps.</summary>
+/// <summary>The persistent state of a <see cref="City"/>.</summary>
 [GenerateSerializer]
 public sealed class CityState
 {
-    /// <summary>What it is called.</summary>
+    /// <summary>The city's name.</summary>
     [Id(0)]
     public string Name { get; set; } = "";
 
-    /// <summary>What it was reminded of last.</summary>
+    /// <summary>The name of the last reminder that fired.</summary>
     [Id(1)]
     public string Reminder { get; set; } = "";
 }
 
 /// <inheritdoc cref="ICity"/>
-public sealed class City([PersistentState("city")] IPersistentState<CityState> kept) : Grain, ICity, IRemindable
+public sealed class City([PersistentState("city")] IPersistentState<CityState> state) : Grain, ICity, IRemindable
 {
     /// <inheritdoc />
-    public Task<CityState> ReadAsync() => Task.FromResult(kept.State);
+    public Task<CityState> ReadAsync() => Task.FromResult(state.State);
 
     /// <inheritdoc />
     public Task RenameAsync(string name)
     {
-        kept.State.Name = name;
-        return kept.WriteStateAsync();
+        state.State.Name = name;
+        return state.WriteStateAsync();
     }
 
     /// <inheritdoc />
-    public Task RemindAsync(string of) =>
-        this.RegisterOrUpdateReminder(of, TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(1));
+    public Task RegisterReminderAsync(string reminderName) =>
+        this.RegisterOrUpdateReminder(reminderName, TimeSpan.FromSeconds(2), TimeSpan.FromMinutes(1));
 
     /// <inheritdoc />
     public Task ReceiveReminder(string reminderName, TickStatus status)
     {
-        kept.State.Reminder = reminderName;
-        return kept.WriteStateAsync();
+        state.State.Reminder = reminderName;
+        return state.WriteStateAsync();
     }
 
     /// <inheritdoc />
-    public async Task<bool> ForgetAsync(string of)
+    public async Task<bool> UnregisterReminderAsync(string reminderName)
     {
-        if (await this.GetReminder(of) is not { } reminder)
+        if (await this.GetReminder(reminderName) is not { } reminder)
         {
             return false;
         }
@@ -73,16 +73,16 @@ public sealed class City([PersistentState("city")] IPersistentState<CityState> k
     }
 }
 
-/// <summary>Orleans: silos that find one another, and what their grains keep, in the store.</summary>
+/// <summary>The scenario for Orleans's clustering, grain storage and reminder providers.</summary>
 internal static class Grains
 {
     public static async Task<Func<Task>> OrleansAsync(Cluster cluster)
     {
         var redis = ConfigurationOptions.Parse(await cluster.GetRedisConnectionStringAsync());
         var first = await StartAsync();
-        await CityOn(first).RenameAsync("Orhei");
-        await CityOn(first).RemindAsync("a fair");
-        await IsRemindedAsync(first, "a fair");
+        await GetCity(first).RenameAsync("Orhei");
+        await GetCity(first).RegisterReminderAsync("a fair");
+        await WaitForReminderAsync(first, "a fair");
 
         return async () =>
         {
@@ -93,11 +93,11 @@ internal static class Grains
                 await first.StopAsync();
             }
 
-            // The grain begins anew on the other silo.
-            Assert.Equal("Iaşi", (await CityOn(second).ReadAsync()).Name);
-            Assert.True(await CityOn(second).ForgetAsync("a fair"));
-            await CityOn(second).RemindAsync("a feast");
-            await IsRemindedAsync(second, "a feast");
+            // The grain is reactivated on the second silo.
+            Assert.Equal("Iaşi", (await GetCity(second).ReadAsync()).Name);
+            Assert.True(await GetCity(second).UnregisterReminderAsync("a fair"));
+            await GetCity(second).RegisterReminderAsync("a feast");
+            await WaitForReminderAsync(second, "a feast");
             await second.StopAsync();
         };
 
@@ -115,21 +115,22 @@ internal static class Grains
         }
     }
 
-    private static ICity CityOn(IHost silo) =>
+    private static ICity GetCity(IHost silo) =>
         silo.Services.GetRequiredService<IGrainFactory>().GetGrain<ICity>("city");
 
     private static async Task RenameAsync(IHost silo, string name)
     {
         try
         {
-            await CityOn(silo).RenameAsync(name);
+            await GetCity(silo).RenameAsync(name);
         }
         catch (OrleansException e)
         {
-            throw new RedisException(e.Message, e); // Orleans has what the store says in a text alone.
+            throw new RedisException(e.Message, e); // Orleans keeps only the text of the Redis error.
         }
     }
 
-    private static Task IsRemindedAsync(IHost silo, string of) =>
-        Eventually.IsTrueAsync($"the reminder of {of}", async () => (await CityOn(silo).ReadAsync()).Reminder == of);
+    private static Task WaitForReminderAsync(IHost silo, string reminderName) =>
+        Eventually.IsTrueAsync(
+            $"the reminder '{reminderName}'", async () => (await GetCity(silo).ReadAsync()).Reminder == reminderName);
 }

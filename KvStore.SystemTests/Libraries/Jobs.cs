@@ -6,51 +6,62 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Work that is done later, by any server.</summary>
+/// <summary>Background jobs with Hangfire.</summary>
 public static class Jobs
 {
-    private static readonly ConcurrentDictionary<string, bool> Done = [];
+    private static readonly ConcurrentDictionary<string, bool> Completed = [];
 
-    /// <summary>A job.</summary>
-    public static void Finish(string job) => Done[job] = true;
+    /// <summary>The job that Hangfire runs. It must be public.</summary>
+    public static void Complete(string id) => Completed[id] = true;
 
     internal static async Task<Func<Task>> HangfireAsync(Cluster cluster)
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
-
-        // Workers are woken by a message, which may be lost in a failover. Then they look again after 3 minutes, unless
-        // told otherwise.
-        var storage = new RedisStorage(redis, new RedisStorageOptions { FetchTimeout = TimeSpan.FromSeconds(1) });
+        var storage = CreateStorage(redis, "{main}:");
         var client = new BackgroundJobClient(storage);
-        var server = new BackgroundJobServer(
-            new BackgroundJobServerOptions { WorkerCount = 2, SchedulePollingInterval = TimeSpan.FromSeconds(1) },
-            storage);
-        await FinishesAsync(id => client.Enqueue(() => Finish(id)));
-        await FinishesAsync(id => client.Schedule(() => Finish(id), TimeSpan.FromMilliseconds(100)));
+        var server = StartServer(storage);
+        await AssertRunsAsync(id => client.Enqueue(() => Complete(id)));
+        await AssertRunsAsync(id => client.Schedule(() => Complete(id), TimeSpan.FromMilliseconds(100)));
 
-        // It is due later: one that a worker takes just as the leader dies is taken again after half an hour.
-        var early = client.Schedule(() => Finish("early"), TimeSpan.FromHours(1));
+        // This job is scheduled before the failover, and must fall due and run after it. Its server starts only then,
+        // because Hangfire waits 30 minutes to retry a job that a worker fetched just as the leader died.
+        var delayedStorage = CreateStorage(redis, "{delayed}:");
+        var delayedJob = new BackgroundJobClient(delayedStorage)
+            .Schedule(() => Complete("delayed"), TimeSpan.FromSeconds(5));
 
         return async () =>
         {
             using (redis)
             using (server)
             {
-                await FinishesAsync(id => client.Enqueue(() => Finish(id)));
-                Assert.True(client.Requeue(early));
-                await Eventually.IsTrueAsync(
-                    "a job from before the failover", () => Task.FromResult(Done.ContainsKey("early")));
+                await AssertRunsAsync(id => client.Enqueue(() => Complete(id)));
+                Assert.Equal("Scheduled", GetState(delayedStorage, delayedJob));
+
+                using var delayedServer = StartServer(delayedStorage);
                 await Eventually.WaitForAsync(
-                    () => Task.FromResult(storage.GetMonitoringApi().JobDetails(early).History[0].StateName),
-                    state => state == "Succeeded", state => state, "the job to have succeeded");
+                    () => Task.FromResult(GetState(delayedStorage, delayedJob)),
+                    state => state == "Succeeded",
+                    state => state,
+                    "the job that was scheduled before the failover to succeed");
+                Assert.True(Completed.ContainsKey("delayed"));
             }
         };
     }
 
-    private static async Task FinishesAsync(Func<string, string> enqueue)
+    // Workers are woken by a pub/sub message, which a failover can lose. By default they then poll after 3 minutes.
+    private static RedisStorage CreateStorage(ConnectionMultiplexer redis, string prefix) =>
+        new(redis, new RedisStorageOptions { Prefix = prefix, FetchTimeout = TimeSpan.FromSeconds(1) });
+
+    private static BackgroundJobServer StartServer(RedisStorage storage) => new(
+        new BackgroundJobServerOptions { WorkerCount = 2, SchedulePollingInterval = TimeSpan.FromSeconds(1) }, storage);
+
+    private static string GetState(RedisStorage storage, string jobId) =>
+        storage.GetMonitoringApi().JobDetails(jobId).History[0].StateName;
+
+    private static async Task AssertRunsAsync(Func<string, string> createJob)
     {
         var id = $"{Guid.NewGuid()}";
-        await Eventually.SucceedsAsync(() => Task.FromResult(enqueue(id)));
-        await Eventually.IsTrueAsync("a job to be done", () => Task.FromResult(Done.ContainsKey(id)));
+        await Eventually.SucceedsAsync(() => Task.FromResult(createJob(id)));
+        await Eventually.IsTrueAsync("the job to run", () => Task.FromResult(Completed.ContainsKey(id)));
     }
 }

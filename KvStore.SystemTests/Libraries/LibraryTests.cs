@@ -4,22 +4,21 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
-/// What .NET applications have a Redis for, by the libraries that they do it with, used as the first page of each
-/// shows.
+/// Runs popular Redis libraries for .NET across a failover, each as its own quick start describes.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
 {
-    private static readonly Dictionary<string, LibraryScenario> Libraries = new()
+    private static readonly Dictionary<string, LibraryScenario> Scenarios = new()
     {
         ["CSRedisCore"] = Clients.CsRedisAsync,
         ["IDistributedCache"] = Caches.DistributedAsync,
         ["HybridCache"] = Caches.HybridAsync,
         ["FusionCache"] = Caches.FusionAsync,
-        ["sessions and DataProtection"] = WebApplications.KeepSessionsAsync,
-        ["output caching"] = WebApplications.CacheOutputAsync,
-        ["SignalR"] = WebApplications.SendMessagesAsync,
+        ["sessions and DataProtection"] = WebApplications.SessionsAsync,
+        ["output caching"] = WebApplications.OutputCacheAsync,
+        ["SignalR"] = WebApplications.SignalRAsync,
         ["RedLock.net"] = Locks.RedLockAsync,
         ["DistributedLock"] = Locks.DistributedAsync,
         ["RedisRateLimiting"] = RateLimits.FixedWindowAsync,
@@ -27,10 +26,10 @@ public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover
         ["Orleans"] = Grains.OrleansAsync,
     };
 
-    public static TheoryData<string> Names => [.. Libraries.Keys];
+    public static TheoryData<string> Names => [.. Scenarios.Keys];
 
     [Theory]
     [MemberData(nameof(Names))]
-    public Task A_library_does_its_work_and_goes_on_when_the_leader_is_killed(string library) =>
-        failover.VerifyAsync(library, Cluster, Libraries);
+    public Task A_library_keeps_working_when_the_leader_is_killed(string library) =>
+        failover.VerifyAsync(library, Cluster, Scenarios);
 }

@@ -5,18 +5,18 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Locks: one has it, and nobody else, whoever leads.</summary>
+/// <summary>Scenarios for distributed locks, which must stay exclusive across a failover.</summary>
 internal static class Locks
 {
-    private static readonly TimeSpan Life = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan LockTtl = TimeSpan.FromSeconds(30);
 
     public static async Task<Func<Task>> RedLockAsync(Cluster cluster)
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
         var factory = RedLockFactory.Create([redis]);
-        var first = await factory.CreateLockAsync("door", Life);
+        var first = await factory.CreateLockAsync("door", LockTtl);
         Assert.True(first.IsAcquired);
-        Assert.False((await factory.CreateLockAsync("door", Life)).IsAcquired);
+        Assert.False((await factory.CreateLockAsync("door", LockTtl)).IsAcquired);
 
         return async () =>
         {
@@ -24,10 +24,10 @@ internal static class Locks
             using (factory)
             {
                 await WaitForLeaderAsync(redis);
-                Assert.False((await factory.CreateLockAsync("door", Life)).IsAcquired);
+                Assert.False((await factory.CreateLockAsync("door", LockTtl)).IsAcquired);
                 await first.DisposeAsync();
                 await using var next =
-                    await factory.CreateLockAsync("door", Life, Life, retryTime: TimeSpan.FromMilliseconds(100));
+                    await factory.CreateLockAsync("door", LockTtl, LockTtl, retryTime: TimeSpan.FromMilliseconds(100));
                 Assert.True(next.IsAcquired, $"{next.Status} {next.InstanceSummary}");
             }
         };
@@ -36,41 +36,42 @@ internal static class Locks
     public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
-        var gate = new RedisDistributedLock("gate", redis.GetDatabase());
-        var seats = new RedisDistributedSemaphore("seats", maxCount: 2, redis.GetDatabase());
-        var first = await gate.AcquireAsync();
-        var one = await seats.AcquireAsync();
-        var two = await seats.AcquireAsync();
-        await AreTakenAsync();
+        var mutex = new RedisDistributedLock("gate", redis.GetDatabase());
+        var semaphore = new RedisDistributedSemaphore("seats", maxCount: 2, redis.GetDatabase());
+        var first = await mutex.AcquireAsync();
+        var firstPermit = await semaphore.AcquireAsync();
+        var secondPermit = await semaphore.AcquireAsync();
+        await AssertUnavailableAsync();
 
         return async () =>
         {
             using (redis)
             {
                 await WaitForLeaderAsync(redis);
-                await AreTakenAsync();
+                await AssertUnavailableAsync();
                 Assert.False(
-                    first.HandleLostToken.IsCancellationRequested || one.HandleLostToken.IsCancellationRequested);
+                    first.HandleLostToken.IsCancellationRequested
+                        || firstPermit.HandleLostToken.IsCancellationRequested);
                 await first.DisposeAsync();
-                await one.DisposeAsync();
-                await using (await gate.AcquireAsync(Life))
-                await using (await seats.AcquireAsync(Life))
+                await firstPermit.DisposeAsync();
+                await using (await mutex.AcquireAsync(LockTtl))
+                await using (await semaphore.AcquireAsync(LockTtl))
                 {
-                    await AreTakenAsync();
+                    await AssertUnavailableAsync();
                 }
 
-                await two.DisposeAsync();
+                await secondPermit.DisposeAsync();
             }
         };
 
-        async Task AreTakenAsync()
+        async Task AssertUnavailableAsync()
         {
-            Assert.Null(await gate.TryAcquireAsync());
-            Assert.Null(await seats.TryAcquireAsync());
+            Assert.Null(await mutex.TryAcquireAsync());
+            Assert.Null(await semaphore.TryAcquireAsync());
         }
     }
 
-    // To both libraries a lock is taken when nobody answers, and to give one back then fails, or does nothing.
+    // Without a leader, both libraries report every lock as held, and releasing a lock fails or does nothing.
     private static async Task WaitForLeaderAsync(ConnectionMultiplexer redis) =>
-        await Eventually.SucceedsAsync(() => redis.GetDatabase().StringSetAsync("knock", "knock"));
+        await Eventually.SucceedsAsync(() => redis.GetDatabase().StringSetAsync("probe", "1"));
 }

@@ -4,7 +4,7 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Limits that hold for all servers together.</summary>
+/// <summary>The scenario for a rate limit that several servers share.</summary>
 internal static class RateLimits
 {
     private const int Permits = 5;
@@ -32,7 +32,7 @@ internal static class RateLimits
                     allowed++;
                 }
 
-                // One whose reply was lost may have been counted.
+                // A request whose reply was lost may still have been counted.
                 Assert.InRange(allowed, Permits - 1, Permits);
             }
         };

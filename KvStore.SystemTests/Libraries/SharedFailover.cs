@@ -2,28 +2,40 @@ using KvStore.Tests.Integration;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>A library at work: begins, and returns what must go on when the leader is dead.</summary>
+/// <summary>Runs the first half of a library's test, and returns the half that runs after the failover.</summary>
 internal delegate Task<Func<Task>> LibraryScenario(Cluster cluster);
 
-/// <summary>Kills the leader once for several libraries, which all are in the middle of their work then.</summary>
+/// <summary>Runs several scenarios concurrently, so that they all share a single failover.</summary>
 public sealed class SharedFailover
 {
-    private Task<Dictionary<string, Task>>? _outcomes;
+    private Task<Dictionary<string, Task>>? _results;
 
-    /// <summary>Lets all begin and go on, if that is yet to be done, and fails when one of them did.</summary>
+    /// <summary>Runs all scenarios on the first call, and rethrows the failure of the named one, if any.</summary>
     internal async Task VerifyAsync(
-        string name, Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries) =>
-        await (await (_outcomes ??= RunAsync(cluster, libraries)))[name];
+        string name, Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> scenarios)
+    {
+        _results ??= RunAsync(cluster, scenarios);
+        var results = await _results;
+        await results[name];
+    }
 
     private static async Task<Dictionary<string, Task>> RunAsync(
-        Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> libraries)
+        Cluster cluster, IReadOnlyDictionary<string, LibraryScenario> scenarios)
     {
-        var begun = libraries.ToDictionary(library => library.Key, library => Task.Run(() => library.Value(cluster)));
-        await ((Task)Task.WhenAll(begun.Values)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var firstHalves = scenarios.ToDictionary(pair => pair.Key, pair => Task.Run(() => pair.Value(cluster)));
+        await WaitIgnoringFailuresAsync(firstHalves.Values);
         await cluster.KillAsync(cluster.Leader);
-        var ended =
-            begun.ToDictionary(library => library.Key, library => Task.Run(async () => await (await library.Value)()));
-        await Task.WhenAll(ended.Values).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        return ended;
+        var results = firstHalves.ToDictionary(pair => pair.Key, pair => Task.Run(() => ContinueAsync(pair.Value)));
+        await WaitIgnoringFailuresAsync(results.Values);
+        return results;
     }
+
+    private static async Task ContinueAsync(Task<Func<Task>> firstHalf)
+    {
+        var secondHalf = await firstHalf;
+        await secondHalf();
+    }
+
+    private static async Task WaitIgnoringFailuresAsync(IEnumerable<Task> tasks) =>
+        await Task.WhenAll(tasks).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 }

@@ -12,28 +12,28 @@ using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Two servers of one site, of which each request may reach another.</summary>
+/// <summary>Scenarios for ASP.NET Core applications that run on several servers.</summary>
 internal static class WebApplications
 {
-    /// <summary>A visitor is known on both: they share the sessions, and the keys by which cookies are read.</summary>
-    public static async Task<Func<Task>> KeepSessionsAsync(Cluster cluster)
+    /// <summary>The servers share sessions and the Data Protection key ring, so all recognize a visitor.</summary>
+    public static async Task<Func<Task>> SessionsAsync(Cluster cluster)
     {
         var connection = await cluster.GetRedisConnectionStringAsync();
         var redis = await ConnectionMultiplexer.ConnectAsync(connection);
-        var one = await StartAsync();
-        var other = await StartAsync();
+        var first = await StartAsync();
+        var second = await StartAsync();
         var browser = new HttpClient();
-        Assert.Equal((1, 2, 3), (await VisitAsync(one), await VisitAsync(other), await VisitAsync(one)));
+        Assert.Equal((1, 2, 3), (await VisitAsync(first), await VisitAsync(second), await VisitAsync(first)));
 
         return async () =>
         {
             using (redis)
             using (browser)
-            await using (one)
-            await using (other)
+            await using (first)
+            await using (second)
             await using (var third = await Eventually.SucceedsAsync(StartAsync))
             {
-                Assert.Equal((4, 5, 6), (await VisitAsync(other), await VisitAsync(one), await VisitAsync(third)));
+                Assert.Equal((4, 5, 6), (await VisitAsync(second), await VisitAsync(first), await VisitAsync(third)));
             }
         };
 
@@ -62,46 +62,49 @@ internal static class WebApplications
     }
 
     /// <summary>
-    /// A page that one has made comes from the cache on the other, until somebody says that it is old.
+    /// A page that one server rendered is served from the cache by the other, until it is evicted.
     /// </summary>
-    public static async Task<Func<Task>> CacheOutputAsync(Cluster cluster)
+    public static async Task<Func<Task>> OutputCacheAsync(Cluster cluster)
     {
         var connection = await cluster.GetRedisConnectionStringAsync();
-        var made = 0;
-        var one = await StartAsync();
-        var other = await StartAsync();
-        // Pages of two addresses are two pages.
+        var renderCount = 0;
+        var first = await StartAsync();
+        var second = await StartAsync();
+        // The cache key includes the host.
         var browser = new HttpClient { DefaultRequestHeaders = { Host = "shop" } };
-        await ChangesAsync();
+        await AssertEvictionAsync();
 
         return async () =>
         {
             using (browser)
-            await using (one)
-            await using (other)
+            await using (first)
+            await using (second)
             {
-                await ChangesAsync();
+                await AssertEvictionAsync();
             }
         };
 
-        // The library does not wait for the replies about tags. In a failover a page may lose its tag, and then stays
-        // in the cache until it ends: so each try has a page of its own.
-        Task ChangesAsync() => Eventually.IsTrueAsync("a page that both servers cache, and then a new one", async () =>
-        {
-            var page = Guid.NewGuid();
-            if (await SharedAsync(page) is not { } before)
+        // The library updates tags fire-and-forget. In a failover a page can lose its tag and then stay cached until it
+        // expires, so each attempt uses a new page.
+        Task AssertEvictionAsync() =>
+            Eventually.IsTrueAsync("a page that both servers cache, and then a new one", async () =>
             {
-                return false;
-            }
+                var page = Guid.NewGuid();
+                if (await ReadIfSharedAsync(page) is not { } before)
+                {
+                    return false;
+                }
 
-            await browser.DeleteAsync(one.Address);
-            return await SharedAsync(page) > before;
-        });
+                await browser.DeleteAsync(first.Address);
+                return await ReadIfSharedAsync(page) > before;
+            });
 
-        async Task<int?> SharedAsync(Guid page) =>
-            await ReadAsync(one, page) is var now
-                && now == await ReadAsync(other, page)
-                && now == await ReadAsync(one, page) ? now : null;
+        async Task<int?> ReadIfSharedAsync(Guid page)
+        {
+            var content = await ReadAsync(first, page);
+            var isShared = content == await ReadAsync(second, page) && content == await ReadAsync(first, page);
+            return isShared ? content : null;
+        }
 
         Task<int> ReadAsync(TestService server, Guid page) =>
             browser.GetFromJsonAsync<int>($"{server.Address}/?page={page}");
@@ -113,16 +116,16 @@ internal static class WebApplications
             map: app =>
             {
                 app.UseOutputCache();
-                app.MapGet("/", () => Interlocked.Increment(ref made))
+                app.MapGet("/", () => Interlocked.Increment(ref renderCount))
                     .CacheOutput(policy => policy.Tag("news").Expire(TimeSpan.FromMinutes(5)));
                 app.MapDelete("/", (IOutputCacheStore store) => store.EvictByTagAsync("news", CancellationToken.None));
             });
     }
 
     /// <summary>
-    /// Whoever is connected to one hears who is connected to the other. Each server knows another node.
+    /// A message reaches the clients of both servers, each of which is connected to a different node.
     /// </summary>
-    public static async Task<Func<Task>> SendMessagesAsync(Cluster cluster)
+    public static async Task<Func<Task>> SignalRAsync(Cluster cluster)
     {
         var servers = await Task.WhenAll(cluster.Followers.Take(2).Select(StartAsync));
         var clients = await Task.WhenAll(servers.Select(async server =>
@@ -131,27 +134,28 @@ internal static class WebApplications
             await client.StartAsync();
             return client;
         }));
-        await HearAsync(clients[0], clients[1]);
-        await HearAsync(clients[1], clients[0]);
+        await AssertDeliveredAsync(clients[0], clients[1]);
+        await AssertDeliveredAsync(clients[1], clients[0]);
 
         return async () =>
         {
-            await HearAsync(clients[0], clients[1]);
-            await HearAsync(clients[1], clients[0]);
+            await AssertDeliveredAsync(clients[0], clients[1]);
+            await AssertDeliveredAsync(clients[1], clients[0]);
             await Task.WhenAll(clients.Select(client => client.DisposeAsync().AsTask()));
             await Task.WhenAll(servers.Select(server => server.DisposeAsync().AsTask()));
         };
 
-        async Task HearAsync(HubConnection speaker, HubConnection listener)
+        async Task AssertDeliveredAsync(HubConnection sender, HubConnection receiver)
         {
             var text = $"{Guid.NewGuid()}";
-            var heard = new TaskCompletionSource();
-            using var subscription = listener.On<string>("said", said => (said == text ? heard : new()).TrySetResult());
+            var received = new TaskCompletionSource();
+            using var subscription =
+                receiver.On<string>("said", said => (said == text ? received : new()).TrySetResult());
             await Eventually.IsTrueAsync("a message", async () =>
             {
-                await speaker.InvokeAsync("Say", text);
-                await Task.WhenAny(heard.Task, Task.Delay(TimeSpan.FromSeconds(1)));
-                return heard.Task.IsCompleted;
+                await sender.InvokeAsync("Say", text);
+                await Task.WhenAny(received.Task, Task.Delay(TimeSpan.FromSeconds(1)));
+                return received.Task.IsCompleted;
             });
         }
 

@@ -1,4 +1,4 @@
-// BullMQ: jobs, a worker, and the events that say what became of them.
+// BullMQ: jobs, a worker, and job events.
 const assert = require('node:assert/strict');
 const { Queue, QueueEvents, Worker } = require('bullmq');
 const { connection, loseLeader, run } = require('./cluster');

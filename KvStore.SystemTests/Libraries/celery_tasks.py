@@ -10,7 +10,7 @@ url = ";".join(f"sentinel://{host}:{port}/0" for host, port in NODES)
 app = Celery("celery_tasks", broker=url, backend=url)
 app.conf.broker_transport_options = {"master_name": "mymaster"}
 app.conf.result_backend_transport_options = {"master_name": "mymaster"}
-app.conf.task_publish_retry_policy = {"max_retries": 100}  # Three are over before there is a new leader.
+app.conf.task_publish_retry_policy = {"max_retries": 100}  # The default of three retries ends before a leader is elected.
 
 
 @app.task
@@ -19,7 +19,7 @@ def add(x, y):
 
 
 def count():
-    """Sends tasks one by one and as a group, with a time for one of them."""
+    """Sends tasks one by one and as a group, one of them with a delay."""
     assert [add.delay(i, i) for i in range(5)][-1].get(timeout=60) == 8
     assert group(add.s(i, 1) for i in range(5))().get(timeout=60) == [1, 2, 3, 4, 5]
     assert add.apply_async((2, 3), countdown=1).get(timeout=60) == 5

@@ -1,4 +1,4 @@
-// node-redis with its client-side cache: what it has read stays in this program's memory until somebody changes it.
+// node-redis with its client-side cache: a cached value is invalidated when another client changes it.
 const assert = require('node:assert/strict');
 const Redis = require('ioredis');
 const { createSentinel } = require('redis');

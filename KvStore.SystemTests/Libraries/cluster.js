@@ -1,4 +1,4 @@
-// What the programs in Node.js share: where the nodes are, and what to do when the leader dies.
+// Shared by the Node.js programs: the node addresses, and failover helpers.
 const assert = require('node:assert/strict');
 
 const sentinels = process.env.KVSTORE_NODES.split(',').map(node => {
@@ -6,19 +6,19 @@ const sentinels = process.env.KVSTORE_NODES.split(',').map(node => {
   return { host, port: Number(port) };
 });
 
-// Commands wait for the next leader, as long as it takes.
+// Commands wait indefinitely for the next leader.
 exports.connection = { sentinels, name: 'mymaster', maxRetriesPerRequest: null };
 
-// Says that this program is in the middle of its work, and returns when the leader is dead.
+// Tells the test that the first half is done, and returns once the leader has been killed.
 exports.loseLeader = async () => {
   console.log('ready');
   for await (const _ of process.stdin);
 };
 
-// Looks again and again until something is so.
+// Polls until a condition is true.
 exports.eventually = async (what, isSo) => {
   for (const deadline = Date.now() + 60_000; !await isSo();) {
-    assert(Date.now() < deadline, `Waited in vain for ${what}.`);
+    assert(Date.now() < deadline, `Timed out waiting for ${what}.`);
     await new Promise(resolve => setTimeout(resolve, 50));
   }
 };

@@ -1,4 +1,4 @@
-"""What the programs in Python share: where the nodes are, and what to do when the leader dies."""
+"""Shared by the Python programs: the node addresses, and failover helpers."""
 import os
 import sys
 import time
@@ -12,13 +12,13 @@ client = Sentinel(NODES).master_for("mymaster")
 
 
 def lose_leader():
-    """Says that this program is in the middle of its work, and returns when the leader is dead."""
+    """Tells the test that the first half is done, and returns once the leader has been killed."""
     print("ready", flush=True)
     sys.stdin.read()
 
 
 def until_it_works(act):
-    """Does something until the store takes it, as applications do while nobody leads."""
+    """Retries an action until it succeeds, as applications do during a failover."""
     deadline = time.monotonic() + 60
     while True:
         try:

@@ -19,7 +19,7 @@ settings.configure(
 )
 django.setup()
 
-from django.core.cache import cache  # It needs the settings.
+from django.core.cache import cache  # This import requires the settings above.
 
 cache.set("city", "Orhei", timeout=600)
 cache.set("visits", 1, timeout=600)

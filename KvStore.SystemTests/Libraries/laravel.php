@@ -14,7 +14,7 @@ foreach (['Cache', 'Events', 'Queue', 'Redis'] as $component) {
     require_once "Illuminate/$component/autoload.php";
 }
 
-// What an application has in config/cache.php, config/database.php and config/queue.php.
+// The settings that an application keeps in config/cache.php, config/database.php and config/queue.php.
 $app = new Container();
 $app->instance('config', new ArrayObject([
     'cache.default' => 'redis',
@@ -25,7 +25,7 @@ $app->instance('redis', new RedisManager($app, 'predis', ['default' => [
     ...array_map(fn ($node) => "tcp://$node", explode(',', getenv('KVSTORE_NODES'))),
     'options' => ['replication' => 'sentinel', 'service' => 'mymaster'],
 ]]));
-// Otherwise a worker forgets a node with each new leader, and in the end all.
+// Without this, a worker drops one sentinel per failover until none is left.
 $app['redis']->connection()->client()->getConnection()->setUpdateSentinels(true);
 $queues = new QueueCapsule($app);
 $queues->addConnection(['driver' => 'redis', 'connection' => 'default', 'queue' => 'sums', 'retry_after' => 5, 'block_for' => 1]);
@@ -42,7 +42,7 @@ class Add
     }
 }
 
-// What `artisan queue:work --tries=9` does.
+// The equivalent of `artisan queue:work --tries=9`.
 if (($argv[1] ?? '') === 'work') {
     $handler = new class implements ExceptionHandler {
         public function report(Throwable $e) { echo 'worker: ', $e->getMessage(), "\n"; }
@@ -54,12 +54,12 @@ if (($argv[1] ?? '') === 'work') {
     exit($worker->daemon('default', 'sums', new WorkerOptions(sleep: 0, maxTries: 9)));
 }
 
-function check(bool $holds, string $what): void
+function check(bool $condition, string $what): void
 {
-    $holds || throw new LogicException("It does not hold: $what");
+    $condition || throw new LogicException("Assertion failed: $what");
 }
 
-// Looks again and again, as applications do while nobody leads, until something is so.
+// Polls until a condition is true, and retries errors as applications do during a failover.
 function eventually(string $what, callable $isSo): void
 {
     for ($deadline = time() + 60; ; usleep(50_000)) {

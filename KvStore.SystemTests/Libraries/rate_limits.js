@@ -34,7 +34,7 @@ run(async () => {
 
   await loseLeader();
 
-  // One whose reply was lost may have been counted twice.
+  // A request whose reply was lost may have been counted twice.
   for (const ask of [isAllowed, async () => await status() === 200]) {
     let allowed = 2;
     while (await ask()) allowed++;

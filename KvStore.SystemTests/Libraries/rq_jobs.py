@@ -13,7 +13,7 @@ def add(x, y):
 
 
 def finish(queue):
-    """Has a job done by the worker."""
+    """Enqueues a job, and waits for its result."""
     job = until_it_works(lambda: queue.enqueue("rq_jobs.add", 2, 3))
     deadline = time.monotonic() + 60
     while until_it_works(lambda: job.get_status()) != "finished":

@@ -1,9 +1,9 @@
 <?php
-// phpredis: sessions with a lock, so that requests of one visitor that come at once lose nothing.
+// phpredis: sessions with a lock, so that a visitor's concurrent requests lose no update.
 
 $nodes = array_map(fn ($node) => explode(':', $node), explode(',', getenv('KVSTORE_NODES')));
 
-// The session handler knows one address, so ask who leads.
+// The session handler takes one address, so ask the sentinels for the leader's.
 function leader(array $nodes): string
 {
     foreach ($nodes as [$host, $port]) {
@@ -13,7 +13,7 @@ function leader(array $nodes): string
                 return "tcp://$address[0]:$address[1]";
             }
         } catch (RedisException) {
-            // The next one may know.
+            // Try the next sentinel.
         }
     }
     usleep(100_000);
@@ -25,7 +25,7 @@ if (($argv[1] ?? '') === 'visit') {
     ini_set('session.save_handler', 'redis');
     ini_set('session.save_path', leader($nodes));
     ini_set('redis.session.locking_enabled', '1');
-    ini_set('redis.session.lock_expire', '30'); // Or a request that fails locks the session for ever.
+    ini_set('redis.session.lock_expire', '30'); // Without this, a failed request leaves the session locked forever.
     ini_set('redis.session.lock_wait_time', '20000');
     ini_set('redis.session.lock_retries', '-1');
     ini_set('session.use_cookies', '0');
@@ -37,7 +37,7 @@ if (($argv[1] ?? '') === 'visit') {
     exit(session_write_close() ? 0 : 1);
 }
 
-// Several requests at once.
+// Runs several requests concurrently.
 function visit(int $times): array
 {
     $requests = [];

@@ -17,7 +17,7 @@ class Add
   end
 end
 
-# Looks again and again, as applications do while nobody leads, until something is so.
+# Polls until a condition is true, and retries errors as applications do during a failover.
 def eventually(what)
   deadline = Time.now + 60
   while Time.now < deadline
@@ -28,7 +28,7 @@ def eventually(what)
     end
     sleep 0.05
   end
-  raise "Waited in vain for #{what}"
+  raise "Timed out waiting for #{what}"
 end
 
 def finishes(sum)

@@ -1,4 +1,4 @@
-// Socket.IO's Redis adapter: who is connected to one server hears who is connected to the other.
+// Socket.IO's Redis adapter: a message reaches the clients of both servers.
 const { createAdapter } = require('@socket.io/redis-adapter');
 const Redis = require('ioredis');
 const { Server } = require('socket.io');
@@ -20,7 +20,7 @@ run(async () => {
   const heard = new Set();
   other.client.on('said', text => heard.add(text));
 
-  // What is said while nobody leads is lost, as with every Redis.
+  // Messages sent while there is no leader are lost, as with Redis.
   const speak = text => eventually(text, () => {
     one.server.to('room').emit('said', text);
     return heard.has(text);
@@ -33,5 +33,5 @@ run(async () => {
   await loseLeader();
 
   await speak('after');
-  await countSockets(); // The answers come by subscriptions of their own, which may take a moment longer.
+  await countSockets(); // The replies use separate subscriptions, which may take longer to recover.
 });

@@ -6,87 +6,83 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>A leader that is told to end (SIGTERM) hands its clients over.</summary>
-[Collection(NamespaceTests.Name)]
+/// <summary>Sends SIGTERM to the leader while clients write.</summary>
+[Collection(ExclusiveTests.Name)]
 public sealed class GracefulShutdownTests(ITestOutputHelper output)
 {
+    private const int WriterCount = 20;
+    private const int WritesPerPhase = 500; // Before the shutdown, and again after it.
+
     private static readonly string[] Nodes = [.. Cluster.Nodes];
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(20);
 
-    private const int Writers = 20;
-    private const int Writes = 500; // Before the leader ends, and again after it.
-
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
-
-    private readonly ConcurrentQueue<TimeSpan> _taken = [];
+    private readonly ConcurrentQueue<TimeSpan> _acknowledgedAt = [];
     private readonly ConcurrentQueue<string> _errors = [];
-    private readonly Stopwatch _time = Stopwatch.StartNew();
-    private volatile bool _isEnded;
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private volatile bool _isStopping;
 
     [Fact]
-    public async Task No_writer_hears_of_an_error_when_the_leader_is_told_to_end()
+    public async Task Writers_see_no_errors_when_the_leader_shuts_down()
     {
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 3);
-        var writers = Enumerable.Range(0, Writers).Select(writer => WriteAsync(machines, $"{writer}")).ToList();
-        await WaitForAsync(Writes);
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
+        var writers = Enumerable.Range(0, WriterCount).Select(writer => RunWriterAsync(cluster, $"{writer}")).ToList();
+        await WaitForWritesAsync(WritesPerPhase);
 
-        machines.Log("SIGTERM to the leader");
-        var toldAt = _time.Elapsed;
-        await machines["leader"].TerminateAsync();
-        await machines["leader"].WaitForExitAsync();
-        machines.Log("It is gone.");
-        await WaitForAsync(_taken.Count + Writes);
-        _isEnded = true;
+        cluster.Log("Sending SIGTERM to the leader.");
+        var signaledAt = _clock.Elapsed;
+        await cluster["leader"].TerminateAsync();
+        await cluster["leader"].WaitForExitAsync();
+        cluster.Log("The leader has exited.");
+        await WaitForWritesAsync(_acknowledgedAt.Count + WritesPerPhase);
+        _isStopping = true;
         await Task.WhenAll(writers);
 
-        TimeSpan[] taken = [toldAt, .. _taken.Where(at => at > toldAt).Order()];
-        var (gap, from) = taken.Zip(taken.Skip(1), (one, next) => (Length: next - one, From: one)).Max();
-        var begun = (from - toldAt).TotalSeconds;
-        machines.Log(
-            $"No write was taken for {gap.TotalSeconds:0.00} s at the longest, from {begun:0.00} s after SIGTERM on.");
-        var errors = string.Join('\n', _errors.Take(20));
-        Assert.True(_errors.IsEmpty, $"{_errors.Count} writes ended in an error, {_taken.Count} did not.\n{errors}");
+        TimeSpan[] times = [signaledAt, .. _acknowledgedAt.Where(time => time > signaledAt).Order()];
+        var longestGap = times.Zip(times.Skip(1), (earlier, later) => later - earlier).Max();
+        cluster.Log($"The longest gap between writes after SIGTERM was {longestGap.TotalSeconds:0.00} s.");
+        Assert.True(_errors.IsEmpty, $"{_errors.Count} writes failed:\n{string.Join('\n', _errors.Take(20))}");
     }
 
-    // Goes where it is told to, or to the next node when that cannot be reached or knows nobody.
-    private async Task WriteAsync(NamespaceCluster machines, string key)
+    // Follows redirects to the leader, and tries the next node when one is unreachable or knows no leader.
+    private async Task RunWriterAsync(NamespaceCluster cluster, string key)
     {
-        for (var node = "leader"; !_isEnded;)
+        var node = "leader";
+        while (!_isStopping)
         {
-            var next = Nodes[(Array.IndexOf(Nodes, node) + 1) % Nodes.Length];
+            var nextNode = Nodes[(Array.IndexOf(Nodes, node) + 1) % Nodes.Length];
             try
             {
-                var answer = await machines.WriteAsync(node, key, "v");
-                if (answer.IsAcknowledged)
+                var response = await cluster.WriteAsync(node, key, "v");
+                if (response.IsAcknowledged)
                 {
-                    _taken.Enqueue(_time.Elapsed);
+                    _acknowledgedAt.Enqueue(_clock.Elapsed);
                     continue;
                 }
 
-                if (answer is not ({ Code: HttpStatusCode.MethodNotAllowed } or { Outcome: "rejected" }))
+                if (response is not ({ Code: HttpStatusCode.MethodNotAllowed } or { Outcome: "rejected" }))
                 {
-                    _errors.Enqueue($"{node}: {answer}");
+                    _errors.Enqueue($"{node}: {response}");
                 }
 
-                node = answer.Leader is null
-                    ? next
-                    : Nodes.Single(other => machines[other].Url == new Uri(answer.Leader));
+                node = response.Leader is null
+                    ? nextNode
+                    : Nodes.Single(other => cluster[other].Url == new Uri(response.Leader));
             }
             catch (Exception e) when (e is HttpRequestException or SocketException)
             {
-                // Else nothing was sent.
+                // A failure to connect is not an error, because nothing was sent.
                 if (e is HttpRequestException { HttpRequestError: not HttpRequestError.ConnectionError })
                 {
                     _errors.Enqueue($"{node}: {e.Message} {e.InnerException?.Message}");
                 }
 
-                node = next;
+                node = nextNode;
             }
 
-            await Task.Delay(Pause);
+            await Task.Delay(RetryInterval);
         }
     }
 
-    private async Task WaitForAsync(int count) =>
-        await Eventually.WaitForAsync(
-            () => Task.FromResult(_taken.Count), now => now >= count, now => $"{now}", $"{count} writes");
+    private Task WaitForWritesAsync(int count) =>
+        Eventually.IsTrueAsync($"{count} writes", () => Task.FromResult(_acknowledgedAt.Count >= count));
 }

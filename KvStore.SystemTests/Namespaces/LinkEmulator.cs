@@ -3,150 +3,137 @@ using Microsoft.Win32.SafeHandles;
 
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>What lies between two machines.</summary>
-/// <param name="RoundTripMs">How long it takes there and back.</param>
-/// <param name="Loss">The share of packets that vanish.</param>
-/// <param name="BitsPerSecond">How much passes, each way.</param>
-internal readonly record struct LinkProperties(double RoundTripMs, double Loss = 0, double BitsPerSecond = 1e9)
-{
-    /// <summary>Between two machines on one road. Two at one place are a millisecond apart.</summary>
-    /// <param name="places">So many milliseconds there and back each is from the beginning of the road.</param>
-    public static LinkProperties Between(int[] places, int from, int to) =>
-        new(Math.Max(1, Math.Abs(places[from] - places[to])));
-}
-
 /// <summary>
-/// Carries the packets between the machines of a <see cref="PrivateNetwork"/> as far as they are from one another. The
-/// kernel's <c>netem</c> would do the same, but many do not have it. Each machine has a device whose other end is here.
+/// Adds latency, packet loss and bandwidth limits between the hosts of a <see cref="PrivateNetwork"/>, like
+/// <c>netem</c>, which many kernels lack. Each host routes its packets to a TUN device that this class reads.
 /// </summary>
 internal sealed partial class LinkEmulator : IDisposable
 {
-    private const int PacketBytesMax = 1_500;
-    private const int DestinationAt = 19; // The last byte of an address in IPv4.
-    private const int ReadWriteWithoutWaiting = 0x2 | 0x800;
-    private const uint CreateDevice = 0x400454CA;
-    private const short PlainPackets = 0x1001;
-    private const short Readable = 1;
+    private const string Device = "/dev/net/tun";
+    private const int MaxPacketBytes = 1_500;
+    private const int DestinationHostOffset = 19; // The last byte of the IPv4 destination address.
+    private const int OpenReadWriteNonBlocking = 0x2 | 0x800;
+    private const uint TunSetInterface = 0x400454CA;
+    private const short TunWithoutPacketInfo = 0x1001;
+    private const short PollIn = 1;
 
-    // A router holds up no packet for longer: it drops those that come then.
-    private static readonly TimeSpan QueueMax = TimeSpan.FromMilliseconds(200);
+    // Like a router with a full buffer, the emulator drops packets that would queue for longer than this.
+    private static readonly TimeSpan MaxQueueDelay = TimeSpan.FromMilliseconds(200);
 
-    private readonly SafeFileHandle[] _machines;
-    private readonly Func<int, int, LinkProperties> _distance;
-    private readonly PriorityQueue<(int To, byte[] Packet), TimeSpan> _underWay = new();
+    private readonly SafeFileHandle[] _devices;
+    private readonly Func<int, int, LinkProperties> _getLink;
+    private readonly PriorityQueue<(int To, byte[] Packet), TimeSpan> _inFlight = new();
     private readonly Dictionary<(int From, int To), TimeSpan> _busyUntil = [];
     private readonly Random _random = new(1);
-    private readonly Stopwatch _time = Stopwatch.StartNew();
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly Thread _thread;
-    private volatile bool _hasEnded;
+    private volatile bool _isStopping;
 
-    private LinkEmulator(SafeFileHandle[] machines, Func<int, int, LinkProperties> distance)
+    private LinkEmulator(SafeFileHandle[] handles, Func<int, int, LinkProperties> getLink)
     {
-        _machines = machines;
-        _distance = distance;
-        _thread = new Thread(Carry) { IsBackground = true, Name = "distant links" };
+        _devices = handles;
+        _getLink = getLink;
+        _thread = new Thread(ForwardPackets) { IsBackground = true, Name = "link emulator" };
         _thread.Start();
     }
 
-    /// <summary>Why this machine cannot have them; null when it can.</summary>
-    public static string? MissingPrerequisite { get; } =
-        PrivateNetwork.MissingPrerequisite ?? (File.Exists(Device) ? null : $"It needs {Device}.");
-
-    private static string Device => "/dev/net/tun";
-
-    /// <summary>Puts the machines of a network so far from one another.</summary>
-    /// <param name="distance">
-    /// Between two of them, which are counted from 0. Asked for each packet, so it may change.
+    /// <summary>Routes all traffic between the network's hosts through a new emulator.</summary>
+    /// <param name="getLink">
+    /// Returns the link between two hosts, by index. It is called for each packet, so its result may change.
     /// </param>
-    public static async Task<LinkEmulator> StartAsync(PrivateNetwork network, Func<int, int, LinkProperties> distance)
+    public static async Task<LinkEmulator> StartAsync(PrivateNetwork network, Func<int, int, LinkProperties> getLink)
     {
         var devices =
-            Enumerable.Range(0, network.Count).Select(i => $"far{Environment.ProcessId % 100_000}.{i}").ToList();
-        SafeFileHandle[] machines = [.. devices.Select(Create)];
+            Enumerable.Range(0, network.Count).Select(i => $"tun{Environment.ProcessId % 100_000}.{i}").ToList();
+        SafeFileHandle[] handles = [.. devices.Select(Create)];
 
-        // Packets are carried before the first takes this way, so nobody is cut off meanwhile.
+        // Start forwarding before changing the routes, so that no packet is lost in between.
         await Task.WhenAll(devices.Select((device, i) => network.AttachDeviceAsync(i, device)));
-        var links = new LinkEmulator(machines, distance);
+        var emulator = new LinkEmulator(handles, getLink);
         await Task.WhenAll(devices.Select((device, i) => network.RouteAsync(i, device)));
-        return links;
+        return emulator;
 
         static SafeFileHandle Create(string device)
         {
             var request = new byte[40];
             Encoding.ASCII.GetBytes(device, request);
-            BitConverter.TryWriteBytes(request.AsSpan(16), PlainPackets);
-            var file = new SafeFileHandle(Check(Open(Device, ReadWriteWithoutWaiting)), ownsHandle: true);
-            Check(Control(file, CreateDevice, request));
+            BitConverter.TryWriteBytes(request.AsSpan(16), TunWithoutPacketInfo);
+            var file = new SafeFileHandle(ThrowIfFailed(Open(Device, OpenReadWriteNonBlocking)), ownsHandle: true);
+            ThrowIfFailed(Ioctl(file, TunSetInterface, request));
             return file;
         }
     }
 
     public void Dispose()
     {
-        _hasEnded = true;
+        _isStopping = true;
         _thread.Join();
-        Array.ForEach(_machines, machine => machine.Dispose());
+        Array.ForEach(_devices, handle => handle.Dispose());
     }
 
-    private void Carry()
+    private void ForwardPackets()
     {
-        var buffer = new byte[PacketBytesMax];
-        var files = new PollFile[_machines.Length];
-        while (!_hasEnded)
+        var buffer = new byte[MaxPacketBytes];
+        var files = new PollFile[_devices.Length];
+        while (!_isStopping)
         {
             for (var i = 0; i < files.Length; i++)
             {
-                files[i] = new PollFile(_machines[i].DangerousGetHandle().ToInt32(), Readable, 0);
+                files[i] = new PollFile(_devices[i].DangerousGetHandle().ToInt32(), PollIn, 0);
             }
 
-            var wait = _underWay.TryPeek(out _, out var next) ? next - _time.Elapsed : TimeSpan.FromMilliseconds(100);
+            var wait = _inFlight.TryPeek(out _, out var next) ? next - _clock.Elapsed : TimeSpan.FromMilliseconds(100);
             wait = wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
-            _ = Poll(files, files.Length, new PollTime(wait.Seconds, (long)(wait.TotalNanoseconds % 1e9)), 0);
+            _ = Poll(files, files.Length, new TimeSpec(wait.Seconds, (long)(wait.TotalNanoseconds % 1e9)), 0);
             for (var from = 0; from < files.Length; from++)
             {
-                for (var bytes = 1; files[from].Found != 0 && bytes > 0;)
+                for (var bytes = 1; files[from].ReturnedEvents != 0 && bytes > 0;)
                 {
-                    bytes = (int)Read(_machines[from], buffer, buffer.Length);
-                    if (bytes > DestinationAt && buffer[0] >> 4 == 4)
+                    bytes = (int)Read(_devices[from], buffer, buffer.Length);
+                    if (bytes > DestinationHostOffset && buffer[0] >> 4 == 4)
                     {
-                        Send(from, buffer[DestinationAt] - 1, buffer[..bytes]);
+                        Send(from, buffer[DestinationHostOffset] - 1, buffer[..bytes]);
                     }
                 }
             }
 
-            while (_underWay.TryPeek(out var arrived, out var at) && at <= _time.Elapsed)
+            while (_inFlight.TryPeek(out var arrived, out var at) && at <= _clock.Elapsed)
             {
-                _underWay.Dequeue();
-                _ = Write(_machines[arrived.To], arrived.Packet, arrived.Packet.Length);
+                _inFlight.Dequeue();
+                _ = Write(_devices[arrived.To], arrived.Packet, arrived.Packet.Length);
             }
         }
     }
 
     private void Send(int from, int to, byte[] packet)
     {
-        if (to < 0 || to >= _machines.Length)
+        if (to < 0 || to >= _devices.Length)
         {
             return;
         }
 
-        var distance = _distance(from, to);
-        var now = _time.Elapsed;
-        var begin = _busyUntil.GetValueOrDefault((from, to)) is var busy && busy > now ? busy : now;
-        if (begin - now < QueueMax && _random.NextDouble() >= distance.Loss)
+        var link = _getLink(from, to);
+        var now = _clock.Elapsed;
+        var queueDelay = _busyUntil.GetValueOrDefault((from, to)) - now;
+        if (queueDelay >= MaxQueueDelay || _random.NextDouble() < link.Loss)
         {
-            var end = _busyUntil[(from, to)] = begin + TimeSpan.FromSeconds(packet.Length * 8 / distance.BitsPerSecond);
-            _underWay.Enqueue((to, packet), end + TimeSpan.FromMilliseconds(distance.RoundTripMs / 2));
+            return;
         }
+
+        var transmissionStart = queueDelay > TimeSpan.Zero ? now + queueDelay : now;
+        var transmissionEnd = transmissionStart + TimeSpan.FromSeconds(packet.Length * 8 / link.BitsPerSecond);
+        _busyUntil[(from, to)] = transmissionEnd;
+        _inFlight.Enqueue((to, packet), transmissionEnd + TimeSpan.FromMilliseconds(link.RoundTripMs / 2));
     }
 
-    private static int Check(int result) =>
+    private static int ThrowIfFailed(int result) =>
         result >= 0 ? result : throw new IOException($"{Device}: {Marshal.GetLastPInvokeErrorMessage()}");
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "ioctl", SetLastError = true)]
-    private static partial int Control(SafeFileHandle file, nuint request, byte[] argument);
+    private static partial int Ioctl(SafeFileHandle file, nuint request, byte[] argument);
 
     [LibraryImport("libc", EntryPoint = "read", SetLastError = true)]
     private static partial nint Read(SafeFileHandle file, byte[] buffer, nint count);
@@ -155,9 +142,9 @@ internal sealed partial class LinkEmulator : IDisposable
     private static partial nint Write(SafeFileHandle file, byte[] buffer, nint count);
 
     [LibraryImport("libc", EntryPoint = "ppoll", SetLastError = true)]
-    private static partial int Poll([In, Out] PollFile[] files, nint count, in PollTime wait, nint signals);
+    private static partial int Poll([In, Out] PollFile[] files, nint count, in TimeSpec wait, nint signals);
 
-    private readonly record struct PollFile(int File, short Wanted, short Found);
+    private readonly record struct PollFile(int File, short Events, short ReturnedEvents);
 
-    private readonly record struct PollTime(long Seconds, long Nanoseconds);
+    private readonly record struct TimeSpec(long Seconds, long Nanoseconds);
 }

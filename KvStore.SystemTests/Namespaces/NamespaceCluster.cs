@@ -10,29 +10,28 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
-/// The six nodes as on six machines, each with a clock that can jump, and real packets between them that can be
-/// stopped.
+/// Six node processes, each in its own network namespace and with its own wall clock.
 /// </summary>
 internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
 {
     private static readonly JsonSerializerOptions Json =
         new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
-    private static readonly TimeSpan ReplyLimit = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     private readonly PrivateNetwork _network = new(Cluster.Nodes.Count);
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-machines-");
     private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false });
-    private readonly Stopwatch _time = Stopwatch.StartNew();
-    private readonly List<(TimeSpan At, string Line)> _story = [];
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private readonly List<(TimeSpan At, string Line)> _log = [];
     private readonly ITestOutputHelper? _output;
     private readonly Dictionary<string, string> _settings;
-    private readonly List<NamespaceNode> _machines;
-    private LinkEmulator? _links;
+    private readonly List<NamespaceNode> _nodes;
+    private LinkEmulator? _emulator;
 
     private NamespaceCluster(ITestOutputHelper? output, int quorum)
     {
         _output = output;
-        _machines = [.. Cluster.Nodes.Select((name, i) =>
+        _nodes = [.. Cluster.Nodes.Select((name, i) =>
             new NamespaceNode(
                 name,
                 _network.GetAddress(i),
@@ -41,7 +40,7 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
                 Log))];
         _settings = new()
         {
-            ["NODES"] = string.Join(',', _machines.Select(machine => $"{machine.Name}={machine.Url}")),
+            ["NODES"] = string.Join(',', _nodes.Select(member => $"{member.Name}={member.Url}")),
             ["CLUSTER_SECRET"] = Cluster.Secret,
             ["WRITE_QUORUM"] = $"{quorum}",
             ["MAX_DELAY_MS"] = "0",
@@ -49,61 +48,56 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         };
     }
 
-    /// <summary>Why this machine cannot run them; null when it can.</summary>
-    public static string? MissingPrerequisite { get; } =
-        PrivateNetwork.MissingPrerequisite
-        ?? (FakeWallClock.LibraryPath is null ? "It needs Debian's package faketime." : null);
+    /// <summary>Returns a node by its ID.</summary>
+    public NamespaceNode this[string node] => _nodes.Single(member => member.Name == node);
 
-    /// <summary>A node by its name.</summary>
-    public NamespaceNode this[string node] => _machines.Single(machine => machine.Name == node);
-
-    /// <summary>Starts the cluster, in which the node named <c>leader</c> leads.</summary>
-    /// <param name="output">Gets what the nodes print, at the end; null for nobody.</param>
-    /// <param name="quorum">How many followers must confirm a write.</param>
-    /// <param name="clocks">Which clocks the test sets, and how far they are ahead.</param>
+    /// <summary>Starts a cluster of this build, and waits until the preferred leader leads.</summary>
+    /// <param name="output">Receives the log when the cluster is disposed; null to discard it.</param>
+    /// <param name="quorum">The write quorum.</param>
+    /// <param name="clocks">The nodes that get a fake wall clock, with its initial offset.</param>
     public static Task<NamespaceCluster> StartAsync(
-        ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Ahead)[] clocks) =>
+        ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Offset)[] clocks) =>
         StartAsync(output, quorum, NamespaceNode.ThisBuild, clocks);
 
-    /// <summary>The same with the program in a folder.</summary>
+    /// <summary>Starts a cluster from a published node, and waits until the preferred leader leads.</summary>
     public static async Task<NamespaceCluster> StartAsync(
-        ITestOutputHelper? output, int quorum, string program, params (string Node, TimeSpan Ahead)[] clocks)
+        ITestOutputHelper? output, int quorum, string programDirectory, params (string Node, TimeSpan Offset)[] clocks)
     {
-        var machines = new NamespaceCluster(output, quorum);
+        var cluster = new NamespaceCluster(output, quorum);
         try
         {
-            machines._machines.ForEach(machine => machine.ProgramDirectory = program);
-            Array.ForEach(clocks, clock => machines[clock.Node].Clock.Set(clock.Ahead));
-            await machines._network.StartAsync();
-            await machines.StartAsync([.. Cluster.Nodes]);
+            cluster._nodes.ForEach(member => member.ProgramDirectory = programDirectory);
+            Array.ForEach(clocks, clock => cluster[clock.Node].Clock.Set(clock.Offset));
+            await cluster._network.StartAsync();
+            await cluster.StartAsync([.. Cluster.Nodes]);
             await Eventually.IsTrueAsync(
                 "the preferred leader to lead",
-                async () => await machines.WaitForStableLeaderAsync() == Cluster.Nodes[0]);
-            return machines;
+                async () => await cluster.WaitForStableLeaderAsync() == Cluster.Nodes[0]);
+            return cluster;
         }
         catch
         {
-            await machines.DisposeAsync();
+            await cluster.DisposeAsync();
             throw;
         }
     }
 
     /// <summary>
-    /// Adds a line to what the test prints, with the seconds since its beginning. The same again is left out.
+    /// Adds a timestamped line to the test's output, unless it repeats the previous line.
     /// </summary>
     public void Log(string line)
     {
-        lock (_story)
+        lock (_log)
         {
-            if (_story.Count == 0 || _story[^1].Line != line)
+            if (_log.Count == 0 || _log[^1].Line != line)
             {
-                _story.Add((_time.Elapsed, line));
+                _log.Add((_clock.Elapsed, line));
             }
         }
     }
 
-    /// <summary>Starts nodes that do not run, and waits until they follow, or lead.</summary>
-    /// <returns>Who leads.</returns>
+    /// <summary>Starts stopped nodes, and waits for a stable leader.</summary>
+    /// <returns>The leader's ID.</returns>
     public async Task<string> StartAsync(params string[] nodes)
     {
         Array.ForEach(nodes, node => this[node].Start(_settings));
@@ -111,44 +105,38 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops nodes in good order, and starts them with the program in a folder, while the others go on.
+    /// Stops nodes gracefully, restarts them from another build, and waits for a stable leader.
     /// </summary>
-    public async Task ReplaceAsync(string program, params string[] nodes)
+    public async Task ReplaceAsync(string programDirectory, params string[] nodes)
     {
-        Log($"{string.Join(' ', nodes)} go on with {program}");
+        Log($"Restarting {string.Join(' ', nodes)} from {programDirectory}");
         await Task.WhenAll(nodes.Select(async node =>
         {
             await this[node].TerminateAsync();
             await this[node].WaitForExitAsync();
-            this[node].ProgramDirectory = program;
+            this[node].ProgramDirectory = programDirectory;
             this[node].Start(_settings);
         }));
         await WaitForStableLeaderAsync(requireCaughtUp: false);
     }
 
-    /// <summary>Waits until one of all nodes that run leads, and the others follow it.</summary>
-    /// <param name="requireCaughtUp">Whether nobody writes: then they must have all that it has.</param>
-    /// <returns>Who leads.</returns>
+    /// <summary>Waits until the running nodes agree on a leader that reports them all healthy.</summary>
+    /// <param name="requireCaughtUp">Whether the followers must have no lag. Pass false while clients write.</param>
+    /// <returns>The leader's ID.</returns>
     public async Task<string> WaitForStableLeaderAsync(bool requireCaughtUp = true)
     {
-        var running = _machines.Where(machine => machine.IsRunning).Select(machine => machine.Name).ToList();
-        var seen = await Eventually.WaitForAsync(
+        var running = _nodes.Where(member => member.IsRunning).Select(member => member.Name).ToList();
+        var stable = await Eventually.WaitForAsync(
             () => Task.WhenAll(running.Select(GetReplicationAsync)),
-            now =>
-                now.All(node => node?.Leader is not null && node.Leader == now[0]?.Leader)
-                && now.Count(IsFollowed) == 1,
-            now => string.Join(
-                "; ", now.Select(node => $"{node?.Role} of {node?.Leader} in term {node?.Term}: {node?.Problem}")),
-            $"one of {string.Join(' ', running)} to lead the others");
-        Log($"{seen[0]!.Leader} leads.");
-        return seen[0]!.Leader!;
-
-        bool IsFollowed(ReplicationResponse? node) =>
-            node?.Followers?.Count(follower =>
-                follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == running.Count - 1;
+            reports => ReplicationResponse.ShowStableLeader(reports, requireCaughtUp),
+            reports => string.Join(
+                "; ", reports.Select(node => $"{node?.Role} of {node?.Leader} in term {node?.Term}: {node?.Problem}")),
+            $"a stable leader among {string.Join(' ', running)}");
+        Log($"{stable[0]!.Leader} leads.");
+        return stable[0]!.Leader!;
     }
 
-    /// <summary>Kills nodes, as nearly at once as can be.</summary>
+    /// <summary>Kills nodes with SIGKILL, as simultaneously as possible.</summary>
     public async Task KillAsync(params string[] nodes)
     {
         Log($"kill -9 {string.Join(' ', nodes)}");
@@ -156,26 +144,26 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         await Task.WhenAll(nodes.Select(node => this[node].WaitForExitAsync()));
     }
 
-    /// <summary>Stops every packet between two groups of nodes.</summary>
-    public async Task PartitionAsync(PartitionMode how, string[] some, string[] others)
+    /// <summary>Blocks all traffic between two groups of nodes.</summary>
+    public async Task PartitionAsync(PartitionMode mode, string[] left, string[] right)
     {
-        await _network.PartitionAsync(how, [.. some.Select(IndexOf)], [.. others.Select(IndexOf)]);
-        Log($"{how}: what {string.Join(' ', some)} and {string.Join(' ', others)} send each other");
+        await _network.PartitionAsync(mode, [.. left.Select(IndexOf)], [.. right.Select(IndexOf)]);
+        Log($"Partition ({mode}): {string.Join(' ', left)} | {string.Join(' ', right)}");
     }
 
-    /// <summary>Puts the nodes far from one another. Whoever asks them here is near to all.</summary>
-    /// <param name="distance">
-    /// Between two of them, which are counted from 0. Asked for each packet, so it may change.
+    /// <summary>Starts a <see cref="LinkEmulator"/> between the nodes. Client traffic is unaffected.</summary>
+    /// <param name="getLink">
+    /// Returns the link between two nodes, by index. It is called for each packet, so its result may change.
     /// </param>
-    public async Task EmulateLinksAsync(Func<int, int, LinkProperties> distance) =>
-        _links = await LinkEmulator.StartAsync(_network, distance);
+    public async Task EmulateLinksAsync(Func<int, int, LinkProperties> getLink) =>
+        _emulator = await LinkEmulator.StartAsync(_network, getLink);
 
-    /// <summary>Lets all packets pass, and waits until all follow one leader.</summary>
-    /// <returns>Who leads.</returns>
+    /// <summary>Removes all partitions, and waits for a stable leader.</summary>
+    /// <returns>The leader's ID.</returns>
     public async Task<string> HealAsync()
     {
         await _network.HealAsync();
-        Log("The network is whole.");
+        Log("The partition is healed.");
         return await WaitForStableLeaderAsync();
     }
 
@@ -183,15 +171,15 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     public Uri GetHttpAddress(string node) => this[node].Url;
 
     /// <inheritdoc />
-    public HttpClient CreateClient(TimeSpan limit) =>
-        new(new SocketsHttpHandler { UseProxy = false }) { Timeout = limit };
+    public HttpClient CreateClient(TimeSpan timeout) =>
+        new(new SocketsHttpHandler { UseProxy = false }) { Timeout = timeout };
 
     /// <inheritdoc />
     public Task<RedisClient> ConnectRedisAsync(string node) =>
         RedisClient.ConnectAsync(NamespaceNode.RedisPort, address: IPAddress.Parse(this[node].Url.Host));
 
     /// <summary>Writes over HTTP.</summary>
-    /// <exception cref="HttpRequestException">There was no answer.</exception>
+    /// <exception cref="HttpRequestException">No response arrived.</exception>
     public async Task<WriteResponse> WriteAsync(
         string node, string key, string value, CancellationToken cancellationToken = default)
     {
@@ -203,12 +191,12 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         };
     }
 
-    /// <summary>Sets W, on the leader.</summary>
+    /// <summary>Changes the write quorum.</summary>
     public async Task SetQuorumAsync(string leader, int quorum) =>
         (await _client.PostAsJsonAsync(new Uri(this[leader].Url, "/config/quorum"), new { quorum }))
             .EnsureSuccessStatusCode();
 
-    /// <summary>Has another node lead, as a person would, and waits until it does.</summary>
+    /// <summary>Transfers leadership through the administration API.</summary>
     public async Task TransferLeadershipAsync(string leader, string to)
     {
         using var request = new HttpRequestMessage(HttpMethod.Post, new Uri(this[leader].Url, $"/admin/handover/{to}"));
@@ -218,40 +206,40 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         Log($"{to} leads now.");
     }
 
-    /// <summary>All that a node shows.</summary>
+    /// <summary>Returns a node's visible keys and values.</summary>
     public async Task<StateResponse> GetStateAsync(string node) => (await Eventually.WaitForAsync(
         () => GetAsync<StateResponse>(node, "/state"),
         state => state is not null,
-        _ => "no answer",
+        _ => "no response",
         $"the state of {node}"))!;
 
-    /// <summary>Waits until all six hold the same, with the elements of collections.</summary>
+    /// <summary>Waits until all six nodes have the same state digest, which covers collection elements too.</summary>
     public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
         () => Task.WhenAll(
-            _machines.Select(machine => _client.GetStringAsync(new Uri(machine.Url, "/replication/digest")))),
+            _nodes.Select(member => _client.GetStringAsync(new Uri(member.Url, "/replication/digest")))),
         digests => digests.Distinct().Count() == 1, digests => string.Join(", ", digests), "equal digests");
 
-    /// <summary>Who a node says that it is; null when it does not answer.</summary>
+    /// <summary>Returns a node's replication status, or null if it does not respond.</summary>
     public Task<ReplicationResponse?> GetReplicationAsync(string node) =>
         GetAsync<ReplicationResponse>(node, "/replication");
 
-    /// <summary>Sends a Redis command on a connection of its own.</summary>
+    /// <summary>Sends a Redis command on a new connection.</summary>
     /// <returns>
-    /// The reply as it comes: <c>+OK</c>, <c>:60</c>, <c>$-1</c> for nothing; a value's text; the first part of a list.
+    /// The raw reply (<c>+OK</c>, <c>:60</c>, <c>$-1</c>), the text of a bulk string, or the first element of an array.
     /// </returns>
     public async Task<string> SendAsync(string node, string command)
     {
-        using var limit = new CancellationTokenSource(ReplyLimit);
+        using var timeout = new CancellationTokenSource(RequestTimeout);
         using var client = new TcpClient();
         try
         {
-            await client.ConnectAsync(IPAddress.Parse(this[node].Url.Host), NamespaceNode.RedisPort, limit.Token);
-            await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{command}\r\n"), limit.Token);
+            await client.ConnectAsync(IPAddress.Parse(this[node].Url.Host), NamespaceNode.RedisPort, timeout.Token);
+            await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes($"{command}\r\n"), timeout.Token);
             using var reader = new StreamReader(client.GetStream());
-            var line = await reader.ReadLineAsync(limit.Token);
+            var line = await reader.ReadLineAsync(timeout.Token);
             while (line is ['$' or '*', not '-', ..])
             {
-                line = await reader.ReadLineAsync(limit.Token); // That was a length.
+                line = await reader.ReadLineAsync(timeout.Token); // Skip the length header.
             }
 
             return line ?? "no reply";
@@ -262,8 +250,8 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         }
     }
 
-    /// <summary>Sends a Redis command to each of some nodes, one after another.</summary>
-    /// <returns>For each, its name and the reply.</returns>
+    /// <summary>Sends a Redis command to several nodes, one after another.</summary>
+    /// <returns>One line per node, in the form <c>node: reply</c>.</returns>
     public async Task<IReadOnlyList<string>> SendToEachAsync(IEnumerable<string> nodes, string command)
     {
         var replies = new List<string>();
@@ -276,31 +264,31 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         return replies;
     }
 
-    /// <summary>Ends all, and leaves nothing behind.</summary>
+    /// <summary>Kills the nodes, removes their network and data, and writes the log.</summary>
     public async ValueTask DisposeAsync()
     {
-        _machines.ForEach(machine => machine.Kill());
-        await Task.WhenAll(_machines.Select(machine => machine.WaitForExitAsync()));
-        _links?.Dispose();
+        _nodes.ForEach(member => member.Kill());
+        await Task.WhenAll(_nodes.Select(member => member.WaitForExitAsync()));
+        _emulator?.Dispose();
         await _network.DisposeAsync();
         _client.Dispose();
         _folder.Delete(recursive: true);
         FakeWallClock.CleanUp();
-        lock (_story)
+        lock (_log)
         {
-            _story.ForEach(said => _output?.WriteLine($"{said.At.TotalSeconds,6:0.00} {said.Line}"));
+            _log.ForEach(entry => _output?.WriteLine($"{entry.At.TotalSeconds,6:0.00} {entry.Line}"));
         }
     }
 
-    private int IndexOf(string node) => _machines.IndexOf(this[node]);
+    private int IndexOf(string node) => _nodes.IndexOf(this[node]);
 
     private async Task<T?> GetAsync<T>(string node, string path)
         where T : class
     {
-        using var limit = new CancellationTokenSource(ReplyLimit);
+        using var timeout = new CancellationTokenSource(RequestTimeout);
         try
         {
-            return await _client.GetFromJsonAsync<T>(new Uri(this[node].Url, path), Json, limit.Token);
+            return await _client.GetFromJsonAsync<T>(new Uri(this[node].Url, path), Json, timeout.Token);
         }
         catch (Exception e) when (NetworkFailure.Matches(e))
         {

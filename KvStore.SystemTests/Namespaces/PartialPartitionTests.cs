@@ -1,125 +1,136 @@
+using System.Collections.Concurrent;
 using KvStore.Tests.Integration;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
-/// The leader cannot reach some of the others, and clients still reach all. These tests mostly wait: so packets are
-/// dropped in one cluster while they are refused in another.
+/// Partitions the leader from some of its followers, while clients can still reach every node. The tests mostly wait,
+/// so each one runs both <see cref="PartitionMode"/>s at once, on two clusters.
 /// </summary>
-[Collection(NamespaceTests.Name)]
+[Collection(ExclusiveTests.Name)]
 public sealed class PartialPartitionTests(ITestOutputHelper output)
 {
-    // The 10 s that are promised, and so long as the client may wait at the old leader while another one leads already.
-    private static readonly TimeSpan WithoutLeaderMax = TimeSpan.FromSeconds(10, Cluster.WriteTimeoutMs);
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(20);
+    // The bound of the Availability guarantee in docs/architecture.md.
+    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(50);
     private static readonly string[] Nodes = [.. Cluster.Nodes];
 
     [Fact]
-    public Task A_leader_that_reaches_two_of_five_is_soon_replaced_for_good() => Task.WhenAll(
-        LeaderIsReplacedAsync(PartitionMode.Dropped, quorum: 3),
-        LeaderIsReplacedAsync(PartitionMode.Refused, quorum: 2)); // Two can still acknowledge what it writes.
+    public Task A_leader_that_reaches_only_two_followers_is_replaced_by_a_stable_one_within_10_seconds() =>
+        Task.WhenAll(
+            AssertLeaderIsReplacedAsync(PartitionMode.Dropped, quorum: 3),
+            AssertLeaderIsReplacedAsync(PartitionMode.Refused, quorum: 2)); // The old leader can still meet W = 2.
 
     [Fact]
-    public Task A_Redis_client_finds_the_new_leader_when_the_old_one_is_cut_off() =>
-        Task.WhenAll(LeaderIsFoundAsync(PartitionMode.Dropped), LeaderIsFoundAsync(PartitionMode.Refused));
+    public Task A_Redis_client_finds_the_new_leader_within_10_seconds_of_isolating_the_old_one() => Task.WhenAll(
+        AssertClientFindsLeaderAsync(PartitionMode.Dropped), AssertClientFindsLeaderAsync(PartitionMode.Refused));
 
     [Fact]
-    public Task What_a_Redis_client_heard_OK_for_outlives_the_cut_with_a_quorum_of_one() =>
-        Task.WhenAll(OkIsKeptAsync(PartitionMode.Dropped), OkIsKeptAsync(PartitionMode.Refused));
+    public Task Writes_acknowledged_to_a_Redis_client_survive_a_partition_with_a_quorum_of_one() => Task.WhenAll(
+        AssertNoWriteIsLostAsync(PartitionMode.Dropped), AssertNoWriteIsLostAsync(PartitionMode.Refused));
 
-    private async Task LeaderIsReplacedAsync(PartitionMode how, int quorum)
+    private async Task AssertLeaderIsReplacedAsync(PartitionMode mode, int quorum)
     {
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum);
-        await machines.PartitionAsync(how, ["leader"], ["follower1", "follower2", "follower3"]);
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum);
+        await cluster.PartitionAsync(mode, ["leader"], ["follower1", "follower2", "follower3"]);
 
-        // A client that stays where its write is taken, and otherwise tries the next node.
-        var time = Stopwatch.StartNew();
-        var taken = new List<(TimeSpan At, string By)>();
-        for (var node = 0; time.Elapsed < WithoutLeaderMax + TimeSpan.FromSeconds(10); await Task.Delay(Pause))
+        // Each node has its own writer, so time spent waiting on the old leader does not count as an outage.
+        var clock = Stopwatch.StartNew();
+        var accepted = new ConcurrentQueue<(TimeSpan At, string Leader)>();
+        await Task.WhenAll(Nodes.Select(WriteRepeatedlyAsync));
+
+        var leaders = accepted.Where(write => write.At > MaxOutage).Select(write => write.Leader).Distinct().ToList();
+        Assert.True(leaders.Count == 1, $"After {MaxOutage}, writes were accepted by: {string.Join(", ", leaders)}.");
+        var firstWriteAt = accepted.Where(write => write.Leader == leaders[0]).Min(write => write.At);
+        Assert.True(firstWriteAt < MaxOutage, $"{leaders[0]} accepted its first write after {firstWriteAt}.");
+
+        async Task WriteRepeatedlyAsync(string node)
         {
-            if (await TryWriteAsync(machines, Nodes[node % Nodes.Length], "k") is { } term)
+            while (clock.Elapsed < 2 * MaxOutage)
             {
-                taken.Add((time.Elapsed, $"{Nodes[node % Nodes.Length]} in term {term}"));
-                machines.Log($"Writes are taken by {taken[^1].By}.");
-            }
-            else
-            {
-                node++;
+                if (await TryWriteAsync(cluster, node) is { } term)
+                {
+                    accepted.Enqueue((clock.Elapsed, $"{node} in term {term}"));
+                    cluster.Log($"{node} accepts writes in term {term}.");
+                }
+
+                await Task.Delay(RetryInterval);
             }
         }
-
-        await machines.SendToEachAsync(Nodes, "ROLE");
-        var leaders = taken.Where(write => write.At > WithoutLeaderMax).Select(write => write.By).Distinct();
-        Assert.Multiple(
-            () => Assert.True(
-                taken.Count > 0 && taken[0].At < WithoutLeaderMax, $"Nobody took a write for {WithoutLeaderMax}."),
-            () => Assert.True(
-                leaders.Count() == 1,
-                $"Writes were taken after {WithoutLeaderMax} by: {string.Join(", then ", leaders)}."));
     }
 
-    private async Task LeaderIsFoundAsync(PartitionMode how)
+    private async Task AssertClientFindsLeaderAsync(PartitionMode mode)
     {
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 3);
-        await machines.PartitionAsync(how, ["leader"], Nodes[1..]);
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
+        await cluster.PartitionAsync(mode, ["leader"], Nodes[1..]);
 
-        // As docs/commands.md has it: the first node that says that it is the master.
-        var time = Stopwatch.StartNew();
-        var reply = "";
-        for (; reply != "+OK" && time.Elapsed < WithoutLeaderMax; await Task.Delay(Pause))
+        // As docs/commands.md describes, the client writes to the first node whose role is master. It keeps polling
+        // while a write is pending, so time spent waiting on the old leader does not count as an outage.
+        var clock = Stopwatch.StartNew();
+        var writes = new Dictionary<string, Task<string>>();
+        while (!HasSucceeded() && clock.Elapsed < MaxOutage)
         {
-            var roles = await machines.SendToEachAsync(Nodes, "ROLE");
-            if (roles.FirstOrDefault(role => role.EndsWith(": master", StringComparison.Ordinal)) is { } master)
+            var roles = await cluster.SendToEachAsync(Nodes, "ROLE");
+            var master = roles.FirstOrDefault(role => role.EndsWith(": master", StringComparison.Ordinal));
+            var node = master?.Split(':')[0];
+            if (node is not null && !HasSucceeded() && writes.GetValueOrDefault(node) is null or { IsCompleted: true })
             {
-                reply = await machines.SendAsync(master.Split(':')[0], "SET k v");
-                machines.Log($"{master}, which replies to SET: {reply}");
-            }
-        }
-
-        var oldRole = await machines.SendAsync("leader", "ROLE");
-        Assert.Multiple(
-            () => Assert.True(
-                reply == "+OK", $"The master took no write for {WithoutLeaderMax}. The last reply: {reply}"),
-            () => Assert.NotEqual("master", oldRole));
-    }
-
-    private async Task OkIsKeptAsync(PartitionMode how)
-    {
-        const int AfterFailover = 5;
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 1);
-        await machines.PartitionAsync(how, ["leader", "follower1"], Nodes[2..]);
-
-        // Until some time after the other four have a leader of their own.
-        var written = new List<string>();
-        var left = AfterFailover;
-        for (var (i, time) = (0, Stopwatch.StartNew()); left > 0 && time.Elapsed < 3 * WithoutLeaderMax; i++)
-        {
-            if (await machines.SendAsync("leader", $"SET {i} v") == "+OK")
-            {
-                written.Add($"{i}");
+                writes[node] = cluster.SendAsync(node, "SET k v");
             }
 
-            var others = await Task.WhenAll(Nodes[2..].Select(machines.GetReplicationAsync));
-            left -= left < AfterFailover || others.Any(node => node?.Role == "leader") ? 1 : 0;
+            await Task.Delay(RetryInterval);
         }
 
-        machines.Log($"The old leader replied OK to {written.Count} writes.");
-        Assert.True(left < AfterFailover, "Of the other four none has led, so this shows nothing.");
-        var kept = (await machines.GetStateAsync(await machines.HealAsync())).Store.Keys;
-        var lost = written.Except(kept).ToList();
-        Assert.True(lost.Count == 0, $"{lost.Count} of {written.Count} writes are gone for which the reply was OK.");
+        var succeededInTime = HasSucceeded();
+        var replies = await Task.WhenAll(writes.Values);
+        Assert.True(succeededInTime, $"No write succeeded within {MaxOutage}. Replies: {string.Join(", ", replies)}");
+        Assert.NotEqual("master", await cluster.SendAsync("leader", "ROLE"));
+
+        bool HasSucceeded() => writes.Values.Any(write => write is { IsCompletedSuccessfully: true, Result: "+OK" });
     }
 
-    // The term in which the node took it; null when it did not.
-    private static async Task<long?> TryWriteAsync(NamespaceCluster machines, string node, string key)
+    private async Task AssertNoWriteIsLostAsync(PartitionMode mode)
     {
-        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(2));
+        const int WritesAfterFailover = 5;
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 1);
+        await cluster.PartitionAsync(mode, ["leader", "follower1"], Nodes[2..]);
+
+        // Write to the old leader until the majority has elected its own leader, and then a few more times.
+        var acknowledged = new List<string>();
+        await Eventually.IsTrueAsync("the majority to elect a leader", async () =>
+        {
+            await WriteToOldLeaderAsync();
+            var majority = await Task.WhenAll(Nodes[2..].Select(cluster.GetReplicationAsync));
+            return majority.Any(node => node?.Role == "leader");
+        });
+        for (var i = 0; i < WritesAfterFailover; i++)
+        {
+            await WriteToOldLeaderAsync();
+        }
+
+        cluster.Log($"The old leader acknowledged {acknowledged.Count} writes.");
+        var state = await cluster.GetStateAsync(await cluster.HealAsync());
+        Assert.Empty(acknowledged.Except(state.Store.Keys));
+
+        async Task WriteToOldLeaderAsync()
+        {
+            var key = $"{Guid.NewGuid()}";
+            if (await cluster.SendAsync("leader", $"SET {key} v") == "+OK")
+            {
+                acknowledged.Add(key);
+            }
+        }
+    }
+
+    // Returns the term in which the node accepted the write, or null if it did not.
+    private static async Task<long?> TryWriteAsync(NamespaceCluster cluster, string node)
+    {
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(2));
         try
         {
-            return await machines.WriteAsync(node, key, "v", limit.Token) is { IsAcknowledged: true } answer
-                ? answer.Term
-                : null;
+            var response = await cluster.WriteAsync(node, "k", "v", timeout.Token);
+            return response.IsAcknowledged ? response.Term : null;
         }
         catch (Exception e) when (NetworkFailure.Matches(e))
         {

@@ -1,13 +1,11 @@
 namespace KvStore.SystemTests.Namespaces;
 
-/// <summary>
-/// What becomes of packets between two nodes that a <see cref="PrivateNetwork"/> has cut off from each other.
-/// </summary>
+/// <summary>How a <see cref="PrivateNetwork"/> treats packets that would cross a partition.</summary>
 public enum PartitionMode
 {
-    /// <summary>They vanish, and nobody says so.</summary>
+    /// <summary>Packets are dropped silently.</summary>
     Dropped,
 
-    /// <summary>Their sender hears at once that the connection is broken, or refused.</summary>
+    /// <summary>The sender immediately receives a TCP reset.</summary>
     Refused,
 }

@@ -3,45 +3,46 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Namespaces;
 
 /// <summary>
-/// Nodes in several cities, whose links lose packets. Distances are so long that no busy machine is mistaken for one.
+/// Runs nodes in different regions, over lossy links. The latencies are exaggerated, so that scheduling delays on a
+/// busy machine cannot be mistaken for them.
 /// </summary>
-[Collection(NamespaceTests.Name)]
+[Collection(ExclusiveTests.Name)]
 public sealed class WideAreaTests(ITestOutputHelper output)
 {
     private const int FarMs = 1_500;
     private const int Writes = 10;
 
     [Fact]
-    public async Task Writes_wait_for_near_followers_alone_and_a_leader_that_is_far_from_them_can_move_there()
+    public async Task Writes_wait_only_for_the_nearest_followers_before_and_after_a_leadership_transfer()
     {
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 3);
-        var term = (await machines.GetReplicationAsync("leader"))!.Term;
-        int[] places = [0, 0, 0, 0, FarMs, FarMs];
-        await machines.EmulateLinksAsync((from, to) => LinkProperties.Between(places, from, to) with
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3);
+        var term = (await cluster.GetReplicationAsync("leader"))!.Term;
+        int[] positionsMs = [0, 0, 0, 0, FarMs, FarMs];
+        await cluster.EmulateLinksAsync((from, to) => LinkProperties.Between(positionsMs, from, to) with
         {
             Loss = 0.01,
             BitsPerSecond = to == 5 ? 1e7 : 1e9,
         });
 
-        // Together they are more than the slow link carries meanwhile.
+        // These writes exceed the bandwidth of the slow link.
         for (var i = 0; i < Writes; i++)
         {
-            Assert.Equal(3, await ReplicateAsync(machines, "leader", $"{i}"));
+            Assert.Equal(3, await ReplicateAsync(cluster, "leader", $"{i}"));
         }
 
-        Assert.Equal(term, (await machines.GetReplicationAsync("leader"))!.Term);
+        Assert.Equal(term, (await cluster.GetReplicationAsync("leader"))!.Term);
 
-        places = [80, 0, 0, 0, 0, 80];
-        await machines.TransferLeadershipAsync("leader", "follower1");
-        places = [FarMs, 0, 0, 0, 0, FarMs];
-        Assert.Equal(3, await ReplicateAsync(machines, "follower1", "k"));
+        positionsMs = [80, 0, 0, 0, 0, 80];
+        await cluster.TransferLeadershipAsync("leader", "follower1");
+        positionsMs = [FarMs, 0, 0, 0, 0, FarMs];
+        Assert.Equal(3, await ReplicateAsync(cluster, "follower1", "k"));
     }
 
-    // How many followers had a write when its client was answered.
-    private static async Task<int?> ReplicateAsync(NamespaceCluster machines, string leader, string key)
+    // Writes a large value, and returns how many followers had acknowledged it by the time of the response.
+    private static async Task<int?> ReplicateAsync(NamespaceCluster cluster, string leader, string key)
     {
-        var answer = await machines.WriteAsync(leader, key, new string('v', 100_000));
-        Assert.True(answer.IsAcknowledged, $"{answer}");
-        return answer.ReplicatedTo;
+        var response = await cluster.WriteAsync(leader, key, new string('v', 100_000));
+        Assert.True(response.IsAcknowledged, $"{response}");
+        return response.ReplicatedTo;
     }
 }

@@ -1,107 +1,106 @@
 using KvStore.SystemTests.Crash;
 using KvStore.SystemTests.Namespaces;
 using KvStore.Tests.Integration;
+using KvStore.Tests.Redis;
 using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Upgrade;
 
-/// <summary>The last release and this build in one cluster, each node on a machine of its own.</summary>
-[Collection(NamespaceTests.Name)]
+/// <summary>Runs the last release and this build in one cluster.</summary>
+[Collection(ExclusiveTests.Name)]
 public sealed class UpgradeTests(ITestOutputHelper output)
 {
-    private const int AwayMax = 2; // Writes go on without them.
+    private const int MaxNodesDown = 2; // With W = 3, writes continue without two nodes.
 
-    // Each writes a value of another kind, and the next word reads it.
-    private static readonly (string Write, string Read, string Reply)[] Kinds =
+    // A write for each kind of stored data, and a read that verifies it. "@" stands for a prefix.
+    private static readonly (string Write, string Read, string Reply)[] Samples =
     [
-        ("SET {0}text v", "GET {0}text", "$1 v"),
-        ("HSET {0}hash a 1", "HGET {0}hash a", "$1 1"),
-        ("RPUSH {0}list a", "LLEN {0}list", ":1"),
-        ($"SADD {{0}}set {string.Join(' ', Enumerable.Range(0, 3_000))}", "SCARD {0}set", ":3000"),
-        ("ZADD {0}scores 1.5 a", "ZSCORE {0}scores a", "$3 1.5"),
-        ("XADD {0}stream 1-1 a 1", "XLEN {0}stream", ":1"),
-        ("PFADD {0}estimate a b c", "PFCOUNT {0}estimate", ":3"),
+        ("SET @text v", "GET @text", "$1 v"),
+        ("HSET @hash a 1", "HGET @hash a", "$1 1"),
+        ("HEXPIREAT @hash 33000000000 FIELDS 1 a", "HEXPIRETIME @hash FIELDS 1 a", "*1 :33000000000"),
+        ("RPUSH @list a", "LLEN @list", ":1"),
+        ($"SADD @set {string.Join(' ', Enumerable.Range(0, 3_000))}", "SCARD @set", ":3000"),
+        ("ZADD @scores 1.5 a", "ZSCORE @scores a", "$3 1.5"),
+        ("XADD @stream 1-1 a 1", "XLEN @stream", ":1"),
+        ("PFADD @estimate a b c", "PFCOUNT @estimate", ":3"),
+        ("ACL SETUSER @user ~k +get", "ACL DRYRUN @user GET k", "+OK"),
     ];
 
     [Fact]
-    public async Task Nodes_are_replaced_by_those_of_this_build_and_back_while_clients_write()
+    public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
     {
-        var lastRelease = Prerequisites.LastRelease!;
-        await using var machines = await NamespaceCluster.StartAsync(output, quorum: 3, lastRelease);
-        var history = new LinearizabilityWorkload(machines, "upgrade-", seed: 1);
+        var lastRelease = Prerequisites.LastRelease;
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, lastRelease);
+        var history = new LinearizabilityWorkload(cluster, "upgrade-", seed: 1);
         await using (history)
         {
             history.Start();
-            await WriteKindsAsync(machines, "old-");
-            foreach (var nodes in Cluster.Nodes.SkipLast(1).Reverse().Chunk(AwayMax))
+            await WriteSamplesAsync(cluster, "old-");
+
+            // Upgrade all nodes but the last, and write through a leader of the new release.
+            foreach (var nodes in Cluster.Nodes.SkipLast(1).Reverse().Chunk(MaxNodesDown))
             {
-                await machines.ReplaceAsync(NamespaceNode.ThisBuild, nodes);
+                await cluster.ReplaceAsync(NamespaceNode.ThisBuild, nodes);
             }
 
-            await Eventually.IsTrueAsync( // It may have handed over to the one that is still old.
-                "the first node to lead again",
-                async () => await machines.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
-            await WriteKindsAsync(machines, "mixed-");
-            // Older nodes let everybody in.
-            foreach (var command in (string[])["HEXPIRE mixed-hash 100 FIELDS 1 a", "ACL SETUSER ana"])
+            await Eventually.IsTrueAsync(
+                "the upgraded preferred leader to lead",
+                async () => await cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
+            await WriteSamplesAsync(cluster, "mixed-");
+
+            // Roll back. The last release must read what this build wrote.
+            foreach (var nodes in Cluster.Nodes.SkipLast(1).Chunk(MaxNodesDown))
             {
-                Assert.StartsWith(
-                    "-ERR Some nodes run an older version",
-                    await AskAsync(machines, command),
-                    StringComparison.Ordinal);
+                await cluster.ReplaceAsync(lastRelease, nodes);
             }
 
-            foreach (var nodes in Cluster.Nodes.SkipLast(1).Chunk(AwayMax))
-            {
-                await machines.ReplaceAsync(lastRelease, nodes);
-            }
+            await AssertSamplesAsync(cluster, "old-", "mixed-");
 
-            await RequireKindsAsync(machines, "old-", "mixed-");
+            // Upgrade every node.
             foreach (var node in Cluster.Nodes)
             {
-                await machines.ReplaceAsync(NamespaceNode.ThisBuild, node);
+                await cluster.ReplaceAsync(NamespaceNode.ThisBuild, node);
             }
 
-            await RequireKindsAsync(machines, "old-", "mixed-");
-            await Eventually.WaitForAsync(
-                () => AskAsync(machines, "HEXPIRE old-hash 100 FIELDS 1 a"), reply => reply == "*1 :1", reply => reply,
-                "what is new to be there");
+            await WriteSamplesAsync(cluster, "new-");
+            await AssertSamplesAsync(cluster, "old-", "mixed-", "new-");
         }
 
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
-        await machines.WaitForConvergenceAsync();
+        await cluster.WaitForConvergenceAsync();
     }
 
-    private static async Task WriteKindsAsync(NamespaceCluster machines, string name)
+    private static async Task WriteSamplesAsync(NamespaceCluster cluster, string prefix)
     {
-        foreach (var (write, _, _) in Kinds)
+        foreach (var sample in Samples)
         {
-            Assert.False(
-                (await AskAsync(machines, string.Format(CultureInfo.InvariantCulture, write, name))).StartsWith('-'),
-                write);
+            var reply = await SendToLeaderAsync(cluster, sample.Write.Replace("@", prefix, StringComparison.Ordinal));
+            Assert.False(reply.StartsWith('-'), $"{sample.Write}: {reply}");
         }
     }
 
-    private static async Task RequireKindsAsync(NamespaceCluster machines, params string[] names)
+    private static async Task AssertSamplesAsync(NamespaceCluster cluster, params string[] prefixes)
     {
-        foreach (var name in names)
+        foreach (var prefix in prefixes)
         {
-            Assert.Equal(
-                Kinds.Select(kind => kind.Reply),
-                await Task.WhenAll(Kinds.Select(
-                    kind => AskAsync(machines, string.Format(CultureInfo.InvariantCulture, kind.Read, name)))));
+            foreach (var sample in Samples)
+            {
+                var read = sample.Read.Replace("@", prefix, StringComparison.Ordinal);
+                Assert.Equal($"{read}: {sample.Reply}", $"{read}: {await SendToLeaderAsync(cluster, read)}");
+            }
         }
     }
 
-    // The leader may change at any moment.
-    private static Task<string> AskAsync(NamespaceCluster machines, string command) => Eventually.WaitForAsync(
+    // Retries when leadership changes, which can happen at any moment.
+    private static Task<string> SendToLeaderAsync(NamespaceCluster cluster, string command) => Eventually.WaitForAsync(
         async () =>
         {
-            using var redis =
-                await machines.ConnectRedisAsync(await machines.WaitForStableLeaderAsync(requireCaughtUp: false));
+            var leader = await cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
+            using var redis = await cluster.ConnectRedisAsync(leader);
             return await redis.ExecuteAsync(command);
         },
-        reply => reply != "the end" && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
-        reply => reply, $"an answer to {command}");
+        reply => reply != RedisClient.Closed && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
+        reply => reply,
+        $"a reply to {command}");
 }

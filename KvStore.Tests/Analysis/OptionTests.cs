@@ -5,10 +5,10 @@ using Spectre.Console.Cli;
 
 namespace KvStore.Tests.Analysis;
 
-/// <summary>What is wrong is said before a run, in one sentence that names it.</summary>
+/// <summary>An invalid command-line option is reported before the run starts, in one line that names it.</summary>
 public class OptionTests
 {
-    public static TheoryData<string, CommandSettings> Wrong => new()
+    public static TheoryData<string, CommandSettings> InvalidSettings => new()
     {
         { "--writes", new QuorumSettings { Writes = 1 } },
         { "--connections", new BenchSettings { Connections = [50, 0] } },
@@ -19,12 +19,12 @@ public class OptionTests
         { "--followers", new BenchSettings { Followers = 1 } },
         { "--plot", new BenchSettings { Plot = "plot.png" } },
         { "--catch-up", new BenchSettings { CatchUp = true, Reads = true } },
-        { "no-such-folder", new BenchSettings { Plot = "no-such-folder/plot.svg" } },
+        { "no-such-directory", new BenchSettings { Plot = "no-such-directory/plot.svg" } },
     };
 
     [Theory]
-    [MemberData(nameof(Wrong))]
-    public void A_wrong_option_is_named(string expected, CommandSettings settings)
+    [MemberData(nameof(InvalidSettings))]
+    public void The_validation_error_names_the_invalid_option(string expected, CommandSettings settings)
     {
         var result = settings.Validate();
 
@@ -34,7 +34,7 @@ public class OptionTests
     }
 
     [Fact]
-    public void The_defaults_are_right()
+    public void The_defaults_are_valid()
     {
         Assert.True(new QuorumSettings().Validate().Successful);
         Assert.True(new BenchSettings().Validate().Successful);
@@ -45,26 +45,30 @@ public class OptionTests
     [InlineData("http://127.0.0.1:1")]
     [InlineData("localhost:8000")]
     [InlineData("leader")]
-    public async Task A_leader_that_does_not_answer_is_named(string leader)
+    public async Task An_unreachable_or_malformed_leader_URL_is_reported(string leader)
     {
-        var e = await FailAsync(new() { Leader = leader, Output = Path.GetTempPath() });
+        var error = await AssertFailsAsync(new() { Leader = leader, Output = Path.GetTempPath() });
 
-        Assert.StartsWith(leader, e.Message, StringComparison.Ordinal);
-        Assert.DoesNotContain('\n', e.Message);
+        Assert.StartsWith($"The request to {leader} failed", error.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain('\n', error.Message);
     }
 
     [Fact]
-    public async Task A_folder_that_cannot_be_written_is_named_before_the_run()
+    public async Task An_unwritable_output_directory_is_reported_before_the_run()
     {
-        var folder = Path.Combine(typeof(OptionTests).Assembly.Location, "below");
+        // A path below a regular file is unwritable even for root.
+        var directory = Path.Combine(typeof(OptionTests).Assembly.Location, "subdirectory");
 
-        var e = await FailAsync(new() { Output = folder });
+        var error = await AssertFailsAsync(new() { Output = directory });
 
-        Assert.Contains(folder, e.Message, StringComparison.Ordinal);
-        Assert.Contains("--output", e.Message, StringComparison.Ordinal);
+        Assert.Contains(directory, error.Message, StringComparison.Ordinal);
+        Assert.Contains("--output", error.Message, StringComparison.Ordinal);
     }
 
-    private static Task<AnalysisException> FailAsync(QuorumSettings settings) => Assert.ThrowsAsync<AnalysisException>(
-        () => new QuorumCommand(RecordedConsole.Create().Console)
-            .ExecuteAsync(null!, settings, CancellationToken.None));
+    private static Task<AnalysisException> AssertFailsAsync(QuorumSettings settings)
+    {
+        var command = new QuorumCommand(RecordedConsole.Create().Console);
+        return Assert.ThrowsAsync<AnalysisException>(
+            () => command.ExecuteAsync(null!, settings, CancellationToken.None));
+    }
 }

@@ -1,51 +1,48 @@
 using KvStore.Analysis.Quorum;
 using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Analysis;
 
-/// <summary>Tests that start six processes, and run beside nothing that computes.</summary>
-[CollectionDefinition(Name, DisableParallelization = true)]
-public sealed class AnalysisTests
+/// <summary>Runs the <c>quorum</c> command end to end, with a small workload, against an in-process cluster.</summary>
+public sealed class QuorumCommandTests(TestCluster cluster) : IClassFixture<TestCluster>
 {
-    public const string Name = "Analysis, end to end";
-}
-
-/// <summary>The experiment as a whole, small.</summary>
-[Collection(AnalysisTests.Name)]
-public sealed class QuorumCommandTests(TestCluster nodes) : IClassFixture<TestCluster>, IDisposable
-{
-    private const int Writes = 6;
-
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-analysis-tests-");
-
-    public void Dispose() => _folder.Delete(recursive: true);
+    private const int WritesPerQuorum = 6;
 
     [Fact]
-    public Task It_runs_on_a_cluster_of_its_own() => RunAsync(leader: null);
-
-    [Fact]
-    public async Task It_runs_on_a_running_cluster_and_puts_the_write_quorum_back()
+    public async Task The_command_measures_a_running_cluster_and_restores_its_write_quorum()
     {
-        await RunAsync(nodes.Leader.Url);
+        await RunAndVerifyAsync(cluster.Leader.Url);
 
-        Assert.Equal(3, (await nodes.Client.FetchAsync("/config/quorum")).Json.GetInt64("quorum"));
+        Assert.Equal(3, (await cluster.Client.GetJsonAsync("/config/quorum")).GetInt64("quorum"));
     }
 
-    private async Task RunAsync(string? leader)
+    /// <summary>Runs the command and verifies its output and its files.</summary>
+    /// <param name="leaderUrl">The leader of a six-node cluster, or null to have the command start one.</param>
+    internal static async Task RunAndVerifyAsync(string? leaderUrl)
     {
-        var (console, text) = RecordedConsole.Create();
-        var settings =
-            new QuorumSettings { Leader = leader, Writes = Writes, Explain = true, Output = _folder.FullName };
+        using var directory = new TemporaryFolder();
+        var (console, output) = RecordedConsole.Create();
+        var settings = new QuorumSettings
+        {
+            Leader = leaderUrl,
+            Writes = WritesPerQuorum,
+            Explain = true,
+            Output = directory.Path,
+        };
 
-        // Its exit code says how fast this machine is as well.
+        // The exit code is ignored because it also depends on the measured latencies, and so on the machine's speed.
         await new QuorumCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
 
-        Assert.Contains("The leader sends each write to all 5 followers", text.ToString(), StringComparison.Ordinal);
-        Assert.DoesNotContain("did not become identical", text.ToString(), StringComparison.Ordinal);
-        var list = File.ReadLines(Path.Combine(_folder.FullName, "quorum_vs_latency.csv"));
-        string[][] rows = [.. list.Skip(1).Select(row => row.Split(','))];
+        Assert.Contains("The leader sends each write to all 5 followers", output.ToString(), StringComparison.Ordinal);
+        Assert.DoesNotContain("did not converge", output.ToString(), StringComparison.Ordinal);
+
+        var csv = await File.ReadAllLinesAsync(Path.Combine(directory.Path, "quorum_vs_latency.csv"));
+        var rows = csv.Skip(1).Select(line => line.Split(',')).ToList();
         Assert.Equal(["1", "2", "3", "4", "5"], rows.Select(row => row[0]).Distinct());
-        Assert.Equal(5 * Writes, rows.Count(row => row[3] == "success"));
-        Assert.Equal("PNG"u8, File.ReadAllBytes(Path.Combine(_folder.FullName, "quorum_vs_latency.png")).AsSpan(1, 3));
+        Assert.Equal(5 * WritesPerQuorum, rows.Count(row => row[3] == "success"));
+
+        var plot = await File.ReadAllBytesAsync(Path.Combine(directory.Path, "quorum_vs_latency.png"));
+        Assert.Equal("PNG"u8, plot.AsSpan(1, 3));
     }
 }

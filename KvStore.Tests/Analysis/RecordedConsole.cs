@@ -2,20 +2,20 @@ using Spectre.Console;
 
 namespace KvStore.Tests.Analysis;
 
-/// <summary>A console that writes into a text.</summary>
+/// <summary>Captures the output of a Spectre.Console command as plain text.</summary>
 internal static class RecordedConsole
 {
-    /// <summary>Makes one.</summary>
-    public static (IAnsiConsole Console, StringWriter Text) Create()
+    /// <summary>Creates a console that is wide enough not to wrap, and the writer that receives its output.</summary>
+    public static (IAnsiConsole Console, StringWriter Output) Create()
     {
-        var text = new StringWriter();
+        var output = new StringWriter();
         var console = AnsiConsole.Create(new AnsiConsoleSettings
         {
             Ansi = AnsiSupport.No,
             Interactive = InteractionSupport.No,
-            Out = new AnsiConsoleOutput(text),
+            Out = new AnsiConsoleOutput(output),
         });
         console.Profile.Width = 200;
-        return (console, text);
+        return (console, output);
     }
 }

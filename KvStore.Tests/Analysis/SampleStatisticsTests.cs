@@ -2,25 +2,26 @@ using KvStore.Analysis.Common;
 
 namespace KvStore.Tests.Analysis;
 
-/// <summary>Statistics of samples whose statistics are known.</summary>
 public class SampleStatisticsTests
 {
     [Fact]
-    public void Percentiles_of_one_to_a_hundred_are_the_ranks_themselves()
+    public void Percentiles_of_1_to_100_equal_their_ranks()
     {
         var random = new Random(3);
-        var summary =
-            SampleStatistics.Of(Enumerable.Range(1, 100).Select(value => (double)value).OrderBy(_ => random.Next()));
+        var shuffled = Enumerable.Range(1, 100).Select(value => (double)value).OrderBy(_ => random.Next());
 
-        Assert.Equal((100, 50.5, 50, 95), (summary.Count, summary.Mean, summary.Median, summary.P95));
-        Assert.Equal((99, 1, 100), (summary.P99, summary.Min, summary.Max));
+        var statistics = SampleStatistics.Compute(shuffled);
+
+        Assert.Equal((100, 50.5), (statistics.Count, statistics.Mean));
+        Assert.Equal((50, 95, 99), (statistics.Median, statistics.P95, statistics.P99));
+        Assert.Equal((1, 100), (statistics.Min, statistics.Max));
     }
 
     [Fact]
-    public void The_standard_error_is_the_deviation_over_the_root_of_the_count()
+    public void The_standard_error_is_the_standard_deviation_over_the_square_root_of_the_count()
     {
-        Assert.Equal(Math.Sqrt(32.0 / 7 / 8), SampleStatistics.Of([2, 4, 4, 4, 5, 5, 7, 9]).StandardError, 12);
-        Assert.Equal(double.NaN, SampleStatistics.Of([7]).StandardError);
+        Assert.Equal(Math.Sqrt(32.0 / 7 / 8), SampleStatistics.Compute([2, 4, 4, 4, 5, 5, 7, 9]).StandardError, 12);
+        Assert.Equal(double.NaN, SampleStatistics.Compute([7]).StandardError);
     }
 
     [Theory]
@@ -29,6 +30,6 @@ public class SampleStatisticsTests
     [InlineData(26, 2)]
     [InlineData(75, 3)]
     [InlineData(100, 4)]
-    public void A_percentile_is_the_smallest_value_that_the_share_does_not_exceed(int percent, double expected) =>
+    public void Percentiles_use_the_nearest_rank(int percent, double expected) =>
         Assert.Equal(expected, SampleStatistics.Percentile([1, 2, 3, 4], percent));
 }

@@ -1,143 +1,141 @@
 using System.Net;
 using System.Net.Http.Headers;
-using System.Net.Http.Json;
 using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>What users may do over HTTP: the same as with Redis.</summary>
+/// <summary>ACL users over HTTP, who have the same permissions as over the Redis protocol.</summary>
 public sealed class AclTests : IAsyncLifetime
 {
-    private const string Secret = "a secret of the tests";
+    private const string Secret = "test cluster secret";
 
     private readonly TestCluster _cluster = new() { Size = 2, Secret = Secret };
 
     public async Task InitializeAsync()
     {
         await _cluster.InitializeAsync();
-        using var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
-        await client.ExecuteAsync("MSET mine:1 a mine:2 b other c both d");
-        await client.ExecuteAsync("HSET mine:3 f v");
+        using var redis = await ConnectRedisAsync();
+        await redis.ExecuteAsync("MSET mine:1 a mine:2 b other c writeonly d");
+        await redis.ExecuteAsync("HSET mine:3 f v");
     }
 
     public Task DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
-    public async Task A_call_needs_the_rights_of_the_command_that_does_the_same()
+    public async Task A_request_needs_credentials_and_the_permissions_of_the_equivalent_Redis_command()
     {
-        await SetAsync("ana on >pw %R~mine:* %W~both -@all +get +set +del +scan");
-        await SetAsync("default off");
+        await SetUserAsync("ana on >pw %R~mine:* %W~writeonly -@all +get +set +del +scan");
+        await SetUserAsync("default off");
 
-        // Without a name, with a wrong one, and with a wrong password.
-        foreach (var login in (string?[])[null, "nobody:pw", "ana:no", "ana"])
-        {
-            foreach (var (method, path) in ((HttpMethod, string)[])
-                [
-                    (HttpMethod.Get, "/keys"),
-                    (HttpMethod.Get, "/keys/mine:1"),
-                    (HttpMethod.Get, "/state"),
-                    (HttpMethod.Get, "/watch"),
-                    (HttpMethod.Get, "/replication/writes"),
-                    (HttpMethod.Get, "/replication/digest"),
-                    (HttpMethod.Get, "/writes/2"),
-                    (HttpMethod.Delete, "/keys/both")
-                ])
-            {
-                var refused = await CallAsync(login, method, path);
-                refused.AssertProblem(HttpStatusCode.Unauthorized);
-                Assert.Equal("Basic", Assert.Single(refused.Headers.WwwAuthenticate).Scheme);
-            }
-        }
+        await AssertUnauthorizedAsync(credentials: null);
+        await AssertUnauthorizedAsync("unknown-user:pw");
+        await AssertUnauthorizedAsync("ana:wrong-password");
+        await AssertUnauthorizedAsync("ana");
 
-        Assert.Equal(
-            """["mine:1","mine:2","mine:3"]""", (await ReadAsync("/keys")).Json.GetProperty("keys").GetRawText());
-        Assert.Equal(
-            """["mine:1","mine:2"]""", (await ReadAsync("/keys?limit=2")).Json.GetProperty("keys").GetRawText());
-        Assert.Equal(
-            """{"mine:1":"a","mine:2":"b","mine:3":null}""",
-            (await ReadAsync("/state")).Json.GetProperty("store").GetRawText());
-        (await ReadAsync("/keys/mine:1")).AssertJson(HttpStatusCode.OK);
-        (await ReadAsync("/keys/mine:none")).AssertProblem(HttpStatusCode.NotFound);
-        (await ReadAsync("/keys/other")).AssertProblem(
+        using var ana = CreateClient("ana:pw");
+        Assert.Equal(["mine:1", "mine:2", "mine:3"], (await ana.GetJsonAsync("/keys")).GetStrings("keys"));
+        Assert.Equal(["mine:1", "mine:2"], (await ana.GetJsonAsync("/keys?limit=2")).GetStrings("keys"));
+        var store = (await ana.GetJsonAsync("/state")).GetProperty("store");
+        Assert.Equal("""{"mine:1":"a","mine:2":"b","mine:3":null}""", store.GetRawText());
+        (await ana.GetKeyAsync("mine:1")).AssertOk();
+        (await ana.GetKeyAsync("mine:none")).AssertKeyNotFound();
+        (await ana.GetKeyAsync("other")).AssertProblem(
             HttpStatusCode.Forbidden,
-            "User ana has no permissions to access the 'other' key. ACL SETUSER gives it more, from any Redis client.");
-        (await ReadAsync("/keys/both")).AssertProblem(HttpStatusCode.Forbidden);
-        // It is a hash, and HGETALL is not hers.
-        (await ReadAsync("/keys/mine:3")).AssertProblem(HttpStatusCode.Forbidden);
+            "User ana has no permissions to access the 'other' key. Grant them with ACL SETUSER from a Redis client.");
+        (await ana.GetKeyAsync("writeonly")).AssertProblem(HttpStatusCode.Forbidden);
+        (await ana.GetKeyAsync("mine:3")).AssertProblem(HttpStatusCode.Forbidden); // A hash requires HGETALL.
 
-        (await WriteAsync("/keys", new { key = "both", value = "e" })).AssertJson(HttpStatusCode.OK);
-        (await WriteAsync("/keys", new { key = "mine:1", value = "e" })).AssertProblem(HttpStatusCode.Forbidden);
-        object[] writes = [new { key = "both", value = "f" }, new { key = "other", delete = true }];
-        (await WriteAsync("/batch", new { writes })).AssertProblem(HttpStatusCode.Forbidden);
-        (await WriteAsync("/config/quorum", new { quorum = 1 })).AssertProblem(HttpStatusCode.Forbidden);
-        (await CallAsync("ana:pw", HttpMethod.Delete, "/keys/both")).AssertJson(HttpStatusCode.OK);
-        Assert.DoesNotContain("other", (await ReadAsync("/replication/writes")).Text, StringComparison.Ordinal);
+        (await ana.PutKeyAsync("writeonly", "e")).AssertOk();
+        (await ana.PutKeyAsync("mine:1", "e")).AssertProblem(HttpStatusCode.Forbidden);
+        object[] writes = [new { key = "writeonly", value = "f" }, new { key = "other", delete = true }];
+        (await ana.PostAsync("/batch", new { writes })).AssertProblem(HttpStatusCode.Forbidden);
+        (await ana.PostAsync("/config/quorum", new { quorum = 1 })).AssertProblem(HttpStatusCode.Forbidden);
+        (await ana.DeleteKeyAsync("writeonly")).AssertOk();
+        Assert.DoesNotContain("other", (await ana.FetchAsync("/replication/writes")).Text, StringComparison.Ordinal);
 
-        // The cluster page and people who administer the cluster have its secret.
-        (await _cluster.Client.RequestAsync(HttpMethod.Get, "/keys/other", null, Secret)).AssertJson(HttpStatusCode.OK);
-        (await _cluster.Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
-        (await _cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.OK);
+        // The cluster secret bypasses the ACL, and the status endpoints need no credentials.
+        (await _cluster.Client.RequestAsync(HttpMethod.Get, "/keys/other", secret: Secret)).AssertOk();
+        (await _cluster.Client.FetchAsync("/replication")).AssertOk();
+        (await _cluster.Client.FetchAsync("/health")).AssertOk();
     }
 
     [Fact]
-    public async Task Who_watches_hears_of_keys_that_it_may_read_and_no_longer_than_it_is_a_user()
+    public async Task A_watch_streams_only_readable_keys_and_ends_when_its_user_is_disabled()
     {
-        await SetAsync("ana on >pw ~mine:* +@all");
-        using var client = new HttpClient { BaseAddress = _cluster.Leader.Address };
-        client.DefaultRequestHeaders.Authorization = LoginOf("ana:pw");
-        using var answer =
-            await client.GetAsync(new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
-        using var events = new StreamReader(await answer.Content.ReadAsStreamAsync());
-        var heard = "";
-        while (!heard.Contains("mine:3", StringComparison.Ordinal)) // The last of what was written before.
+        await SetUserAsync("ana on >pw ~mine:* +@all");
+        using var ana = CreateClient("ana:pw");
+        using var response =
+            await ana.GetAsync(new Uri("/watch?from=1", UriKind.Relative), HttpCompletionOption.ResponseHeadersRead);
+        using var events = new StreamReader(await response.Content.ReadAsStreamAsync());
+        var received = "";
+        while (!received.Contains("mine:3", StringComparison.Ordinal)) // The last key that InitializeAsync wrote.
         {
-            heard += await events.ReadLineAsync() ?? throw new EndOfStreamException(heard);
+            received += await events.ReadLineAsync() ?? throw new EndOfStreamException(received);
         }
 
-        await SetAsync("ana off");
-        (await _cluster.Client.PutKeyAsync("mine:late", "v")).AssertJson(HttpStatusCode.OK);
+        await SetUserAsync("ana off");
+        (await _cluster.Client.PutKeyAsync("mine:late", "v")).AssertOk();
 
-        heard += await events.ReadToEndAsync();
-        Assert.Contains("mine:1", heard, StringComparison.Ordinal);
-        Assert.DoesNotContain("other", heard, StringComparison.Ordinal);
-        Assert.DoesNotContain("mine:late", heard, StringComparison.Ordinal);
-        Assert.Contains("event: lost", heard, StringComparison.Ordinal);
+        received += await events.ReadToEndAsync();
+        Assert.Contains("mine:1", received, StringComparison.Ordinal);
+        Assert.DoesNotContain("other", received, StringComparison.Ordinal);
+        Assert.DoesNotContain("mine:late", received, StringComparison.Ordinal);
+        Assert.Contains("event: lost", received, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task Whoever_has_the_secret_can_undo_what_has_locked_everybody_out()
+    public async Task The_cluster_secret_recovers_from_an_ACL_lockout()
     {
-        await SetAsync("default reset");
-        using var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
-        using var other = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
-        Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("PING"));
+        await SetUserAsync("default reset");
+        using var admin = await ConnectRedisAsync();
+        using var other = await ConnectRedisAsync();
+        Assert.Equal("-NOAUTH Authentication required.", await admin.ExecuteAsync("PING"));
         Assert.Equal("-NOAUTH Authentication required.", await other.ExecuteAsync("PING"));
 
-        Assert.Equal("+OK", await client.ExecuteAsync($"AUTH default \"{Secret}\""));
+        Assert.Equal("+OK", await admin.ExecuteAsync($"AUTH default \"{Secret}\""));
+        Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER default on nopass ~* &* +@all"));
 
-        Assert.Equal("+OK", await client.ExecuteAsync("ACL SETUSER default on nopass ~* &* +@all"));
         Assert.Equal("+PONG", await other.ExecuteAsync("PING"));
-        (await _cluster.Client.FetchAsync("/keys/other")).AssertJson(HttpStatusCode.OK);
+        (await _cluster.Client.GetKeyAsync("other")).AssertOk();
     }
 
-    private async Task SetAsync(string user)
+    private async Task AssertUnauthorizedAsync(string? credentials)
     {
-        using var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
-        Assert.Equal("+OK", await client.ExecuteAsync($"ACL SETUSER {user}"));
+        using var client = CreateClient(credentials);
+        string[] paths =
+            ["/keys", "/keys/mine:1", "/state", "/watch", "/replication/writes", "/replication/digest", "/writes/2"];
+        foreach (var path in paths)
+        {
+            AssertBasicChallenge(await client.FetchAsync(path));
+        }
+
+        AssertBasicChallenge(await client.DeleteKeyAsync("writeonly"));
+
+        static void AssertBasicChallenge(ApiResponse response)
+        {
+            response.AssertProblem(HttpStatusCode.Unauthorized);
+            Assert.Equal("Basic", Assert.Single(response.Headers.WwwAuthenticate).Scheme);
+        }
     }
 
-    private Task<ApiResponse> ReadAsync(string path) => CallAsync("ana:pw", HttpMethod.Get, path);
+    private Task<RedisClient> ConnectRedisAsync() => RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
 
-    private Task<ApiResponse> WriteAsync(string path, object body) =>
-        CallAsync("ana:pw", HttpMethod.Post, path, JsonContent.Create(body));
-
-    private async Task<ApiResponse> CallAsync(string? login, HttpMethod method, string path, HttpContent? body = null)
+    private async Task SetUserAsync(string nameAndRules)
     {
-        using var client = new HttpClient { BaseAddress = _cluster.Leader.Address };
-        client.DefaultRequestHeaders.Authorization = login is null ? null : LoginOf(login);
-        return await client.RequestAsync(method, path, body);
+        using var redis = await ConnectRedisAsync();
+        Assert.Equal("+OK", await redis.ExecuteAsync($"ACL SETUSER {nameAndRules}"));
     }
 
-    private static AuthenticationHeaderValue LoginOf(string user) =>
-        new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(user)));
+    // The credentials have the form "name:password"; null sends none.
+    private HttpClient CreateClient(string? credentials)
+    {
+        var client = new HttpClient { BaseAddress = _cluster.Leader.Address };
+        if (credentials is not null)
+        {
+            var encoded = Convert.ToBase64String(Encoding.UTF8.GetBytes(credentials));
+            client.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Basic", encoded);
+        }
+
+        return client;
+    }
 }

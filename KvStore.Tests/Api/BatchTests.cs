@@ -3,125 +3,124 @@ using System.Net.Http.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary><c>POST /batch</c>: all writes at once, or none.</summary>
+/// <summary><c>POST /batch</c>, which applies all of its writes or none.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class BatchTests(TestCluster cluster)
 {
-    private readonly string _name = $"batch {Guid.NewGuid()} ";
+    private readonly string _prefix = $"batch {Guid.NewGuid()} ";
 
     [Fact]
-    public async Task It_is_one_entry_and_every_node_shows_all_of_it()
+    public async Task A_batch_is_one_log_entry_and_becomes_visible_on_every_node()
     {
-        (await cluster.Client.PutKeyAsync($"{_name}old", "v")).AssertJson(HttpStatusCode.OK);
-        var before = await cluster.GetLastIndexAsync();
+        (await cluster.Client.PutKeyAsync($"{_prefix}old", "v")).AssertOk();
+        var version = await cluster.GetLastIndexAsync() + 1;
 
-        var answer = (await WriteAsync(
-            new { key = $"{_name}a", value = "1", ttl_seconds = 3600 }, new { key = $"{_name}old", delete = true },
-            new { key = $"{_name}b", value_base64 = "/w==" },
-            new { key = $"{_name}missing", delete = true })).AssertJson(HttpStatusCode.OK);
+        var response = await WriteAsync(
+            new { key = $"{_prefix}a", value = "1", ttl_seconds = 3600 },
+            new { key = $"{_prefix}old", delete = true },
+            new { key = $"{_prefix}b", value_base64 = "/w==" },
+            new { key = $"{_prefix}missing", delete = true });
 
-        Assert.Equal(
-            ("success", 4, before + 1),
-            (answer.GetString("status"), answer.GetInt64("count"), answer.GetInt64("version")));
-        Assert.True(
-            answer.GetProperty("committed").GetBoolean()
-                && answer.GetInt64("replicated_to") >= 3
-                && !answer.HasProperty("key"));
-        Assert.Equal(before + 1, await cluster.GetLastIndexAsync());
+        var batch = response.AssertOk();
+        Assert.Equal("success", batch.GetString("status"));
+        Assert.Equal(4, batch.GetInt64("count"));
+        Assert.Equal(version, batch.GetInt64("version"));
+        Assert.True(batch.GetProperty("committed").GetBoolean());
+        Assert.InRange(batch.GetInt64("replicated_to"), 3, 5);
+        Assert.False(batch.HasProperty("key"));
+        Assert.Equal(version, await cluster.GetLastIndexAsync());
+
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            var read = (await node.Client.GetKeyAsync($"{_name}a")).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(
-                ("1", before + 1, true),
-                (read.GetString("value"), read.GetInt64("version"), read.HasProperty("expires_at")));
-            Assert.Equal(
-                "/w==",
-                (await node.Client.GetKeyAsync($"{_name}b")).AssertJson(HttpStatusCode.OK).GetString("value_base64"));
-            (await node.Client.GetKeyAsync($"{_name}old")).AssertProblem(HttpStatusCode.NotFound);
+            var read = (await node.Client.GetKeyAsync($"{_prefix}a")).AssertOk();
+            Assert.Equal("1", read.GetString("value"));
+            Assert.Equal(version, read.GetInt64("version"));
+            Assert.True(read.HasProperty("expires_at"));
+            Assert.Equal("/w==", (await node.Client.GetKeyAsync($"{_prefix}b")).AssertOk().GetString("value_base64"));
+            (await node.Client.GetKeyAsync($"{_prefix}old")).AssertKeyNotFound();
         }
     }
 
     [Fact]
-    public async Task When_one_condition_fails_nothing_is_written_and_its_key_is_named()
+    public async Task A_failed_precondition_rejects_the_whole_batch_and_names_the_key()
     {
-        var tag = (await cluster.Client.PutKeyAsync($"{_name}a", "1")).Headers.ETag!.Tag;
-        var before = await cluster.GetLastIndexAsync();
+        var tag = (await cluster.Client.PutKeyAsync($"{_prefix}a", "1")).Headers.ETag!.Tag;
+        var lastIndex = await cluster.GetLastIndexAsync();
 
         var problem = (await WriteAsync(
-            new { key = $"{_name}a", value = "2", if_match = tag },
-            new { key = $"{_name}b", delete = true, if_match = "3-17" },
-            new { key = $"{_name}c", value = "x", if_match = "*" })).AssertProblem(HttpStatusCode.PreconditionFailed);
+            new { key = $"{_prefix}a", value = "2", if_match = tag },
+            new { key = $"{_prefix}b", delete = true, if_match = "3-17" },
+            new { key = $"{_prefix}c", value = "x", if_match = "*" }))
+            .AssertProblem(HttpStatusCode.PreconditionFailed);
 
-        Assert.Equal(($"{_name}b", "rejected"), (problem.GetString("key"), problem.GetString("outcome")));
-        Assert.Contains(_name, problem.GetString("detail"), StringComparison.Ordinal);
-        Assert.Equal(before, await cluster.GetLastIndexAsync());
-        Assert.Equal("1", (await cluster.Client.GetKeyAsync($"{_name}a")).Json.GetString("value"));
+        Assert.Equal(($"{_prefix}b", "rejected"), (problem.GetString("key"), problem.GetString("outcome")));
+        Assert.Contains(_prefix, problem.GetString("detail"), StringComparison.Ordinal);
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        Assert.Equal("1", await cluster.Client.GetValueAsync($"{_prefix}a"));
 
         (await WriteAsync(
-            new { key = $"{_name}a", value = "2", if_match = tag.Trim('"') },
-            new { key = $"{_name}c", value = "x", if_none_match = "*" })).AssertJson(HttpStatusCode.OK);
+            new { key = $"{_prefix}a", value = "2", if_match = tag.Trim('"') },
+            new { key = $"{_prefix}c", value = "x", if_none_match = "*" })).AssertOk();
     }
 
     [Fact]
-    public async Task Who_reads_what_is_moved_to_and_fro_always_finds_one_of_two_keys()
+    public async Task Readers_never_observe_part_of_a_batch()
     {
-        var here = $"{_name}here";
-        var there = $"{_name}there";
-        (await cluster.Client.PutKeyAsync(here, "v")).AssertJson(HttpStatusCode.OK);
+        string[] keys = [$"{_prefix}left", $"{_prefix}right"];
+        (await cluster.Client.PutKeyAsync(keys[0], "v")).AssertOk();
         await cluster.WaitUntilVisibleEverywhereAsync();
 
-        var moves = Task.Run(async () =>
-        {
-            for (var i = 0; i < 50; i++)
-            {
-                (await WriteAsync(
-                    new { key = i % 2 == 0 ? here : there, delete = true },
-                    new { key = i % 2 == 0 ? there : here, value = "v" })).AssertJson(HttpStatusCode.OK);
-            }
-        });
+        var moves = MoveBackAndForthAsync();
         while (!moves.IsCompleted)
         {
             foreach (var node in cluster.Nodes)
             {
-                Assert.Single((await node.Client.FetchAsync($"/keys?prefix={Uri.EscapeDataString(_name)}"))
-                    .AssertJson(HttpStatusCode.OK).GetStrings("keys"));
+                var page = await node.Client.GetJsonAsync($"/keys?prefix={Uri.EscapeDataString(_prefix)}");
+                Assert.Single(page.GetStrings("keys"));
             }
         }
 
         await moves;
-    }
 
-    [Fact]
-    public async Task A_repeated_one_is_made_once_also_when_it_changed_nothing()
-    {
-        foreach (var write in (object[])[
-            new { key = $"{_name}a", value = "1" },
-            new { key = $"{_name}missing", delete = true }
-        ])
+        // Each batch deletes one key and writes the other, so exactly one of them exists at any time.
+        async Task MoveBackAndForthAsync()
         {
-            var id = Guid.NewGuid().ToString();
-            var first = (await WriteAsync(id, write)).AssertJson(HttpStatusCode.OK);
-
-            Assert.Equal(
-                first.GetInt64("version"),
-                (await WriteAsync(id, write)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
-
-            (await WriteAsync(id, write, new { key = "another", value = "v" }))
-                .AssertProblem(HttpStatusCode.UnprocessableEntity);
+            for (var i = 0; i < 50; i++)
+            {
+                var delete = new { key = keys[i % 2], delete = true };
+                var put = new { key = keys[(i + 1) % 2], value = "v" };
+                (await WriteAsync(delete, put)).AssertOk();
+            }
         }
     }
 
     [Fact]
-    public async Task A_thousand_writes_are_one_batch_and_one_more_is_too_many()
+    public async Task A_retried_batch_is_applied_once_even_if_it_changed_nothing()
     {
-        object[] writes = [.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_name}{i}", value = "v" })];
+        object[] writes = [new { key = $"{_prefix}a", value = "1" }, new { key = $"{_prefix}missing", delete = true }];
+        foreach (var write in writes)
+        {
+            var idempotencyKey = Guid.NewGuid().ToString();
+            var original = (await WriteAsync(idempotencyKey, write)).AssertOk();
 
-        Assert.Equal(1000, (await WriteAsync(writes)).AssertJson(HttpStatusCode.OK).GetInt64("count"));
-        (await WriteAsync([.. writes, new { key = $"{_name}more", value = "v" }])).AssertValidationProblem("writes");
+            var retry = (await WriteAsync(idempotencyKey, write)).AssertOk();
+            var conflict = await WriteAsync(idempotencyKey, write, new { key = "another", value = "v" });
 
-        (await WriteAsync([.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_name}{i}", delete = true })]))
-            .AssertJson(HttpStatusCode.OK);
+            Assert.Equal(original.GetInt64("version"), retry.GetInt64("version"));
+            conflict.AssertProblem(HttpStatusCode.UnprocessableEntity);
+        }
+    }
+
+    [Fact]
+    public async Task A_batch_has_at_most_1000_writes()
+    {
+        object[] puts = [.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_prefix}{i}", value = "v" })];
+        object[] deletes = [.. Enumerable.Range(0, 1000).Select(i => new { key = $"{_prefix}{i}", delete = true })];
+
+        Assert.Equal(1000, (await WriteAsync(puts)).AssertOk().GetInt64("count"));
+        (await WriteAsync([.. puts, new { key = $"{_prefix}more", value = "v" }])).AssertValidationProblem("writes");
+        (await WriteAsync(deletes)).AssertOk();
     }
 
     [Theory]
@@ -140,26 +139,24 @@ public sealed class BatchTests(TestCluster cluster)
     [InlineData("""{"writes":[{"key":"a","value":"1","if_none_match":null}]}""", "writes[0].if_none_match")]
     [InlineData(
         """{"writes":[{"key":"a","value":"1"},{"key":"b","value":"1"},{"key":"a","delete":true}]}""", "writes[2].key")]
-    public async Task The_place_of_what_is_wrong_is_named(string body, string place)
+    public async Task A_validation_error_names_the_path_of_the_field(string body, string path)
     {
-        var before = await cluster.GetLastIndexAsync();
+        var lastIndex = await cluster.GetLastIndexAsync();
 
-        Assert.Contains(
-            place,
-            (await cluster.Client.PostRawAsync("/batch", body)).AssertValidationProblem(place).GetString("detail"),
-            StringComparison.Ordinal);
+        var problem = (await cluster.Client.PostRawAsync("/batch", body)).AssertValidationProblem(path);
 
-        Assert.Equal(before, await cluster.GetLastIndexAsync());
+        Assert.Contains(path, problem.GetString("detail"), StringComparison.Ordinal);
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
     }
 
     [Fact]
-    public async Task A_follower_names_the_leader()
+    public async Task A_follower_rejects_a_batch_and_names_the_leader()
     {
-        var answer = await cluster.Followers[0].Client.PostRawAsync("/batch", "{}");
+        var response = await cluster.Followers[0].Client.PostRawAsync("/batch", "{}");
 
         Assert.Equal(
             cluster.Leader.Url,
-            answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
+            response.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
     }
 
     private Task<ApiResponse> WriteAsync(params object[] writes) => cluster.Client.PostAsync("/batch", new { writes });

@@ -3,30 +3,34 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>What Redis clients keep in hashes, lists and sets can be read over HTTP, too.</summary>
+/// <summary>Reading Redis hashes, lists, sets, sorted sets and streams over HTTP.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class CollectionTests(TestCluster cluster)
 {
     [Fact]
-    public async Task A_hash_is_an_object_on_every_node_and_however_it_is_read()
+    public async Task A_hash_is_a_JSON_object_on_every_node_and_at_every_consistency_level()
     {
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await redis.ExecuteAsync("HSET cart tea 2 cup 1");
         await cluster.WaitUntilVisibleEverywhereAsync();
         var token = (await cluster.Client.GetKeyAsync("cart")).Json.GetString("token");
 
-        foreach (var read in cluster.Nodes.Select(node => node.Client.GetKeyAsync("cart"))
-            .Append(cluster.Client.FetchAsync("/keys/cart?latest=true"))
-            .Append(cluster.Followers[0].Client.FetchAsync($"/keys/cart?after={token}")))
+        Task<ApiResponse>[] reads =
+        [
+            .. cluster.Nodes.Select(node => node.Client.GetKeyAsync("cart")),
+            cluster.Client.FetchAsync("/keys/cart?latest=true"),
+            cluster.Followers[0].Client.FetchAsync($"/keys/cart?after={token}"),
+        ];
+        foreach (var response in await Task.WhenAll(reads))
         {
-            var answer = (await read).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(
-                ("hash", """{"cup":"1","tea":"2"}"""), (answer.GetString("type"), $"{answer.GetProperty("value")}"));
+            var read = response.AssertOk();
+            Assert.Equal("hash", read.GetString("type"));
+            Assert.Equal("""{"cup":"1","tea":"2"}""", read.GetProperty("value").GetRawText());
         }
 
-        var state = (await cluster.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
+        var state = await cluster.Client.GetJsonAsync("/state");
         Assert.Equal("hash", state.GetProperty("types").GetString("cart"));
-        (await cluster.Client.DeleteKeyAsync("cart")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("cart")).AssertOk();
         (await cluster.Client.GetKeyAsync("cart")).AssertProblem(HttpStatusCode.NotFound);
     }
 
@@ -35,18 +39,18 @@ public sealed class CollectionTests(TestCluster cluster)
     [InlineData("SADD some b a", "set", """["a","b"]""")]
     [InlineData("ZADD some 2 a 1.5 b inf c", "sorted_set", """{"b":1.5,"a":2,"c":"inf"}""")]
     [InlineData("XADD some 1-2 f v", "stream", """[{"id":"1-2","fields":{"f":"v"}}]""")]
-    public async Task Each_kind_has_its_form(string command, string type, string value)
+    public async Task Each_data_type_has_its_own_JSON_shape(string command, string type, string value)
     {
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await redis.ExecuteAsync(command);
 
-        var read = (await cluster.Client.GetKeyAsync("some")).AssertJson(HttpStatusCode.OK);
+        var read = (await cluster.Client.GetKeyAsync("some")).AssertOk();
         Assert.Equal((type, value), (read.GetString("type"), $"{read.GetProperty("value")}"));
-        (await cluster.Client.DeleteKeyAsync("some")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("some")).AssertOk();
     }
 
     [Fact]
-    public async Task Its_tag_changes_with_each_field()
+    public async Task The_version_of_a_hash_changes_when_a_field_does()
     {
         using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await redis.ExecuteAsync("HSET tagged a 1 b 1");
@@ -55,6 +59,6 @@ public sealed class CollectionTests(TestCluster cluster)
         await redis.ExecuteAsync("HSET tagged a 2");
 
         Assert.True((await cluster.Client.GetKeyAsync("tagged")).Json.GetInt64("version") > before);
-        (await cluster.Client.DeleteKeyAsync("tagged")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.DeleteKeyAsync("tagged")).AssertOk();
     }
 }

@@ -1,21 +1,21 @@
 using System.Net;
-using System.Text.Json;
 
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// The HTTP contract, row by row: the members of each body with their types, in the order in which they stand there.
+/// The fixed HTTP contract that existing clients depend on: status codes, and the names, types and order of the
+/// fields in each body.
 /// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class ContractTests(TestCluster cluster)
 {
-    private static readonly string[] WriteMembers =
+    private static readonly string[] WriteFields =
         ["status", "key", "value", "replicated_to", "total_followers", "write_quorum", "latency_seconds"];
 
     [Fact]
-    public async Task The_leader_describes_itself()
+    public async Task The_root_of_the_leader_lists_the_followers_and_the_write_quorum()
     {
-        var info = (await cluster.Client.FetchAsync("/")).AssertJson(HttpStatusCode.OK);
+        var info = await cluster.Client.GetJsonAsync("/");
 
         Assert.Equal("leader", info.GetString("role"));
         Assert.Equal(cluster.FollowerUrls, info.GetStrings("followers"));
@@ -23,11 +23,11 @@ public sealed class ContractTests(TestCluster cluster)
     }
 
     [Fact]
-    public async Task A_follower_describes_itself()
+    public async Task The_root_of_a_follower_names_the_leader()
     {
         foreach (var follower in cluster.Followers)
         {
-            var info = (await follower.Client.FetchAsync("/")).AssertJson(HttpStatusCode.OK);
+            var info = await follower.Client.GetJsonAsync("/");
 
             Assert.Equal(("follower", follower.Id), (info.GetString("role"), info.GetString("id")));
             Assert.False(info.HasProperty("followers") || info.HasProperty("write_quorum"));
@@ -36,39 +36,69 @@ public sealed class ContractTests(TestCluster cluster)
     }
 
     [Fact]
-    public async Task Health_is_literally_that()
+    public async Task All_nodes_share_a_cluster_ID_and_have_distinct_store_IDs()
+    {
+        var infos = await Task.WhenAll(cluster.Nodes.Select(node => node.Client.GetJsonAsync("/")));
+
+        Assert.Single(infos.Select(info => info.GetString("cluster_id")).Distinct());
+        Assert.Distinct(infos.Select(info => info.GetString("store_id")));
+    }
+
+    [Fact]
+    public async Task Every_node_serves_the_liveness_probe()
+    {
+        foreach (var node in cluster.Nodes)
+        {
+            Assert.Equal(HttpStatusCode.OK, (await node.Client.FetchAsync("/alive")).Status);
+        }
+    }
+
+    [Fact]
+    public async Task Every_node_serves_Prometheus_metrics()
+    {
+        foreach (var node in cluster.Nodes)
+        {
+            var metrics = await node.Client.FetchAsync("/metrics");
+
+            Assert.Equal(HttpStatusCode.OK, metrics.Status);
+            Assert.Equal("text/plain", metrics.MediaType);
+            Assert.Contains("kvstore_term", metrics.Text, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task Health_has_exactly_the_documented_body()
     {
         Assert.Equal("""{"status":"healthy","role":"leader"}""", (await cluster.Client.FetchAsync("/health")).Text);
-        Assert.Equal("""{"status":"healthy","role":"follower","id":"follower2"}""",
+        Assert.Equal(
+            """{"status":"healthy","role":"follower","id":"follower2"}""",
             (await cluster.Followers[1].Client.FetchAsync("/health")).Text);
     }
 
     [Fact]
-    public async Task A_write_and_what_can_be_read_of_it()
+    public async Task A_write_and_the_reads_of_it_have_the_documented_fields()
     {
-        var written =
-            (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).AssertJson(HttpStatusCode.OK);
+        var written = (await cluster.Client.PostRawAsync("/keys", """{"key":"k","value":"v"}""")).AssertOk();
 
-        Assert.Equal([.. WriteMembers, "version", "term", "committed", "token"], Members(written));
+        Assert.Equal([.. WriteFields, "version", "term", "committed", "token"], written.GetPropertyNames());
         Assert.Equal(
             ("success", "k", "v"), (written.GetString("status"), written.GetString("key"), written.GetString("value")));
         Assert.InRange(written.GetInt64("replicated_to"), 3, 5);
         Assert.Equal((5, 3), (written.GetInt64("total_followers"), written.GetInt64("write_quorum")));
-        Assert.True(written.GetProperty("latency_seconds").GetDouble() > 0);
+        Assert.True(written.GetDouble("latency_seconds") > 0);
         Assert.True(written.GetProperty("committed").GetBoolean());
 
         var version = written.GetInt64("version");
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            var read = (await node.Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(["key", "value", "version"], Members(read)[..3]);
+            var read = (await node.Client.GetKeyAsync("k")).AssertOk();
+            Assert.Equal(["key", "value", "version"], read.GetPropertyNames()[..3]);
             Assert.Equal(
                 ("k", "v", version), (read.GetString("key"), read.GetString("value"), read.GetInt64("version")));
-            Assert.Equal(
-                ["keys", "token"], Members((await node.Client.FetchAsync("/keys")).AssertJson(HttpStatusCode.OK)));
+            Assert.Equal(["keys", "token"], (await node.Client.GetJsonAsync("/keys")).GetPropertyNames());
 
-            var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
+            var state = await node.Client.GetJsonAsync("/state");
             Assert.Equal("v", state.GetProperty("store").GetString("k"));
             Assert.Equal(version, state.GetProperty("versions").GetInt64("k"));
             Assert.Equal(state.GetProperty("store").EnumerateObject().Count(), state.GetInt64("keys_count"));
@@ -79,42 +109,45 @@ public sealed class ContractTests(TestCluster cluster)
     }
 
     [Fact]
-    public async Task A_delete_answers_as_a_write_does_without_a_value()
+    public async Task A_delete_responds_like_a_write_without_the_value()
     {
-        (await cluster.Client.PutKeyAsync("deleted", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("deleted", "v")).AssertOk();
 
-        var deleted = (await cluster.Client.DeleteKeyAsync("deleted")).AssertJson(HttpStatusCode.OK);
+        var deleted = (await cluster.Client.DeleteKeyAsync("deleted")).AssertOk();
 
         Assert.Equal(
-            [.. WriteMembers.Where(name => name != "value"), "version", "term", "committed", "token"],
-            Members(deleted));
-        (await cluster.Client.DeleteKeyAsync("deleted")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+            [.. WriteFields.Where(name => name != "value"), "version", "term", "committed", "token"],
+            deleted.GetPropertyNames());
+        (await cluster.Client.DeleteKeyAsync("deleted")).AssertKeyNotFound();
     }
 
     [Fact]
-    public async Task What_became_of_a_write_with_its_story()
+    public async Task The_status_of_a_write_includes_its_timeline()
     {
-        var written = (await cluster.Client.PutKeyAsync("looked up", "v")).AssertJson(HttpStatusCode.OK);
+        var written = (await cluster.Client.PutKeyAsync("looked up", "v")).AssertOk();
         var version = written.GetInt64("version");
         var term = written.GetInt64("term");
 
-        var write = await Eventually.WaitForAsync(
-            async () =>
-                (await cluster.Client.FetchAsync($"/writes/{version}?term={term}")).AssertJson(HttpStatusCode.OK),
-            write => write.GetInt64("replicated_to") == 5, write => $"{write}", "five confirmations");
+        var status = await Eventually.WaitForAsync(
+            () => cluster.Client.GetJsonAsync($"/writes/{version}?term={term}"),
+            observed => observed.GetInt64("replicated_to") == 5,
+            observed => $"{observed}",
+            "five acknowledgements");
 
-        Assert.Equal((version, term, "looked up", 3),
-            (write.GetInt64("version"),
-                write.GetInt64("term"),
-                write.GetString("key"),
-                write.GetInt64("write_quorum")));
-        Assert.True(write.GetProperty("committed").GetBoolean());
-        Assert.True(write.GetProperty("stored_after_seconds").GetDouble() > 0);
-        Assert.Equal(cluster.Followers.Select(node => node.Id),
-            write.GetProperty("followers").EnumerateArray().Select(follower => follower.GetString("follower")));
-        Assert.All(write.GetProperty("followers").EnumerateArray(), follower =>
-            Assert.InRange(follower.GetProperty("stored_after_seconds").GetDouble(), 0,
-                follower.GetProperty("confirmed_after_seconds").GetDouble()));
+        Assert.Equal(version, status.GetInt64("version"));
+        Assert.Equal(term, status.GetInt64("term"));
+        Assert.Equal("looked up", status.GetString("key"));
+        Assert.Equal(3, status.GetInt64("write_quorum"));
+        Assert.True(status.GetProperty("committed").GetBoolean());
+        Assert.True(status.GetDouble("stored_after_seconds") > 0);
+        var followers = status.GetArray("followers");
+        Assert.Equal(
+            cluster.Followers.Select(node => node.Id), followers.Select(follower => follower.GetString("follower")));
+        foreach (var follower in followers)
+        {
+            var confirmedAfter = follower.GetDouble("confirmed_after_seconds");
+            Assert.InRange(follower.GetDouble("stored_after_seconds"), 0, confirmedAfter);
+        }
 
         (await cluster.Client.FetchAsync($"/writes/{version}?term={term + 1}")).AssertProblem(HttpStatusCode.Gone);
         (await cluster.Client.FetchAsync($"/writes/{version}?term=x"))
@@ -128,11 +161,11 @@ public sealed class ContractTests(TestCluster cluster)
     [InlineData("9223372036854775808")]
     [InlineData("1.5")]
     [InlineData("abc")]
-    public async Task A_version_that_was_never_given_is_404(string version) =>
+    public async Task An_unassigned_version_is_404(string version) =>
         (await cluster.Client.FetchAsync($"/writes/{version}")).AssertProblem(HttpStatusCode.NotFound);
 
     [Fact]
-    public async Task The_settings_are_literally_that()
+    public async Task The_settings_have_exactly_the_documented_bodies()
     {
         Assert.Equal("""{"quorum":3,"total_followers":5}""", (await cluster.Client.FetchAsync("/config/quorum")).Text);
         Assert.Equal("""{"min_delay_ms":0,"max_delay_ms":0}""", (await cluster.Client.FetchAsync("/config/lag")).Text);
@@ -142,13 +175,13 @@ public sealed class ContractTests(TestCluster cluster)
     [InlineData("GET", "/keys/never written", HttpStatusCode.NotFound, "Key not found")]
     [InlineData("GET", "/nothing", HttpStatusCode.NotFound, "Not Found")]
     [InlineData("PATCH", "/keys", HttpStatusCode.MethodNotAllowed, "Method Not Allowed")]
-    public async Task Errors_are_problem_details_with_one_plain_sentence_on_every_node(
+    public async Task Errors_are_problem_details_on_every_node(
         string method, string path, HttpStatusCode status, string detail)
     {
         foreach (var node in cluster.Nodes)
         {
             var problem = (await node.Client.RequestAsync(new HttpMethod(method), path)).AssertProblem(status, detail);
-            Assert.Equal(["status", "detail", "type", "title"], Members(problem).Except(["token"]));
+            Assert.Equal(["status", "detail", "type", "title"], problem.GetPropertyNames().Except(["token"]));
         }
     }
 
@@ -159,15 +192,16 @@ public sealed class ContractTests(TestCluster cluster)
     {
         foreach (var follower in cluster.Followers)
         {
-            // Whatever the body is.
+            // The response is the same for a malformed body.
             foreach (var body in (string[])["""{"key":"k","value":"v"}""", "{"])
             {
-                var answer = await follower.Client.RequestAsync(new HttpMethod(method), path, new StringContent(body));
+                using var content = new StringContent(body);
+                var response = await follower.Client.RequestAsync(new HttpMethod(method), path, content);
 
                 Assert.Equal(
                     cluster.Leader.Url,
-                    answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
-                Assert.Equal(["GET"], answer.ContentHeaders.Allow);
+                    response.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed").GetString("leader"));
+                Assert.Equal(["GET"], response.ContentHeaders.Allow);
             }
         }
     }
@@ -177,56 +211,56 @@ public sealed class ContractTests(TestCluster cluster)
     [InlineData("/config/lag")]
     [InlineData("/writes/1")]
     [InlineData("/replication/writes")]
-    public async Task What_only_the_leader_has_is_404_on_a_follower(string path) =>
+    public async Task Leader_only_endpoints_are_404_on_a_follower(string path) =>
         (await cluster.Followers[0].Client.FetchAsync(path)).AssertProblem(HttpStatusCode.NotFound, "Not Found");
 
     [Fact]
-    public async Task The_leader_tells_of_every_node()
+    public async Task The_replication_status_describes_every_node()
     {
-        (await cluster.Client.PutKeyAsync("shown", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("replicated", "v")).AssertOk();
         await cluster.WaitUntilVisibleEverywhereAsync();
 
-        var seen = (await cluster.Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
+        var leaderView = await cluster.Client.GetJsonAsync("/replication");
 
+        Assert.Equal("leader", leaderView.GetString("role"));
+        Assert.Equal("leader", leaderView.GetString("id"));
+        Assert.Equal("leader", leaderView.GetString("leader"));
+        Assert.True(leaderView.GetInt64("term") > 0);
+        Assert.True(leaderView.GetProperty("leader_since").GetDateTime() < DateTime.UtcNow);
+        var followers = leaderView.GetArray("followers");
         Assert.Equal(
-            ("leader", "leader", "leader"), (seen.GetString("role"), seen.GetString("id"), seen.GetString("leader")));
-        Assert.True(seen.GetInt64("term") > 0);
-        Assert.True(seen.GetProperty("leader_since").GetDateTime() < DateTime.UtcNow);
-        var followers = seen.GetProperty("followers").EnumerateArray().ToList();
-        Assert.Equal(cluster.Followers.Select(node => (node.Id, node.Url)),
+            cluster.Followers.Select(node => (node.Id, node.Url)),
             followers.Select(follower => (follower.GetString("id"), follower.GetString("address"))));
-        Assert.All(followers, follower =>
+        foreach (var follower in followers)
         {
             Assert.Equal("healthy", follower.GetString("state"));
-            Assert.Equal((seen.GetInt64("last_index"), seen.GetInt64("last_index")),
-                (follower.GetInt64("match_index"), follower.GetInt64("shown_index")));
-            Assert.Equal((0, 0d), (follower.GetInt64("lag_entries"), follower.GetProperty("lag_seconds").GetDouble()));
-        });
+            Assert.Equal(leaderView.GetInt64("last_index"), follower.GetInt64("match_index"));
+            Assert.Equal(leaderView.GetInt64("last_index"), follower.GetInt64("shown_index"));
+            Assert.Equal(0, follower.GetInt64("lag_entries"));
+            Assert.Equal(0, follower.GetDouble("lag_seconds"));
+        }
 
-        var follower1 = (await cluster.Followers[0].Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK);
-        Assert.Equal(("follower", "follower1", "leader", seen.GetInt64("term")),
-            (follower1.GetString("role"),
-                follower1.GetString("id"),
-                follower1.GetString("leader"),
-                follower1.GetInt64("term")));
-        Assert.All(follower1.GetProperty("nodes").EnumerateArray(), node =>
-            Assert.True(node.GetProperty("connected").GetBoolean()));
+        var followerView = await cluster.Followers[0].Client.GetJsonAsync("/replication");
+
+        Assert.Equal("follower", followerView.GetString("role"));
+        Assert.Equal("follower1", followerView.GetString("id"));
+        Assert.Equal("leader", followerView.GetString("leader"));
+        Assert.Equal(leaderView.GetInt64("term"), followerView.GetInt64("term"));
+        Assert.All(followerView.GetArray("nodes"), node => Assert.True(node.GetProperty("connected").GetBoolean()));
     }
 
     [Fact]
-    public async Task Equal_stores_have_equal_digests_and_a_write_changes_them()
+    public async Task Converged_nodes_have_equal_digests_and_every_write_changes_the_digest()
     {
-        var seen = new HashSet<string>();
-        foreach (var value in (string[])["1", "1", "2"]) // The same value is a newer version.
+        var digests = new HashSet<string>();
+        foreach (var value in (string[])["1", "1", "2"]) // Rewriting a value changes its version, which is hashed.
         {
-            (await cluster.Client.PutKeyAsync("digested", value)).AssertJson(HttpStatusCode.OK);
+            (await cluster.Client.PutKeyAsync("digested", value)).AssertOk();
             await cluster.WaitForConvergenceAsync();
-            var digest = (await cluster.Client.FetchAsync("/replication/digest")).AssertJson(HttpStatusCode.OK);
-            Assert.Equal(["index", "count", "digest"], Members(digest));
+            var digest = await cluster.Client.GetJsonAsync("/replication/digest");
+            Assert.Equal(["index", "count", "digest"], digest.GetPropertyNames());
             Assert.True(digest.GetInt64("count") > 0);
-            Assert.True(seen.Add(digest.GetString("digest")));
+            Assert.True(digests.Add(digest.GetString("digest")));
         }
     }
-
-    private static string[] Members(JsonElement json) => [.. json.EnumerateObject().Select(member => member.Name)];
 }

@@ -1,258 +1,169 @@
 using System.Net;
+using KvStore.Node.Listeners;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>What clients see when nodes come and go.</summary>
+/// <summary>What clients observe when leadership changes or the cluster has no leader.</summary>
 public sealed class FailoverTests
 {
     [Fact]
-    public async Task Another_node_takes_over_from_a_leader_that_is_gone_and_gives_back_when_it_returns()
+    public async Task A_follower_takes_over_with_the_data_and_settings_until_the_preferred_leader_returns()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        (await cluster.Client.PostAsync("/config/quorum", new { quorum = 4 })).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.PostAsync("/config/lag", new { min_delay_ms = 1, max_delay_ms = 7 }))
-            .AssertJson(HttpStatusCode.OK);
-        var before = (await cluster.Client.PutKeyAsync("before", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PostAsync("/config/quorum", new { quorum = 4 })).AssertOk();
+        (await cluster.Client.PostAsync("/config/lag", new { min_delay_ms = 1, max_delay_ms = 7 })).AssertOk();
+        var before = (await cluster.Client.PutKeyAsync("before", "v")).AssertOk();
+
         await cluster.StopNodeAsync("leader");
+        var newLeader = await cluster.WaitForLeaderAsync();
 
-        var acting = (await cluster.WaitForLeaderAsync())!;
+        var during = (await newLeader.Client.PutKeyAsync("during", "v")).AssertOk();
+        Assert.True(during.GetInt64("term") > before.GetInt64("term"));
+        Assert.True(during.GetInt64("version") > before.GetInt64("version"));
+        Assert.Equal(4, during.GetInt64("write_quorum"));
+        var lag = await newLeader.Client.FetchAsync("/config/lag");
+        Assert.Equal("""{"min_delay_ms":1,"max_delay_ms":7}""", lag.Text);
+        (await newLeader.Client.GetKeyAsync("before")).AssertOk();
 
-        var meanwhile = (await acting.Client.PutKeyAsync("meanwhile", "v")).AssertJson(HttpStatusCode.OK);
-        Assert.True(meanwhile.GetInt64("term") > before.GetInt64("term"));
-        Assert.True(meanwhile.GetInt64("version") > before.GetInt64("version"));
-        Assert.Equal(4, meanwhile.GetInt64("write_quorum"));
-        Assert.Equal("""{"min_delay_ms":1,"max_delay_ms":7}""", (await acting.Client.FetchAsync("/config/lag")).Text);
-        (await acting.Client.GetKeyAsync("before")).AssertJson(HttpStatusCode.OK);
-        var other = cluster.Nodes.First(node => node != acting);
-        await Eventually.IsTrueAsync("the others name the new leader", async () =>
-            (await other.Client.PutKeyAsync("k", "v")) is { Status: HttpStatusCode.MethodNotAllowed } answer
-                && answer.Json.GetString("leader") == acting.Url);
+        var follower = cluster.Nodes.First(node => node != newLeader);
+        await Eventually.WaitForAsync(
+            () => follower.Client.PutKeyAsync("k", "v"),
+            response => response.Status == HttpStatusCode.MethodNotAllowed
+                && response.Json.GetString("leader") == newLeader.Url,
+            response => response.Text,
+            "a follower to name the new leader");
 
         await cluster.StartNodeAsync("leader");
         await cluster.WaitUntilHealthyAsync();
-        (await cluster.Client.PutKeyAsync("after", "v")).AssertJson(HttpStatusCode.OK);
-        foreach (var key in (string[])["before", "meanwhile"])
-        {
-            (await cluster.Client.GetKeyAsync(key)).AssertJson(HttpStatusCode.OK);
-        }
-
+        (await cluster.Client.PutKeyAsync("after", "v")).AssertOk();
+        (await cluster.Client.GetKeyAsync("before")).AssertOk();
+        (await cluster.Client.GetKeyAsync("during")).AssertOk();
         await cluster.WaitForConvergenceAsync();
     }
 
     [Fact]
-    public async Task While_nobody_can_lead_reads_go_on_writes_are_rejected_and_everybody_says_what_to_do()
+    public async Task An_idempotency_key_survives_a_failover()
+    {
+        const string IdempotencyKey = "write-1";
+        await using var cluster = await StartThreeNodesAsync();
+        var original = (await cluster.Client.PutKeyAsync("k", "v", IdempotencyKey)).AssertOk();
+        await cluster.StopNodeAsync("leader");
+        var newLeader = await cluster.WaitForLeaderAsync();
+
+        var retry = (await newLeader.Client.PutKeyAsync("k", "v", IdempotencyKey)).AssertOk();
+        var conflict = await newLeader.Client.PutKeyAsync("k", "other", IdempotencyKey);
+
+        Assert.Equal(original.GetInt64("version"), retry.GetInt64("version"));
+        Assert.Equal(original.GetInt64("term"), retry.GetInt64("term"));
+        Assert.Equal("rejected", conflict.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("outcome"));
+    }
+
+    [Fact]
+    public async Task Without_a_majority_reads_succeed_writes_are_rejected_and_health_explains_why()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
         await cluster.WaitUntilVisibleEverywhereAsync();
-        foreach (var node in cluster.Nodes)
-        {
-            await cluster.StopNodeAsync(node.Id); // A leader that stops would see to it that another one leads.
-        }
 
-        foreach (var id in (string[])["follower3", "follower4", "follower5"])
-        {
-            await cluster.StartNodeAsync(id);
-        }
-
-        var left = cluster.Nodes[0];
-        var answer = await Eventually.WaitForAsync(
-            () => left.Client.PutKeyAsync("k", "other"), answer => answer.Status == HttpStatusCode.ServiceUnavailable,
-            answer => answer.Text, "a node that knows of no leader");
-
-        Assert.Equal("rejected", answer.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
-        answer.AssertRetryAfter();
-        Assert.Equal("v", (await left.Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK).GetString("value"));
-        await Eventually.IsTrueAsync("it says how many nodes are missing", async () =>
-            (await left.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.OK) is var health
-                && health.HasProperty("reasons")
-                && health.GetStrings("reasons")[0]
-                    .Contains("3 of 6 nodes answer; 4 are needed", StringComparison.Ordinal));
-
-        // The preferred leader does not do its job then.
-        await cluster.StopNodeAsync("follower3");
+        // A leader that merely loses its followers keeps its role, so the minority is restarted to have no leader.
+        await cluster.StopAllAsync();
         await cluster.StartNodeAsync("leader");
-        Assert.Equal(
-            "unhealthy",
-            (await cluster.Client.FetchAsync("/health"))
-                .AssertJson(HttpStatusCode.ServiceUnavailable)
-                .GetString("status"));
+        await cluster.StartNodeAsync("follower1");
+        var follower = await cluster.StartNodeAsync("follower2");
+
+        var write = await follower.Client.PutKeyAsync("k", "other");
+        Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
+        write.AssertRetryAfter();
+        Assert.Equal("v", await follower.Client.GetValueAsync("k"));
+
+        // A follower stays healthy because it serves reads. The preferred leader does not, because it rejects writes.
+        await Eventually.WaitForAsync(
+            () => follower.Client.GetJsonAsync("/health"),
+            health => health.GetStrings("reasons")[0]
+                .Contains("3 of 6 nodes are reachable; 4 are needed", StringComparison.Ordinal),
+            health => $"{health}",
+            "the follower to report the missing nodes");
+        var leaderHealth = (await cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal("unhealthy", leaderHealth.GetString("status"));
     }
 
     [Fact]
-    public async Task A_wiped_follower_becomes_equal_again_while_writes_go_on()
+    public async Task A_stopping_leader_completes_the_writes_in_flight_and_the_next_leader_has_them()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        for (var i = 0; i < 50; i++)
-        {
-            (await cluster.Client.PutKeyAsync($"k{i}", "v")).AssertJson(HttpStatusCode.OK);
-        }
-
-        var old = (await cluster.Followers[3].Client.FetchAsync("/")).Json.GetString("store_id");
-        await cluster.StopNodeAsync("follower4");
-        var wiped = await cluster.StartNodeAsync("follower4", wipeData: true);
-        Assert.NotEqual(old, (await wiped.Client.FetchAsync("/")).Json.GetString("store_id"));
-        for (var i = 0; i < 50; i++)
-        {
-            (await cluster.Client.PutKeyAsync($"k{i}", "newer")).AssertJson(HttpStatusCode.OK);
-        }
-
-        await cluster.WaitUntilHealthyAsync(); // A new disk that does not vote yet is not healthy.
-        await cluster.WaitForConvergenceAsync();
-    }
-
-    [Fact]
-    public async Task A_leader_that_stops_answers_what_is_open_and_then_another_one_leads()
-    {
+        const int WriteCount = 10;
         await using var cluster = await TestCluster.StartAsync(
-            new TestCluster { Settings = new() { ["MIN_DELAY_MS"] = "300", ["MAX_DELAY_MS"] = "300" } });
-        var open = Enumerable.Range(0, 10).Select(i => cluster.Client.PutKeyAsync($"open{i}", "v")).ToList();
+            new TestCluster { Size = 3, Settings = new() { ["MIN_DELAY_MS"] = "300", ["MAX_DELAY_MS"] = "300" } });
+        var writes = Enumerable.Range(0, WriteCount).Select(i => cluster.Client.PutKeyAsync($"k{i}", "v")).ToList();
         await Eventually.IsTrueAsync(
-            "they are logged",
-            async () => (await cluster.Client.FetchAsync("/keys")).Json.GetStrings("keys").Count == 10);
+            "the writes to be in the log", async () => await CountKeysAsync(cluster.Leader) == WriteCount);
 
         cluster.Leader.BeginShutdown();
 
-        Assert.All(await Task.WhenAll(open), answer => answer.AssertJson(HttpStatusCode.OK));
+        Assert.All(await Task.WhenAll(writes), response => response.AssertOk());
         await cluster.StopNodeAsync("leader");
-        var next = (await cluster.WaitForLeaderAsync())!;
-        Assert.Equal(10, (await next.Client.FetchAsync("/keys")).Json.GetStrings("keys").Count);
+        Assert.Equal(WriteCount, await CountKeysAsync(await cluster.WaitForLeaderAsync()));
+
+        static async Task<int> CountKeysAsync(TestNode node) =>
+            (await node.Client.GetJsonAsync("/keys")).GetStrings("keys").Count;
     }
 
-    // If it closed one on which the next write is under way, that writer would not know what has become of it.
+    // If the node closed an idle connection just as a write was being sent on it, the client could not tell whether
+    // the write took effect. So the node keeps responding, and closes each connection with a response.
     [Fact]
-    public async Task A_leader_that_has_handed_over_goes_on_answering_writers_and_leaves_them_no_connection()
+    public async Task After_transferring_leadership_a_stopping_node_redirects_writers_and_closes_their_connections()
     {
-        // It waits for half a second, which a busy machine may let pass.
-        await Eventually.IsTrueAsync("three answers that end their connections", async () =>
+        // The node exits after a quiet period without writes. With a fake clock, that period ends only when told to.
+        var time = new FakeTimeProvider();
+        await using var cluster = await TestCluster.StartAsync(new TestCluster
         {
-            await using var cluster = await TestCluster.StartAsync(new TestCluster());
-            using var writer = new HttpClient { BaseAddress = new(cluster.Leader.Url) };
-            var stopping = cluster.StopNodeAsync("leader");
-            var ended = 0;
-            try
-            {
-                while (ended < 3)
-                {
-                    var answer = await writer.PutKeyAsync("k", "v");
-                    ended += answer is { Status: HttpStatusCode.MethodNotAllowed, Headers.ConnectionClose: true }
-                        ? 1
-                        : 0;
-                }
-            }
-            catch (Exception e) when (NetworkFailure.Matches(e))
-            {
-                // It is gone.
-            }
-
-            await stopping;
-            return ended == 3;
+            Size = 3,
+            ConfigureLeaderServices = services =>
+                services.AddSingleton(provider => ActivatorUtilities.CreateInstance<ClientConnections>(provider, time)),
         });
-    }
+        using var writer = new HttpClient { BaseAddress = cluster.Leader.Address };
 
-    [Fact]
-    public async Task By_hand_another_node_leads_and_stays_the_preferred_one()
-    {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
-
-        (await cluster.Client.PostAdminAsync("/admin/handover/follower2")).AssertJson(HttpStatusCode.OK);
-
-        var next = cluster.Followers[1];
-        await Eventually.IsTrueAsync(
-            "follower2 leads", async () => (await next.Client.FetchAsync("/")).Json.GetString("role") == "leader");
-        (await next.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
-        Assert.Equal("follower2", (await next.Client.FetchAsync("/replication")).Json.GetString("preferred_leader"));
-    }
-
-    [Fact]
-    public async Task A_node_that_is_cut_off_comes_back_by_itself()
-    {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
-
-        (await cluster.Followers[0].Client.PostAdminAsync("/admin/cut/1")).AssertJson(HttpStatusCode.OK);
-
-        await Eventually.IsTrueAsync("it is gone", async () =>
-            (await cluster.Client.FetchAsync("/replication"))
-                .Json.GetProperty("followers")[0]
-                .GetString("state") == "unreachable");
-        (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
-        await cluster.WaitUntilHealthyAsync();
-        await cluster.WaitForConvergenceAsync();
-    }
-
-    [Fact]
-    public async Task A_node_with_another_list_of_nodes_or_another_secret_is_refused_in_words()
-    {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Secret = "right" });
-        await cluster.StopNodeAsync("follower5");
-        await cluster.StartNodeAsync(
-            "follower5",
-            new() { ["NODES"] = $"leader={cluster.Leader.Url},follower5={cluster.FollowerUrls[4]}" },
-            wipeData: true);
-        await SaysAsync("NODES names");
-
-        await cluster.StopNodeAsync("follower5");
-        await cluster.StartNodeAsync("follower5", new() { ["CLUSTER_SECRET"] = "wrong" });
-        await SaysAsync("CLUSTER_SECRET");
-
-        // Both sides say so: the leader of its follower, and who cannot take part of itself.
-        async Task SaysAsync(string words)
+        var stopping = cluster.StopNodeAsync("leader");
+        try
         {
-            await Eventually.WaitForAsync(
-                async () => (await cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[4],
-                follower =>
-                    follower.HasProperty("cause")
-                    && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
-                follower => $"{follower}", $"a cause with '{words}'");
-            await Eventually.WaitForAsync(
-                () => cluster.Followers[4].Client.FetchAsync("/health"),
-                health =>
-                    health.Status == HttpStatusCode.ServiceUnavailable
-                    && health.Text.Contains(words, StringComparison.Ordinal),
-                health => health.Text, $"an unhealthy node that says '{words}'");
+            for (var i = 0; i < 3; i++)
+            {
+                await Eventually.WaitForAsync(
+                    () => writer.PutKeyAsync("k", "v"),
+                    response => response is { Status: HttpStatusCode.MethodNotAllowed, Headers.ConnectionClose: true },
+                    response => response.Text,
+                    "a 405 that closes the connection");
+            }
+
+            Assert.False(stopping.IsCompleted);
         }
-    }
+        finally
+        {
+            await Eventually.IsTrueAsync("the node to stop", () =>
+            {
+                time.Advance(TimeSpan.FromSeconds(1));
+                return Task.FromResult(stopping.IsCompleted);
+            });
+        }
 
-    [Theory]
-    [InlineData(2)]
-    [InlineData(9)]
-    public async Task From_two_to_nine_nodes_are_a_cluster(int count)
-    {
-        var folder = Directory.CreateTempSubdirectory("kvstore-size-tests-");
-        var urls = Enumerable.Range(0, count).Select(_ => $"http://127.0.0.1:{FreePort.Next()}").ToList();
-        var list = string.Join(',', urls.Select((url, i) => $"n{i}={url}"));
-        var nodes = await Task.WhenAll(urls.Select((url, i) => TestNode.StartAsync(
-            $"n{i}",
-            url,
-            [
-                new("NODES", list),
-                new("DATA_DIR", Path.Combine(folder.FullName, $"{i}")),
-                new("WRITE_QUORUM", $"{count - 1}")
-            ])));
-
-        await Eventually.WaitForAsync(
-            () => nodes[0].Client.PutKeyAsync("k", "v"),
-            answer => answer.Status == HttpStatusCode.OK,
-            answer => answer.Text,
-            "a write");
-
-        Assert.Equal("v", (await nodes[^1].Client.GetKeyAsync("k")).AssertJson(HttpStatusCode.OK).GetString("value"));
-        await Task.WhenAll(nodes.Select(node => node.DisposeAsync().AsTask()));
-        folder.Delete(recursive: true);
+        await stopping;
     }
 
     [Fact]
-    public async Task A_second_node_with_the_same_name_is_refused_in_words()
+    public async Task A_manual_transfer_makes_the_target_the_leader_and_the_preferred_leader()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster());
-        await using var second = await cluster.StartDuplicateNodeAsync("leader");
+        await using var cluster = await StartThreeNodesAsync();
 
-        await Eventually.WaitForAsync(
-            () => second.Client.FetchAsync("/health"),
-            health =>
-                health.Status == HttpStatusCode.ServiceUnavailable
-                && health.Text.Contains("two nodes named leader", StringComparison.Ordinal),
-            health => health.Text, "a node that says that there is another one");
-        (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.PostAdminAsync("/admin/handover/follower2")).AssertOk();
+
+        var newLeader = await cluster.WaitForLeaderAsync();
+        Assert.Equal("follower2", newLeader.Id);
+        (await newLeader.Client.PutKeyAsync("k", "v")).AssertOk();
+        Assert.Equal("follower2", (await newLeader.Client.GetJsonAsync("/replication")).GetString("preferred_leader"));
     }
+
+    // The write quorum of 1 can still be met after one of the three nodes has stopped.
+    private static Task<TestCluster> StartThreeNodesAsync() =>
+        TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
 }

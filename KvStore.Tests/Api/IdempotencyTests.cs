@@ -2,91 +2,85 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>
-/// <c>Idempotency-Key</c>: a write that is sent again under the same key is the same write, and is made once.
-/// </summary>
+/// <summary>The <c>Idempotency-Key</c> header: a write that is retried with the same key is applied once.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class IdempotencyTests(TestCluster cluster)
 {
-    private readonly string _name = Guid.NewGuid().ToString();
+    private readonly string _id = Guid.NewGuid().ToString();
 
     [Fact]
-    public async Task A_repeated_write_has_the_same_version_and_writes_nothing_new()
+    public async Task A_retry_returns_the_original_version_and_writes_nothing()
     {
-        var first = (await cluster.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.PutKeyAsync("k", "newer")).AssertJson(HttpStatusCode.OK);
-        var last = await cluster.GetLastIndexAsync();
-        var counted = await CountedAsync();
+        var original = (await cluster.Client.PutKeyAsync("k", "v", _id)).AssertOk();
+        (await cluster.Client.PutKeyAsync("k", "newer")).AssertOk();
+        var lastIndex = await cluster.GetLastIndexAsync();
+        var writeCount = await GetWriteCountAsync();
 
-        var again = (await cluster.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
+        var retry = (await cluster.Client.PutKeyAsync("k", "v", _id)).AssertOk();
 
-        Assert.Equal(
-            (first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
-        Assert.Equal(("success", "v"), (again.GetString("status"), again.GetString("value")));
-        Assert.InRange(again.GetInt64("replicated_to"), 3, 5);
-        Assert.Equal(last, await cluster.GetLastIndexAsync());
-        Assert.Equal(counted, await CountedAsync());
-        Assert.Equal("newer", (await cluster.Client.GetKeyAsync("k")).Json.GetString("value"));
+        Assert.Equal(original.GetInt64("version"), retry.GetInt64("version"));
+        Assert.Equal(original.GetInt64("term"), retry.GetInt64("term"));
+        Assert.Equal(("success", "v"), (retry.GetString("status"), retry.GetString("value")));
+        Assert.InRange(retry.GetInt64("replicated_to"), 3, 5);
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        Assert.Equal(writeCount, await GetWriteCountAsync());
+        Assert.Equal("newer", await cluster.Client.GetValueAsync("k"));
     }
 
     [Fact]
-    public async Task Many_at_once_with_one_key_are_one_write_and_all_succeed()
+    public async Task Concurrent_identical_requests_all_succeed_as_one_write()
     {
         for (var round = 1; round <= 10; round++)
         {
-            var last = await cluster.GetLastIndexAsync();
+            var lastIndex = await cluster.GetLastIndexAsync();
 
-            var answers = await Task.WhenAll(
-                Enumerable.Range(0, 24).Select(_ => cluster.Client.PutKeyAsync("k", $"{round}", $"{_name}-{round}")));
+            var responses = await Task.WhenAll(
+                Enumerable.Range(0, 24).Select(_ => cluster.Client.PutKeyAsync("k", $"{round}", $"{_id}-{round}")));
 
             Assert.Equal(
-                [last + 1],
-                answers.Select(answer => answer.AssertJson(HttpStatusCode.OK).GetInt64("version")).Distinct());
-            Assert.Equal(last + 1, await cluster.GetLastIndexAsync());
+                [lastIndex + 1],
+                responses.Select(response => response.AssertOk().GetInt64("version")).Distinct());
+            Assert.Equal(lastIndex + 1, await cluster.GetLastIndexAsync());
         }
     }
 
     [Fact]
-    public async Task Of_many_at_once_with_one_key_and_different_values_one_is_made_and_the_others_are_422()
+    public async Task Of_concurrent_different_requests_with_one_idempotency_key_exactly_one_succeeds()
     {
         for (var round = 1; round <= 10; round++)
         {
-            var answers = await Task.WhenAll(
-                Enumerable.Range(0, 12).Select(i => cluster.Client.PutKeyAsync("k", $"{i}", $"{_name}-{round}")));
+            var responses = await Task.WhenAll(
+                Enumerable.Range(0, 12).Select(i => cluster.Client.PutKeyAsync("k", $"{i}", $"{_id}-{round}")));
 
-            var made = Assert.Single(answers, answer => answer.Status == HttpStatusCode.OK).Json;
-            Assert.All(answers.Where(answer => answer.Status != HttpStatusCode.OK), IsReused);
-            Assert.Equal(made.GetString("value"), (await cluster.Client.GetKeyAsync("k")).Json.GetString("value"));
+            var winner = Assert.Single(responses, response => response.Status == HttpStatusCode.OK).Json;
+            Assert.All(responses.Where(response => response.Status != HttpStatusCode.OK), AssertConflict);
+            Assert.Equal(winner.GetString("value"), await cluster.Client.GetValueAsync("k"));
         }
     }
 
     [Fact]
-    public async Task A_repeated_delete_succeeds_with_the_same_version()
+    public async Task A_retried_delete_returns_the_original_version()
     {
-        (await cluster.Client.PutKeyAsync("removed", "v")).AssertJson(HttpStatusCode.OK);
-        var version =
-            (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version");
+        (await cluster.Client.PutKeyAsync("removed", "v")).AssertOk();
+        var version = (await cluster.Client.DeleteKeyAsync("removed", _id)).AssertOk().GetInt64("version");
 
-        Assert.Equal(
-            version,
-            (await cluster.Client.DeleteKeyAsync("removed", _name)).AssertJson(HttpStatusCode.OK).GetInt64("version"));
+        Assert.Equal(version, (await cluster.Client.DeleteKeyAsync("removed", _id)).AssertOk().GetInt64("version"));
 
-        (await cluster.Client.DeleteKeyAsync("removed", $"{_name}-2"))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.DeleteKeyAsync("removed", $"{_id}-2")).AssertKeyNotFound();
     }
 
     [Fact]
-    public async Task A_key_that_names_another_write_is_422_and_nothing_is_written()
+    public async Task Reusing_an_idempotency_key_for_a_different_write_is_422()
     {
-        (await cluster.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
-        var last = await cluster.GetLastIndexAsync();
+        (await cluster.Client.PutKeyAsync("k", "v", _id)).AssertOk();
+        var lastIndex = await cluster.GetLastIndexAsync();
 
-        IsReused(await cluster.Client.PutKeyAsync("k", "other", _name));
-        IsReused(await cluster.Client.PutKeyAsync("other", "v", _name));
-        IsReused(await cluster.Client.DeleteKeyAsync("k", _name));
+        AssertConflict(await cluster.Client.PutKeyAsync("k", "other", _id));
+        AssertConflict(await cluster.Client.PutKeyAsync("other", "v", _id));
+        AssertConflict(await cluster.Client.DeleteKeyAsync("k", _id));
 
-        Assert.Equal("v", (await cluster.Client.GetKeyAsync("k")).Json.GetString("value"));
-        Assert.Equal(last, await cluster.GetLastIndexAsync());
+        Assert.Equal("v", await cluster.Client.GetValueAsync("k"));
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
     }
 
     [Theory]
@@ -94,43 +88,31 @@ public sealed class IdempotencyTests(TestCluster cluster)
     [InlineData("two words")]
     [InlineData("tab\tinside")]
     [InlineData(256)]
-    public async Task A_key_that_is_not_1_to_255_visible_characters_is_422_and_nothing_is_written(object key)
+    public async Task An_idempotency_key_that_is_not_1_to_255_visible_characters_is_422(object keyOrLength)
     {
-        var last = await cluster.GetLastIndexAsync();
-        var text = key is int length ? new string('x', length) : (string)key;
+        var lastIndex = await cluster.GetLastIndexAsync();
+        var invalidId = keyOrLength is int length ? new string('x', length) : (string)keyOrLength;
 
-        foreach (var answer in (ApiResponse[])[
-            await cluster.Client.PutKeyAsync("k", "v", text),
-            await cluster.Client.DeleteKeyAsync("k", text)
-        ])
+        ApiResponse[] responses =
+        [
+            await cluster.Client.PutKeyAsync("k", "v", invalidId),
+            await cluster.Client.DeleteKeyAsync("k", invalidId),
+        ];
+
+        foreach (var response in responses)
         {
-            var problem = answer.AssertProblem(HttpStatusCode.UnprocessableEntity);
+            var problem = response.AssertProblem(HttpStatusCode.UnprocessableEntity);
             Assert.Contains("Idempotency-Key", problem.GetString("detail"), StringComparison.Ordinal);
             Assert.Equal("rejected", problem.GetString("outcome"));
         }
 
-        Assert.Equal(last, await cluster.GetLastIndexAsync());
-        (await cluster.Client.PutKeyAsync("k", "v", _name.PadRight(255, 'x'))).AssertJson(HttpStatusCode.OK);
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        (await cluster.Client.PutKeyAsync("k", "v", _id.PadRight(255, 'x'))).AssertOk();
     }
 
-    [Fact]
-    public async Task It_is_the_same_write_after_a_failover()
-    {
-        await using var own = await TestCluster.StartAsync(new TestCluster());
-        var first = (await own.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
-        await own.StopNodeAsync("leader");
-        var next = (await own.WaitForLeaderAsync())!;
+    private async Task<long> GetWriteCountAsync() =>
+        (await cluster.Client.GetJsonAsync("/replication/writes")).GetInt64("writes");
 
-        var again = (await next.Client.PutKeyAsync("k", "v", _name)).AssertJson(HttpStatusCode.OK);
-
-        Assert.Equal(
-            (first.GetInt64("version"), first.GetInt64("term")), (again.GetInt64("version"), again.GetInt64("term")));
-        IsReused(await next.Client.PutKeyAsync("k", "other", _name));
-    }
-
-    private async Task<long> CountedAsync() =>
-        (await cluster.Client.FetchAsync("/replication/writes")).AssertJson(HttpStatusCode.OK).GetInt64("writes");
-
-    private static void IsReused(ApiResponse answer) =>
-        Assert.Equal("rejected", answer.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("outcome"));
+    private static void AssertConflict(ApiResponse response) =>
+        Assert.Equal("rejected", response.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("outcome"));
 }

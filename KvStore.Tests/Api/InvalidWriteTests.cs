@@ -2,7 +2,7 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Bodies that are not a write: each is 422 with the field's name, and nothing of it is written.</summary>
+/// <summary>Invalid bodies for <c>POST /keys</c>: each is a 422 that names the field, and writes nothing.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class InvalidWriteTests(TestCluster cluster)
 {
@@ -28,8 +28,8 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("""{"key":"bad","value":"v","\ud800":1}""", "body")]
     [InlineData("""{"\ud800":1,"key":"bad","value":"v"}""", "body")]
     [InlineData("""{"value":"v","\udc00":1}""", "body")]
-    public Task What_is_missing_or_not_text_is_named(string body, params string[] fields) =>
-        IsRefusedAsync(new StringContent(body, Encoding.UTF8, "application/json"), fields);
+    public Task A_field_that_is_missing_or_not_valid_text_is_named(string body, params string[] fields) =>
+        AssertRejectedAsync(new StringContent(body, Encoding.UTF8, "application/json"), fields);
 
     [Theory]
     [InlineData("")]
@@ -45,25 +45,25 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("""{"key":"bad" /* comment */,"value":"v"}""")]
     [InlineData("""{'key':'bad','value':'v'}""")]
     [InlineData("key=bad&value=v")]
-    public Task A_body_that_is_not_a_JSON_object_is_refused(string body) =>
-        IsRefusedAsync(new StringContent(body, Encoding.UTF8, "application/json"), "body");
+    public Task A_body_that_is_not_a_JSON_object_is_rejected(string body) =>
+        AssertRejectedAsync(new StringContent(body, Encoding.UTF8, "application/json"), "body");
 
-    // A document of JSON costs time in the square of its depth.
+    // The limit exists because parsing time is quadratic in the nesting depth.
     [Theory]
     [InlineData(65)]
     [InlineData(100_000)]
-    public async Task A_body_nested_beyond_reason_is_refused(int depth)
+    public async Task A_body_that_is_nested_too_deeply_is_rejected(int depth)
     {
         var nested = $"{new string('[', depth)}{new string(']', depth)}";
 
-        await IsRefusedAsync(new StringContent(nested, Encoding.UTF8, "application/json"), "body");
-        await IsRefusedAsync(
+        await AssertRejectedAsync(new StringContent(nested, Encoding.UTF8, "application/json"), "body");
+        await AssertRejectedAsync(
             new StringContent($$"""{"key":"bad","value":"v","x":{{nested}}}""", Encoding.UTF8, "application/json"),
             "body");
     }
 
     [Fact]
-    public Task No_body_is_refused() => IsRefusedAsync(null, "body");
+    public Task A_missing_body_is_rejected() => AssertRejectedAsync(null, "body");
 
     [Theory]
     [InlineData("text/plain")]
@@ -72,25 +72,25 @@ public sealed class InvalidWriteTests(TestCluster cluster)
     [InlineData("not a content type")]
     [InlineData("application/json; charset=utf-16")]
     [InlineData("application/json; charset=\"UTF-16LE\"")]
-    public Task Another_content_type_is_refused(string contentType)
+    public Task A_content_type_other_than_JSON_in_UTF8_is_rejected(string contentType)
     {
         var content = new ByteArrayContent("""{"key":"bad","value":"v"}"""u8.ToArray());
         content.Headers.TryAddWithoutValidation("Content-Type", contentType);
-        return IsRefusedAsync(content, "body");
+        return AssertRejectedAsync(content, "body");
     }
 
     [Fact]
-    public Task A_compressed_body_is_refused()
+    public Task A_compressed_body_is_rejected()
     {
         var content = new ByteArrayContent("""{"key":"bad","value":"v"}"""u8.ToArray());
         content.Headers.ContentType = new("application/json");
         content.Headers.ContentEncoding.Add("gzip");
-        return IsRefusedAsync(content, "body");
+        return AssertRejectedAsync(content, "body");
     }
 
-    // A page can have a browser send this anywhere without asking, which it cannot with application/json.
+    // Browsers send such a request without a CORS preflight, unlike one with application/json.
     [Fact]
-    public async Task A_page_of_another_site_cannot_write_by_leaving_the_content_type_out()
+    public async Task A_cross_site_request_without_a_content_type_is_rejected()
     {
         using var content = new ByteArrayContent("""{"key":"bad","value":"v"}"""u8.ToArray());
         using var request = new HttpRequestMessage(HttpMethod.Post, "/keys") { Content = content };
@@ -99,45 +99,42 @@ public sealed class InvalidWriteTests(TestCluster cluster)
         using var response = await cluster.Client.SendAsync(request);
 
         Assert.Equal(HttpStatusCode.UnprocessableEntity, response.StatusCode);
-        (await cluster.Client.GetKeyAsync("bad")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.GetKeyAsync("bad")).AssertKeyNotFound();
     }
 
     [Theory]
     [InlineData("""{"value":"v"}""", "missing")]
     [InlineData("""{"key":null,"value":"v"}""", "null")]
     [InlineData("""[1]""", "an array")]
-    public async Task What_is_wrong_is_called_by_its_name(string body, string name)
+    public async Task The_detail_describes_what_was_sent(string body, string expected)
     {
-        var answer = await cluster.Client.RequestAsync(
-            HttpMethod.Post, "/keys", new StringContent(body, Encoding.UTF8, "application/json"));
+        var response = await cluster.Client.PostRawAsync("/keys", body);
 
-        Assert.Contains(
-            name,
-            answer.AssertProblem(HttpStatusCode.UnprocessableEntity).GetString("detail"),
-            StringComparison.Ordinal);
+        var problem = response.AssertProblem(HttpStatusCode.UnprocessableEntity);
+        Assert.Contains(expected, problem.GetString("detail"), StringComparison.Ordinal);
     }
 
     [Theory]
     [InlineData("key")]
     [InlineData("value")]
-    public Task Bytes_that_are_not_UTF8_are_refused(string field)
+    public Task Invalid_UTF8_is_rejected(string field)
     {
         var bytes = Encoding.UTF8.GetBytes(
             field == "key" ? """{"key":"bad#","value":"v"}""" : """{"key":"bad","value":"v#"}""");
         bytes[bytes.IndexOf((byte)'#')] = 0xFF;
-        return IsRefusedAsync(
+        return AssertRejectedAsync(
             new ByteArrayContent(bytes) { Headers = { ContentType = new("application/json") } }, field);
     }
 
-    private async Task IsRefusedAsync(HttpContent? content, params string[] fields)
+    private async Task AssertRejectedAsync(HttpContent? content, params string[] fields)
     {
-        var before = await cluster.GetLastIndexAsync();
+        var lastIndex = await cluster.GetLastIndexAsync();
 
-        var answer = await cluster.Client.RequestAsync(HttpMethod.Post, "/keys", content);
+        var response = await cluster.Client.RequestAsync(HttpMethod.Post, "/keys", content);
 
-        var problem = answer.AssertValidationProblem(fields);
+        var problem = response.AssertValidationProblem(fields);
         Assert.False(problem.HasProperty("outcome"));
-        Assert.Equal(before, await cluster.GetLastIndexAsync());
-        (await cluster.Client.GetKeyAsync("bad")).AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
+        (await cluster.Client.GetKeyAsync("bad")).AssertKeyNotFound();
     }
 }

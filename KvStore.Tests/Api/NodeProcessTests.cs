@@ -4,175 +4,142 @@ using System.Text.RegularExpressions;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>The node as a program: what the person at the console sees.</summary>
+/// <summary>Behaviour that needs a node in a process of its own: exit codes, fairness and process limits.</summary>
 public sealed partial class NodeProcessTests
 {
-    private const string Alive = "GET /alive HTTP/1.1\r\nHost: a\r\n\r\n";
+    private const string AliveRequest = "GET /alive HTTP/1.1\r\nHost: a\r\n\r\n";
+    private const string PingRequest = "PING\r\n";
 
-    private static readonly TimeSpan EndLimit = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     [Fact]
-    public async Task A_port_that_is_taken_ends_it_with_one_sentence_and_no_stack_trace()
+    public async Task A_port_in_use_makes_the_node_exit_with_a_message_and_no_stack_trace()
     {
-        var folder = Directory.CreateTempSubdirectory("kvstore-program-test-");
-        using var taken = new TcpListener(IPAddress.Loopback, 0);
-        taken.Start();
-        var url = $"http://{taken.LocalEndpoint}";
-        using var node = Start(url, folder);
-        try
-        {
-            var output = node.StandardOutput.ReadToEndAsync();
-            var error = node.StandardError.ReadToEndAsync();
-            await node.WaitForExitAsync().WaitAsync(EndLimit);
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        await using var node = new NodeProcess(((IPEndPoint)listener.LocalEndpoint).Port);
 
-            Assert.Equal(1, node.ExitCode);
-            Assert.Matches(
-                $"^The node cannot start.\\s+Failed to bind to address {Regex.Escape(url)}: address already in use\\.\\s*$",
-                await error);
-            Assert.DoesNotMatch(StackFrame(), await output);
-        }
-        finally
-        {
-            node.Kill();
-            folder.Delete(recursive: true);
-        }
+        await node.Process.WaitForExitAsync().WaitAsync(Timeout);
+
+        Assert.Equal(1, node.Process.ExitCode);
+        var bindError = Regex.Escape($"Failed to bind to address {node.Url}: address already in use.");
+        Assert.Matches($@"^The node cannot start\.\s+{bindError}\s*$", await node.Error);
+        Assert.DoesNotMatch(StackFrame(), await node.Output);
     }
 
-    [Theory]
-    [InlineData("GET /alive HTTP/1.1\r\nHost: a\r\n\r\n", false)]
-    [InlineData("PING\r\n", true)]
-    public async Task A_client_that_sends_without_a_pause_keeps_no_other_waiting(string request, bool isOfRedis)
+    [Fact]
+    public async Task A_client_that_floods_the_node_does_not_starve_other_clients()
     {
-        const int Rounds = 5; // Whom it would hold up is a matter of luck.
-        var bytes = Encoding.ASCII.GetBytes(request);
-        var port = FreePort.Next();
-        var redisPort = FreePort.Next();
-        var folder = Directory.CreateTempSubdirectory("kvstore-program-test-");
-        using var node = Start($"http://127.0.0.1:{port}", folder, redisPort);
-        _ = node.StandardOutput.ReadToEndAsync();
-        try
-        {
-            await Eventually.IsTrueAsync("the node listens", async () =>
-            {
-                try
-                {
-                    (await ConnectAsync()).Dispose();
-                    return true;
-                }
-                catch (SocketException)
-                {
-                    return false;
-                }
-            });
-            for (var round = 0; round < Rounds; round++)
-            {
-                var others = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => ConnectAsync()));
-                using var end = new CancellationTokenSource();
-                var sending = Task.Run(() => SendAsync(end.Token));
-                for (var i = 0; i < 4; i++)
-                {
-                    await Task.WhenAll(others.Select(AskAsync)).WaitAsync(EndLimit);
-                }
+        await using var node = new NodeProcess(FreePort.Next(), FreePort.Next());
+        await WaitForResponseAsync(node.HttpPort, AliveRequest, "HTTP/1.1 200");
+        await WaitForResponseAsync(node.RedisPort, PingRequest, "+PONG");
 
-                Assert.False(sending.IsCompleted);
-                await end.CancelAsync();
-                await sending;
-                Array.ForEach(others, other => other.Dispose());
-            }
-        }
-        finally
+        // Which clients share a socket thread with the flooding one is up to chance, so each protocol gets five rounds.
+        for (var round = 0; round < 5; round++)
         {
-            node.Kill();
-            await node.WaitForExitAsync();
-            folder.Delete(recursive: true);
-        }
-
-        async Task<TcpClient> ConnectAsync()
-        {
-            var client = new TcpClient();
-            await client.ConnectAsync(IPAddress.Loopback, isOfRedis ? redisPort : port);
-            return client;
-        }
-
-        async Task AskAsync(TcpClient client)
-        {
-            await client.GetStream().WriteAsync(bytes);
-            Assert.NotEqual(0, await client.GetStream().ReadAsync(new byte[4096]));
-        }
-
-        async Task SendAsync(CancellationToken end)
-        {
-            using var client = await ConnectAsync();
-            var reading = client.GetStream().CopyToAsync(Stream.Null, CancellationToken.None);
-            var many = Enumerable.Repeat(bytes, 3_000).SelectMany(one => one).ToArray();
-            while (!end.IsCancellationRequested)
-            {
-                await client.GetStream().WriteAsync(many, CancellationToken.None);
-            }
-
-            client.Close(); // The answers to all that was sent would take many seconds.
-            await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await AssertServedDuringFloodAsync(node.HttpPort, Encoding.ASCII.GetBytes(AliveRequest));
+            await AssertServedDuringFloodAsync(node.RedisPort, Encoding.ASCII.GetBytes(PingRequest));
         }
     }
 
     [Fact]
-    public async Task Clients_beyond_what_the_limit_of_open_files_allows_are_told_so_and_the_node_goes_on()
+    public async Task Clients_beyond_the_open_file_limit_get_an_error_and_the_node_recovers()
     {
-        var port = FreePort.Next();
-        var redisPort = FreePort.Next();
-        var folder = Directory.CreateTempSubdirectory("kvstore-program-test-");
-        using var node = Start($"http://127.0.0.1:{port}", folder, redisPort, filesMax: 500);
-        _ = node.StandardOutput.ReadToEndAsync();
-        var idle = new List<TcpClient>();
+        // The node reserves 450 files for itself, which leaves room for 50 clients.
+        await using var node = new NodeProcess(FreePort.Next(), FreePort.Next(), maxOpenFiles: 500);
+        await WaitForResponseAsync(node.HttpPort, AliveRequest, "HTTP/1.1 200");
+        var idleClients = new List<TcpClient>();
         try
         {
-            // Fifty are served. Whoever comes then is told why not, and who goes makes room.
-            await Eventually.WaitForAsync(
-                () => AskAsync(port, Alive), answer => answer.StartsWith("HTTP/1.1 200", StringComparison.Ordinal),
-                answer => answer, "a node that lives");
             for (var i = 0; i < 300; i++)
             {
-                await ComeAsync();
+                idleClients.Add(await ConnectAsync(node.RedisPort));
             }
 
-            // The place of whoever asked last may have become free since.
-            await Eventually.WaitForAsync(
-                async () =>
-                {
-                    await ComeAsync();
-                    return await AskAsync(port, Alive);
-                },
-                answer => answer.Contains("ulimit -n", StringComparison.Ordinal), answer => answer, "a refusal");
-            Assert.StartsWith(
-                "-ERR max number of clients reached", await AskAsync(redisPort, "PING\r\n"), StringComparison.Ordinal);
-            idle.ForEach(client => client.Dispose());
-            await Eventually.WaitForAsync(
-                () => AskAsync(redisPort, "PING\r\n"), answer => answer == "+PONG\r\n", answer => answer, "an answer");
+            await WaitForRefusalAsync(node.HttpPort, AliveRequest, "ulimit -n");
+            await WaitForRefusalAsync(node.RedisPort, PingRequest, "-ERR max number of clients reached");
         }
         finally
         {
-            idle.ForEach(client => client.Dispose());
-            node.Kill();
-            await node.WaitForExitAsync();
-            folder.Delete(recursive: true);
+            idleClients.ForEach(client => client.Dispose());
         }
 
-        async Task ComeAsync()
+        await WaitForResponseAsync(node.RedisPort, PingRequest, "+PONG");
+
+        // Each attempt first adds an idle client, to fill any slot that an earlier, closing connection has just freed.
+        Task<string> WaitForRefusalAsync(int port, string request, string expected) => Eventually.WaitForAsync(
+            async () =>
+            {
+                idleClients.Add(await ConnectAsync(node.RedisPort));
+                return await ExchangeAsync(port, request);
+            },
+            response => response.Contains(expected, StringComparison.Ordinal),
+            response => response,
+            $"a refusal with '{expected}'");
+    }
+
+    private static async Task AssertServedDuringFloodAsync(int port, byte[] request)
+    {
+        var clients = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => ConnectAsync(port)));
+        using var stopFlood = new CancellationTokenSource();
+        var flood = Task.Run(() => FloodAsync(port, request, stopFlood.Token));
+        try
         {
-            idle.Add(new TcpClient());
-            await idle[^1].ConnectAsync(IPAddress.Loopback, redisPort);
+            for (var i = 0; i < 4; i++)
+            {
+                await Task.WhenAll(clients.Select(RoundTripAsync)).WaitAsync(Timeout);
+            }
+
+            Assert.False(flood.IsCompleted);
+        }
+        finally
+        {
+            await stopFlood.CancelAsync();
+            Array.ForEach(clients, client => client.Dispose());
+        }
+
+        await flood;
+
+        async Task RoundTripAsync(TcpClient client)
+        {
+            await client.GetStream().WriteAsync(request);
+            Assert.NotEqual(0, await client.GetStream().ReadAsync(new byte[4096]));
         }
     }
 
-    private static async Task<string> AskAsync(int port, string request)
+    // Pipelines requests as fast as the node accepts them, and discards the responses.
+    private static async Task FloodAsync(int port, byte[] request, CancellationToken stop)
+    {
+        using var client = await ConnectAsync(port);
+        var stream = client.GetStream();
+        var draining = stream.CopyToAsync(Stream.Null, CancellationToken.None);
+        var batch = Enumerable.Repeat(request, 3_000).SelectMany(bytes => bytes).ToArray();
+        while (!stop.IsCancellationRequested)
+        {
+            await stream.WriteAsync(batch, CancellationToken.None);
+        }
+
+        client.Close(); // Waiting for all outstanding responses would take many seconds.
+        await draining.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    private static Task<string> WaitForResponseAsync(int port, string request, string prefix) =>
+        Eventually.WaitForAsync(
+            () => ExchangeAsync(port, request),
+            response => response.StartsWith(prefix, StringComparison.Ordinal),
+            response => response,
+            $"the response '{prefix}'");
+
+    // Sends a request on a new connection. Returns the first bytes of the response, or the connection error.
+    private static async Task<string> ExchangeAsync(int port, string request)
     {
         try
         {
-            using var client = new TcpClient();
-            await client.ConnectAsync(IPAddress.Loopback, port);
+            using var client = await ConnectAsync(port);
             await client.GetStream().WriteAsync(Encoding.ASCII.GetBytes(request));
-            var answer = new byte[4096];
-            return Encoding.ASCII.GetString(answer, 0, await client.GetStream().ReadAsync(answer));
+            var buffer = new byte[4096];
+            var length = await client.GetStream().ReadAsync(buffer);
+            return Encoding.ASCII.GetString(buffer, 0, length);
         }
         catch (Exception e) when (e is SocketException or IOException)
         {
@@ -180,32 +147,76 @@ public sealed partial class NodeProcessTests
         }
     }
 
-    private static Process Start(string url, DirectoryInfo folder, int? redisPort = null, int? filesMax = null)
+    private static async Task<TcpClient> ConnectAsync(int port)
     {
-        string[] command =
-            [
-                Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
-                Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll")
-            ];
-        command = filesMax is null
-            ? command
-            : ["bash", "-c", $"ulimit -n {filesMax} && exec \"$0\" \"$1\"", .. command];
-        return Process.Start(new ProcessStartInfo(command[0], command[1..])
+        var client = new TcpClient();
+        try
         {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            Environment =
-            {
-                ["NODE_ID"] = "leader",
-                ["NODES"] = $"leader={url},follower1=http://127.0.0.1:1",
-                ["DATA_DIR"] = folder.FullName,
-                ["ASPNETCORE_URLS"] = url,
-                ["REDIS_PORT"] = $"{redisPort}",
-                ["OTEL_EXPORTER_OTLP_ENDPOINT"] = "",
-            },
-        })!;
+            await client.ConnectAsync(IPAddress.Loopback, port);
+            return client;
+        }
+        catch
+        {
+            client.Dispose();
+            throw;
+        }
     }
 
     [GeneratedRegex(@"\bat [\w.]+\(")]
     private static partial Regex StackFrame();
+
+    /// <summary>A node in a child process whose only peer never starts. Disposing it kills the process.</summary>
+    private sealed class NodeProcess : IAsyncDisposable
+    {
+        private readonly DirectoryInfo _dataDirectory = Directory.CreateTempSubdirectory("kvstore-process-test-");
+
+        /// <param name="redisPort">The Redis port; 0 for any free port.</param>
+        /// <param name="maxOpenFiles">The process's limit of open files; null to inherit it.</param>
+        public NodeProcess(int httpPort, int redisPort = 0, int? maxOpenFiles = null)
+        {
+            HttpPort = httpPort;
+            RedisPort = redisPort;
+            var dotnet = Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet";
+            var assembly = Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll");
+            var limitAndRun = $"ulimit -n {maxOpenFiles} && exec \"$0\" \"$1\"";
+            var startInfo = maxOpenFiles is null
+                ? new ProcessStartInfo(dotnet, [assembly])
+                : new ProcessStartInfo("sh", ["-c", limitAndRun, dotnet, assembly]);
+            startInfo.RedirectStandardOutput = true;
+            startInfo.RedirectStandardError = true;
+            startInfo.Environment["NODE_ID"] = "leader";
+            startInfo.Environment["NODES"] = $"leader={Url},follower1=http://127.0.0.1:1";
+            startInfo.Environment["DATA_DIR"] = _dataDirectory.FullName;
+            startInfo.Environment["ASPNETCORE_URLS"] = Url;
+            startInfo.Environment["REDIS_PORT"] = $"{redisPort}";
+            startInfo.Environment["OTEL_EXPORTER_OTLP_ENDPOINT"] = "";
+
+            Process = Process.Start(startInfo)!;
+            Output = Process.StandardOutput.ReadToEndAsync();
+            Error = Process.StandardError.ReadToEndAsync();
+        }
+
+        public int HttpPort { get; }
+
+        public int RedisPort { get; }
+
+        public string Url => $"http://127.0.0.1:{HttpPort}";
+
+        public Process Process { get; }
+
+        /// <summary>The complete standard output, available once the process has exited.</summary>
+        public Task<string> Output { get; }
+
+        /// <summary>The complete standard error, available once the process has exited.</summary>
+        public Task<string> Error { get; }
+
+        public async ValueTask DisposeAsync()
+        {
+            Process.Kill();
+            await Process.WaitForExitAsync();
+            await Task.WhenAll(Output, Error);
+            Process.Dispose();
+            _dataDirectory.Delete(recursive: true);
+        }
+    }
 }

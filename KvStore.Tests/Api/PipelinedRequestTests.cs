@@ -1,57 +1,41 @@
-using System.Net;
-using System.Net.Sockets;
-
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// Several requests on one connection before the first answer: short ones, and ones that leave the socket's thread.
+/// HTTP pipelining with a mix of requests that complete on the socket thread, on the replication loop and on the thread
+/// pool.
 /// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class PipelinedRequestTests(TestCluster cluster)
 {
     [Fact]
-    public async Task Every_request_is_answered_in_the_order_in_which_it_came()
+    public async Task Responses_arrive_in_the_order_of_the_requests()
     {
-        const int rounds = 20;
-        var requests = new StringBuilder();
-        for (var i = 0; i < rounds; i++)
+        const int Rounds = 20;
+        var requests = new List<string>();
+        var expectedFragments = new List<string>();
+        for (var i = 0; i < Rounds; i++)
         {
             var body = $$"""{"key":"pipelined","value":"{{i}}"}""";
-            requests.Append(CultureInfo.InvariantCulture,
-                $"POST /keys HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {body.Length}\r\n\r\n{body}");
-            requests.Append("GET /keys/pipelined HTTP/1.1\r\nHost: x\r\n\r\n");
-            requests.Append("GET /replication/digest HTTP/1.1\r\nHost: x\r\n\r\n");
+            requests.Add(
+                "POST /keys HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n"
+                + $"Content-Length: {body.Length}\r\n\r\n{body}");
+            expectedFragments.Add($"\"status\":\"success\",\"key\":\"pipelined\",\"value\":\"{i}\"");
+            requests.Add("GET /keys/pipelined HTTP/1.1\r\nHost: x\r\n\r\n");
+            expectedFragments.Add($"\"value\":\"{i}\"");
+            requests.Add("GET /replication/digest HTTP/1.1\r\nHost: x\r\n\r\n");
+            expectedFragments.Add("\"digest\":");
         }
 
-        requests.Append("GET /alive HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        var answers = await ExchangeAsync(requests.ToString());
+        requests.Add("GET /alive HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
 
-        var at = 0;
-        for (var i = 0; i < rounds; i++)
+        var pipeline = Encoding.ASCII.GetBytes(string.Concat(requests));
+        var bytes = await RawHttp.ExchangeAsync(cluster.Leader.Address, pipeline);
+
+        var responses = Encoding.ASCII.GetString(bytes).Split("HTTP/1.1 200 OK")[1..];
+        Assert.Equal(requests.Count, responses.Length);
+        foreach (var (fragment, response) in expectedFragments.Zip(responses))
         {
-            var value = $"\"value\":\"{i}\"";
-            foreach (var expected in (string[])[
-                $"\"status\":\"success\",\"key\":\"pipelined\",{value}",
-                value,
-                "\"digest\":"
-            ])
-            {
-                var found = answers.IndexOf(expected, at, StringComparison.Ordinal);
-                Assert.True(found > 0, $"{expected} of round {i} is not in its place: {answers[at..]}");
-                at = found + expected.Length;
-            }
+            Assert.Contains(fragment, response, StringComparison.Ordinal);
         }
-
-        Assert.Equal((3 * rounds) + 1, answers.Split("HTTP/1.1 200 OK").Length - 1);
-    }
-
-    private async Task<string> ExchangeAsync(string requests)
-    {
-        using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-        await socket.ConnectAsync(IPAddress.Parse(cluster.Leader.Address.Host), cluster.Leader.Address.Port);
-        await socket.SendAsync(Encoding.ASCII.GetBytes(requests));
-        await using var stream = new NetworkStream(socket);
-        using var reader = new StreamReader(stream, Encoding.ASCII);
-        return await reader.ReadToEndAsync();
     }
 }

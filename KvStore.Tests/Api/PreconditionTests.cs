@@ -3,7 +3,7 @@ using System.Net.Http.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>ETags, and what clients do with them (RFC 9110, section 13).</summary>
+/// <summary>ETags and conditional requests (RFC 9110, section 13).</summary>
 [Collection(SharedCluster.Name)]
 public sealed class PreconditionTests(TestCluster cluster)
 {
@@ -12,8 +12,10 @@ public sealed class PreconditionTests(TestCluster cluster)
 
     private readonly string _key = $"{Guid.NewGuid()}";
 
+    private string KeyPath => $"/keys/{_key}";
+
     [Fact]
-    public async Task A_write_and_every_read_of_it_have_one_ETag_made_of_term_and_version()
+    public async Task A_write_and_all_reads_of_it_share_an_ETag_made_of_term_and_version()
     {
         var write = await cluster.Client.PutKeyAsync(_key, "v");
         var tag = write.Headers.ETag!.Tag;
@@ -23,32 +25,32 @@ public sealed class PreconditionTests(TestCluster cluster)
         foreach (var node in cluster.Nodes)
         {
             Assert.Equal(tag, (await node.Client.GetKeyAsync(_key)).Headers.ETag?.Tag);
-            Assert.Equal(tag, (await node.Client.RequestAsync(HttpMethod.Head, PathOf(_key))).Headers.ETag?.Tag);
+            Assert.Equal(tag, (await node.Client.RequestAsync(HttpMethod.Head, KeyPath)).Headers.ETag?.Tag);
         }
 
         Assert.NotEqual(tag, (await cluster.Client.PutKeyAsync(_key, "v")).Headers.ETag!.Tag);
     }
 
     [Fact]
-    public async Task Who_has_the_value_gets_304_without_a_body_until_there_is_another()
+    public async Task A_read_with_a_matching_If_None_Match_is_304_until_the_value_changes()
     {
         var tag = await WriteAsync("v");
-        foreach (var known in (string[])[tag, $"W/{tag}", $"\"other\", {tag}", "*"])
+        foreach (var tags in (string[])[tag, $"W/{tag}", $"\"other\", {tag}", "*"])
         {
-            var answer = await cluster.Client.RequestAsync(HttpMethod.Get, PathOf(_key), header: (IfNoneMatch, known));
+            var response = await cluster.Client.RequestAsync(HttpMethod.Get, KeyPath, header: (IfNoneMatch, tags));
 
-            Assert.Equal((HttpStatusCode.NotModified, ""), (answer.Status, answer.Text));
-            Assert.Equal(tag, answer.Headers.ETag!.Tag);
+            Assert.Equal((HttpStatusCode.NotModified, ""), (response.Status, response.Text));
+            Assert.Equal(tag, response.Headers.ETag!.Tag);
         }
 
-        (await cluster.Client.PutKeyAsync(_key, "w")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(_key, "w")).AssertOk();
 
-        Assert.Equal("w", (await cluster.Client.RequestAsync(HttpMethod.Get, PathOf(_key), header: (IfNoneMatch, tag)))
-            .AssertJson(HttpStatusCode.OK).GetString("value"));
+        var changed = await cluster.Client.RequestAsync(HttpMethod.Get, KeyPath, header: (IfNoneMatch, tag));
+        Assert.Equal("w", changed.AssertOk().GetString("value"));
     }
 
     [Fact]
-    public async Task No_condition_is_passed_over_wherever_it_stands()
+    public async Task A_condition_in_the_body_of_a_put_or_the_headers_of_a_batch_is_not_ignored()
     {
         await WriteAsync("1");
 
@@ -58,78 +60,82 @@ public sealed class PreconditionTests(TestCluster cluster)
         (await cluster.Client.RequestAsync(HttpMethod.Post, "/batch", batch, header: (IfNoneMatch, "*")))
             .AssertProblem(HttpStatusCode.UnprocessableEntity);
 
-        Assert.Equal("1", (await cluster.Client.GetKeyAsync(_key)).Json.GetString("value"));
+        Assert.Equal("1", await cluster.Client.GetValueAsync(_key));
     }
 
     [Fact]
-    public async Task If_Match_lets_a_write_through_only_while_the_value_is_the_one_that_was_seen()
+    public async Task If_Match_allows_a_write_only_while_the_ETag_is_current()
     {
         var tag = await WriteAsync("1");
 
-        (await cluster.Client.PutKeyIfAsync(_key, "2", IfMatch, $"\"1-1\", {tag}")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyIfAsync(_key, "2", IfMatch, $"\"1-1\", {tag}")).AssertOk();
 
         foreach (var stale in (string[])[tag, $"W/{tag}", "\"other\""])
         {
-            await FailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "3", IfMatch, stale));
-            await FailsAsync(() =>
-                cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, stale)));
+            await AssertPreconditionFailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "3", IfMatch, stale));
+            await AssertPreconditionFailsAsync(() =>
+                cluster.Client.RequestAsync(HttpMethod.Delete, KeyPath, header: (IfMatch, stale)));
         }
 
-        (await cluster.Client.PutKeyIfAsync(_key, "4", IfMatch, "*")).AssertJson(HttpStatusCode.OK);
-        (await cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, "*")))
-            .AssertJson(HttpStatusCode.OK);
-        await FailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "5", IfMatch, "*"));
-        (await cluster.Client.RequestAsync(HttpMethod.Delete, PathOf(_key), header: (IfMatch, "*")))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await cluster.Client.PutKeyIfAsync(_key, "4", IfMatch, "*")).AssertOk();
+        (await cluster.Client.RequestAsync(HttpMethod.Delete, KeyPath, header: (IfMatch, "*"))).AssertOk();
+        await AssertPreconditionFailsAsync(() => cluster.Client.PutKeyIfAsync(_key, "5", IfMatch, "*"));
+        (await cluster.Client.RequestAsync(HttpMethod.Delete, KeyPath, header: (IfMatch, "*"))).AssertKeyNotFound();
     }
 
     [Fact]
-    public async Task Of_many_who_create_a_key_at_once_exactly_one_does()
+    public async Task Exactly_one_of_several_concurrent_creates_succeeds()
     {
-        var answers = await Task.WhenAll(
+        var responses = await Task.WhenAll(
             Enumerable.Range(0, 20).Select(i => cluster.Client.PutKeyIfAsync(_key, $"{i}", IfNoneMatch, "*")));
 
-        var made = Assert.Single(answers, answer => answer.Status == HttpStatusCode.OK).Json;
-        Assert.All(answers.Where(answer => answer.Status != HttpStatusCode.OK), answer =>
+        var winner = Assert.Single(responses, response => response.Status == HttpStatusCode.OK).Json;
+        foreach (var loser in responses.Where(response => response.Status != HttpStatusCode.OK))
         {
-            var problem = answer.AssertProblem(HttpStatusCode.PreconditionFailed);
-            Assert.Equal((_key, made.GetInt64("version"), "rejected"),
-                (problem.GetString("key"), problem.GetInt64("version"), problem.GetString("outcome")));
-        });
-        Assert.Equal(made.GetString("value"), (await cluster.Client.GetKeyAsync(_key)).Json.GetString("value"));
+            var problem = loser.AssertProblem(HttpStatusCode.PreconditionFailed);
+            Assert.Equal(_key, problem.GetString("key"));
+            Assert.Equal(winner.GetInt64("version"), problem.GetInt64("version"));
+            Assert.Equal("rejected", problem.GetString("outcome"));
+        }
+
+        Assert.Equal(winner.GetString("value"), await cluster.Client.GetValueAsync(_key));
     }
 
     [Fact]
-    public async Task Nobody_who_counts_up_with_If_Match_loses_a_count()
+    public async Task Concurrent_increments_with_If_Match_lose_no_update()
     {
-        (await cluster.Client.PutKeyAsync(_key, "0")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(_key, "0")).AssertOk();
 
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(async _ =>
+        await Task.WhenAll(Enumerable.Range(0, 4).Select(_ => IncrementAsync(times: 10)));
+
+        Assert.Equal("40", await cluster.Client.GetValueAsync(_key));
+
+        async Task IncrementAsync(int times)
         {
-            for (var done = 0; done < 10;)
+            var succeeded = 0;
+            while (succeeded < times)
             {
                 var read = await cluster.Client.GetKeyAsync(_key);
-                var next = int.Parse(read.Json.GetString("value")) + 1;
+                var next = int.Parse(read.Json.GetString("value"), CultureInfo.InvariantCulture) + 1;
                 var write = await cluster.Client.PutKeyIfAsync(_key, $"{next}", IfMatch, read.Headers.ETag!.Tag);
-                done += write.Status == HttpStatusCode.OK ? 1 : 0;
+                if (write.Status == HttpStatusCode.OK)
+                {
+                    succeeded++;
+                }
             }
-        }));
-
-        Assert.Equal("40", (await cluster.Client.GetKeyAsync(_key)).Json.GetString("value"));
+        }
     }
 
     [Fact]
-    public async Task A_repeated_write_gets_its_first_answer_although_its_condition_holds_no_longer()
+    public async Task A_retried_write_succeeds_although_its_precondition_is_no_longer_met()
     {
-        var first =
-            (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key)).AssertJson(HttpStatusCode.OK);
+        var original = await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", idempotencyKey: _key);
 
-        Assert.Equal(first.GetInt64("version"),
-            (await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", _key))
-                .AssertJson(HttpStatusCode.OK)
-                .GetInt64("version"));
+        var retry = await cluster.Client.PutKeyIfAsync(_key, "v", IfNoneMatch, "*", idempotencyKey: _key);
 
-        // The condition belongs to the write.
+        Assert.Equal(original.AssertOk().GetInt64("version"), retry.AssertOk().GetInt64("version"));
+
+        // The precondition is part of the request, so changing or dropping it conflicts with the idempotency key.
         (await cluster.Client.PutKeyIfAsync(_key, "v", IfMatch, "*", _key))
             .AssertProblem(HttpStatusCode.UnprocessableEntity);
         (await cluster.Client.PutKeyAsync(_key, "v", _key)).AssertProblem(HttpStatusCode.UnprocessableEntity);
@@ -140,33 +146,31 @@ public sealed class PreconditionTests(TestCluster cluster)
     [InlineData("\"3-17")]
     [InlineData("\"3-17\" \"3-18\"")]
     [InlineData("")]
-    public async Task What_is_no_list_of_tags_is_422(string tags)
+    public async Task A_malformed_conditional_header_is_422(string tags)
     {
         foreach (var header in (string[])[IfMatch, IfNoneMatch])
         {
-            var refused = (await cluster.Client.PutKeyIfAsync(_key, "v", header, tags))
+            var problem = (await cluster.Client.PutKeyIfAsync(_key, "v", header, tags))
                 .AssertProblem(HttpStatusCode.UnprocessableEntity);
-            Assert.Contains("ETag", refused.GetString("detail"), StringComparison.Ordinal);
-            (await cluster.Client.RequestAsync(HttpMethod.Get, PathOf(_key), header: (header, tags)))
+            Assert.Contains("ETag", problem.GetString("detail"), StringComparison.Ordinal);
+            (await cluster.Client.RequestAsync(HttpMethod.Get, KeyPath, header: (header, tags)))
                 .AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
     }
 
-    private static string PathOf(string key) => $"/keys/{Uri.EscapeDataString(key)}";
-
     private async Task<string> WriteAsync(string value)
     {
-        var answer = await cluster.Client.PutKeyAsync(_key, value);
-        answer.AssertJson(HttpStatusCode.OK);
-        return answer.Headers.ETag!.Tag;
+        var response = await cluster.Client.PutKeyAsync(_key, value);
+        response.AssertOk();
+        return response.Headers.ETag!.Tag;
     }
 
-    private async Task FailsAsync(Func<Task<ApiResponse>> write)
+    private async Task AssertPreconditionFailsAsync(Func<Task<ApiResponse>> write)
     {
-        var before = await cluster.GetLastIndexAsync();
+        var lastIndex = await cluster.GetLastIndexAsync();
 
         Assert.Equal("rejected", (await write()).AssertProblem(HttpStatusCode.PreconditionFailed).GetString("outcome"));
 
-        Assert.Equal(before, await cluster.GetLastIndexAsync());
+        Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());
     }
 }

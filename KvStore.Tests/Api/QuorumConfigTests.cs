@@ -2,19 +2,22 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary><c>/config/quorum</c>, which needs no secret.</summary>
-public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<SecuredCluster>
+/// <summary><c>/config/quorum</c>, which works without the cluster secret.</summary>
+[Collection(SecuredCluster.Name)]
+public sealed class QuorumConfigTests(SecuredCluster fixture) : IAsyncLifetime
 {
-    private readonly HttpClient _client = guarded.Client;
+    private readonly HttpClient _client = fixture.Cluster.Client;
+
+    public Task InitializeAsync() => fixture.ResetAsync();
+
+    public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
     public async Task The_quorum_can_be_read()
     {
-        (await ChangeAsync("3")).AssertJson(HttpStatusCode.OK);
+        var quorum = await _client.GetJsonAsync("/config/quorum");
 
-        var quorum = (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK);
-
-        Assert.Equal(["quorum", "total_followers"], quorum.EnumerateObject().Select(member => member.Name).Order());
+        Assert.Equal(["quorum", "total_followers"], quorum.GetPropertyNames().Order());
         Assert.Equal(3, quorum.GetInt64("quorum"));
         Assert.Equal(5, quorum.GetInt64("total_followers"));
     }
@@ -27,15 +30,15 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
     [InlineData(5)]
     public async Task Every_quorum_from_1_to_the_number_of_followers_can_be_set(int quorum)
     {
-        var old = await QuorumAsync();
+        var oldQuorum = await GetQuorumAsync();
 
-        var change = (await ChangeAsync($"{quorum}")).AssertJson(HttpStatusCode.OK);
+        var change = (await SetQuorumAsync($"{quorum}")).AssertOk();
 
         Assert.Equal("updated", change.GetString("status"));
-        Assert.Equal(old, change.GetInt64("old_quorum"));
+        Assert.Equal(oldQuorum, change.GetInt64("old_quorum"));
         Assert.Equal(quorum, change.GetInt64("new_quorum"));
         Assert.Equal(5, change.GetInt64("total_followers"));
-        Assert.Equal(quorum, await QuorumAsync());
+        Assert.Equal(quorum, await GetQuorumAsync());
         Assert.Equal(quorum, (await _client.FetchAsync("/")).Json.GetInt64("write_quorum"));
     }
 
@@ -54,11 +57,11 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
     [InlineData("60.0")]
     public async Task A_number_out_of_range_is_400_and_changes_nothing(string quorum)
     {
-        var before = await QuorumAsync();
+        var before = await GetQuorumAsync();
 
-        (await ChangeAsync(quorum)).AssertProblem(HttpStatusCode.BadRequest, "Quorum must be between 1 and 5");
+        (await SetQuorumAsync(quorum)).AssertProblem(HttpStatusCode.BadRequest, "Quorum must be between 1 and 5");
 
-        Assert.Equal(before, await QuorumAsync());
+        Assert.Equal(before, await GetQuorumAsync());
     }
 
     [Theory]
@@ -71,19 +74,19 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
     [InlineData("25e-1")]
     [InlineData("[3]")]
     [InlineData("{\"quorum\":3}")]
-    public async Task What_is_not_a_whole_number_is_422_and_changes_nothing(string quorum)
+    public async Task A_value_that_is_not_an_integer_is_422_and_changes_nothing(string quorum)
     {
-        var before = await QuorumAsync();
+        var before = await GetQuorumAsync();
 
-        (await ChangeAsync(quorum)).AssertValidationProblem("quorum");
+        (await SetQuorumAsync(quorum)).AssertValidationProblem("quorum");
 
-        Assert.Equal(before, await QuorumAsync());
+        Assert.Equal(before, await GetQuorumAsync());
     }
 
     [Fact]
     public async Task A_missing_quorum_is_422_and_changes_nothing()
     {
-        var before = await QuorumAsync();
+        var before = await GetQuorumAsync();
 
         (await _client.PostRawAsync("/config/quorum", "{}")).AssertValidationProblem("quorum");
         (await _client.PostRawAsync("/config/quorum", """{"new_quorum":2}""")).AssertValidationProblem("quorum");
@@ -93,27 +96,27 @@ public sealed class QuorumConfigTests(SecuredCluster guarded) : IClassFixture<Se
         (await _client.RequestAsync(HttpMethod.Post, "/config/quorum", new StringContent("""{"quorum":2}""")))
             .AssertValidationProblem("body");
 
-        Assert.Equal(before, await QuorumAsync());
+        Assert.Equal(before, await GetQuorumAsync());
     }
 
     [Fact]
-    public async Task A_whole_number_may_be_written_with_a_fraction_of_zero() =>
-        Assert.Equal(2, (await ChangeAsync("2.0")).AssertJson(HttpStatusCode.OK).GetInt64("new_quorum"));
+    public async Task An_integer_may_have_a_fractional_part_of_zero() =>
+        Assert.Equal(2, (await SetQuorumAsync("2.0")).AssertOk().GetInt64("new_quorum"));
 
     [Fact]
-    public async Task It_is_in_force_for_writes_that_start_after_it()
+    public async Task A_new_quorum_applies_to_subsequent_writes()
     {
-        (await ChangeAsync("5")).AssertJson(HttpStatusCode.OK);
-        var write = (await _client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
+        (await SetQuorumAsync("5")).AssertOk();
+        var write = (await _client.PutKeyAsync("k", "v")).AssertOk();
         Assert.Equal((5, 5), (write.GetInt64("write_quorum"), write.GetInt64("replicated_to")));
 
-        (await ChangeAsync("1")).AssertJson(HttpStatusCode.OK);
-        Assert.Equal(1, (await _client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK).GetInt64("write_quorum"));
+        (await SetQuorumAsync("1")).AssertOk();
+        Assert.Equal(1, (await _client.PutKeyAsync("k", "v")).AssertOk().GetInt64("write_quorum"));
     }
 
-    private Task<ApiResponse> ChangeAsync(string quorum) =>
+    private Task<ApiResponse> SetQuorumAsync(string quorum) =>
         _client.PostRawAsync("/config/quorum", $$"""{"quorum":{{quorum}}}""");
 
-    private async Task<long> QuorumAsync() =>
-        (await _client.FetchAsync("/config/quorum")).AssertJson(HttpStatusCode.OK).GetInt64("quorum");
+    private async Task<long> GetQuorumAsync() =>
+        (await _client.GetJsonAsync("/config/quorum")).GetInt64("quorum");
 }

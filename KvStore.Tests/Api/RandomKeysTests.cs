@@ -1,98 +1,118 @@
 using System.Net;
+using System.Text.Json;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Random writes and deletes of nasty keys, against a dictionary.</summary>
+/// <summary>Random writes and deletes of keys with unusual characters, checked against a dictionary.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class RandomKeysTests(TestCluster cluster)
 {
+    // Characters that are special in URLs, JSON or Unicode, and the hexadecimal digits that form escapes with '%'.
     private const string Alphabet = "ab/%.?#+& \"\\{}:;=*2FfEe5\u0001\n\u007F\u00A0é\u0301\u2028\uFEFF\uFFFF日";
 
-    /// <summary>To replay a failure, put the seed that it names here.</summary>
+    /// <summary>One fixed and one varying seed. To replay a failure, add the seed from its message.</summary>
     public static TheoryData<int> Seeds => [20260101, Environment.TickCount];
 
     [Theory]
     [MemberData(nameof(Seeds))]
-    public async Task Every_node_ends_with_what_the_writes_amount_to(int seed)
+    public async Task Every_node_matches_the_model_after_random_writes_and_deletes(int seed)
     {
         var random = new Random(seed);
-        var keys = Enumerable.Range(0, 60).Select(_ => RandomKey(random)).Distinct().ToList();
-        var expected = (await cluster.Client.FetchAsync("/state"))
-            .AssertJson(HttpStatusCode.OK)
-            .GetProperty("store")
-            .EnumerateObject()
-            .ToDictionary(member => member.Name, member => member.Value.GetString()!);
+        var keys = Enumerable.Range(0, 60).Select(_ => CreateKey(random)).Distinct().ToList();
+        var model = ReadStore(await cluster.Client.GetJsonAsync("/state"));
         for (var step = 0; step < 150; step++)
         {
             var key = keys[random.Next(keys.Count)];
             if (random.Next(4) == 0)
             {
-                var status = (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", Target(key))).Status;
-                Assert.True(
-                    status == (expected.Remove(key) ? HttpStatusCode.OK : HttpStatusCode.NotFound),
-                    $"{status} to the delete at step {step} with seed {seed}.");
+                var expected = model.Remove(key) ? HttpStatusCode.OK : HttpStatusCode.NotFound;
+                var actual = (await RawHttp.DeleteAsync(cluster.Leader.Address, CreateTarget(key))).Status;
+                Assert.True(actual == expected, $"The delete at step {step} returned {actual} (seed {seed}).");
             }
             else
             {
-                expected[key] = $"{step} {RandomKey(random)}";
-                (await cluster.Client.PutKeyAsync(key, expected[key])).AssertJson(HttpStatusCode.OK);
+                var value = $"{step} {CreateKey(random)}";
+                model[key] = value;
+                (await cluster.Client.PutKeyAsync(key, value)).AssertOk();
             }
         }
 
         await cluster.WaitUntilVisibleEverywhereAsync();
         foreach (var node in cluster.Nodes)
         {
-            await AgreesAsync(node, expected, keys, seed);
+            await AssertMatchesModelAsync(node, model, keys, seed);
         }
     }
 
-    private static async Task AgreesAsync(
-        TestNode node, Dictionary<string, string> expected, List<string> keys, int seed)
+    private static async Task AssertMatchesModelAsync(
+        TestNode node, SortedDictionary<string, string?> model, List<string> keys, int seed)
     {
-        var state = (await node.Client.FetchAsync("/state")).AssertJson(HttpStatusCode.OK);
-        var store = state
-            .GetProperty("store")
-            .EnumerateObject()
-            .ToDictionary(member => member.Name, member => member.Value.GetString()!);
-        Assert.True(
-            expected.OrderBy(pair => pair.Key, StringComparer.Ordinal)
-                .SequenceEqual(store.OrderBy(pair => pair.Key, StringComparer.Ordinal)),
-            $"The state of {node.Id} is not what the writes amount to, with seed {seed}.");
-        Assert.Equal(expected.Count, state.GetInt64("keys_count"));
-        Assert.Equal(expected.Keys.Order(StringComparer.Ordinal),
-            (await node.Client.FetchAsync("/keys")).Json.GetStrings("keys").Order(StringComparer.Ordinal));
+        var state = await node.Client.GetJsonAsync("/state");
+        Assert.True(model.SequenceEqual(ReadStore(state)), $"{node.Id} differs from the model (seed {seed}).");
+        Assert.Equal(model.Count, state.GetInt64("keys_count"));
+
+        var listedKeys = (await node.Client.GetJsonAsync("/keys")).GetStrings("keys");
+        Assert.Equal(model.Keys, listedKeys.Order(StringComparer.Ordinal));
+
         foreach (var key in keys)
         {
-            var read = await RawHttp.GetAsync(node.Address, Target(key));
+            var target = CreateTarget(key);
+            var read = await RawHttp.GetAsync(node.Address, target);
             var value = read.Status == HttpStatusCode.OK ? read.Json.GetString("value") : null;
-            Assert.True(
-                value == expected.GetValueOrDefault(key),
-                $"{node.Id} reads {Target(key)} otherwise, with seed {seed}.");
+            Assert.True(value == model.GetValueOrDefault(key), $"{node.Id} returned a wrong {target} (seed {seed}).");
         }
     }
 
-    private static string RandomKey(Random random)
+    private static SortedDictionary<string, string?> ReadStore(JsonElement state)
     {
-        var key = new StringBuilder();
-        for (var length = random.Next(1, 9); key.Length < length;)
+        var store = new SortedDictionary<string, string?>(StringComparer.Ordinal);
+        foreach (var property in state.GetProperty("store").EnumerateObject())
         {
-            // Any scalar value but U+0000 now and then, the usual suspects else.
-            key.Append(random.Next(5) > 0
-                ? Alphabet[random.Next(Alphabet.Length)].ToString()
-                : new Rune(random.Next(2) == 0 ? random.Next(1, 0xD800) : random.Next(0xE000, 0x110000)).ToString());
+            store.Add(property.Name, property.Value.GetString());
+        }
+
+        return store;
+    }
+
+    // Most characters come from the alphabet. One in five is any Unicode scalar value except U+0000.
+    private static string CreateKey(Random random)
+    {
+        var length = random.Next(1, 9);
+        var key = new StringBuilder();
+        while (key.Length < length)
+        {
+            if (random.Next(5) > 0)
+            {
+                key.Append(Alphabet[random.Next(Alphabet.Length)]);
+            }
+            else
+            {
+                var scalar = random.Next(2) == 0 ? random.Next(1, 0xD800) : random.Next(0xE000, 0x110000);
+                key.Append(char.ConvertFromUtf32(scalar));
+            }
         }
 
         return key.ToString();
     }
 
-    // Escapes what must be, and of the rest whatever chance decides.
-    private static string Target(string key)
+    // Percent-encodes a key, choosing at random whether to escape optional characters and which case to use.
+    private static string CreateTarget(string key)
     {
         var random = new Random(key.Length);
-        return "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b =>
+        var target = new StringBuilder("/keys/");
+        foreach (var b in Encoding.UTF8.GetBytes(key))
         {
-            var asItIs = char.IsAsciiLetterOrDigit((char)b) || ("/.+&;=*:"u8.Contains(b) && random.Next(2) == 0);
-            return asItIs ? $"{(char)b}" : random.Next(2) == 0 ? $"%{b:X2}" : $"%{b:x2}";
-        }));
+            var isLiteral = char.IsAsciiLetterOrDigit((char)b) || ("/.+&;=*:"u8.Contains(b) && random.Next(2) == 0);
+            if (isLiteral)
+            {
+                target.Append((char)b);
+            }
+            else
+            {
+                target.Append('%').Append(b.ToString(random.Next(2) == 0 ? "X2" : "x2", CultureInfo.InvariantCulture));
+            }
+        }
+
+        return target.ToString();
     }
 }

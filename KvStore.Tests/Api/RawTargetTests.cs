@@ -3,7 +3,7 @@ using System.Net;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// The key is whatever follows <c>/keys/</c> in the raw request target, percent-decoded exactly once.
+/// The key is everything after <c>/keys/</c> in the raw request target, percent-decoded exactly once.
 /// </summary>
 [Collection(SharedCluster.Name)]
 public sealed class RawTargetTests(TestCluster cluster)
@@ -36,14 +36,13 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/http://x/keys/y", "http://x/keys/y")]
     [InlineData("/keys/key", "key")]
     [InlineData("/KEYS/any%2fcase", "any/case")]
-    public async Task A_target_names_one_key(string target, string key)
+    public async Task A_request_target_addresses_exactly_one_key(string target, string key)
     {
-        (await cluster.Client.PutKeyAsync(key, $"of {target}")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, $"of {target}")).AssertOk();
 
         (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyValue(key, $"of {target}");
-        Assert.Equal(key, (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target)).Json.GetString("key"));
-        (await RawHttp.GetAsync(cluster.Leader.Address, target))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        Assert.Equal(key, (await RawHttp.DeleteAsync(cluster.Leader.Address, target)).Json.GetString("key"));
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyNotFound();
     }
 
     [Theory]
@@ -51,9 +50,9 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/..", "..")]
     [InlineData("/keys/x://y", "x://y")]
     [InlineData("/keys/plain?q", "plain")]
-    public async Task A_whole_URL_as_the_target_names_the_same_key(string path, string key)
+    public async Task A_target_in_absolute_form_addresses_the_same_key(string path, string key)
     {
-        (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, "v")).AssertOk();
 
         (await RawHttp.GetAsync(cluster.Leader.Address, cluster.Leader.Url + path)).AssertKeyValue(key, "v");
     }
@@ -65,7 +64,7 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/keys/%ED%A0%80")]
     [InlineData("/keys/%F4%90%80%80")]
     [InlineData("/keys/%E2%82b")]
-    public async Task Bytes_that_are_not_UTF8_are_400(string target)
+    public async Task Invalid_UTF8_is_400(string target)
     {
         foreach (var node in cluster.Nodes)
         {
@@ -92,12 +91,10 @@ public sealed class RawTargetTests(TestCluster cluster)
     }
 
     [Fact]
-    public async Task The_empty_key_is_unknown()
+    public async Task The_empty_key_is_404()
     {
-        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/"))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", "/keys/"))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/")).AssertKeyNotFound();
+        (await RawHttp.DeleteAsync(cluster.Leader.Address, "/keys/")).AssertKeyNotFound();
     }
 
     [Theory]
@@ -105,9 +102,9 @@ public sealed class RawTargetTests(TestCluster cluster)
     [InlineData("/state/../keys/there")]
     [InlineData("/%6Beys/there")]
     [InlineData("/%6Beys/a%2Fb")]
-    public async Task A_path_that_only_becomes_a_keys_path_by_normalising_is_unknown(string target)
+    public async Task A_path_that_matches_the_key_route_only_after_normalization_is_404(string target)
     {
-        (await cluster.Client.PutKeyAsync("there", "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync("there", "v")).AssertOk();
 
         foreach (var method in (string[])["GET", "DELETE"])
         {
@@ -115,32 +112,29 @@ public sealed class RawTargetTests(TestCluster cluster)
                 .AssertProblem(HttpStatusCode.NotFound, "Not Found");
         }
 
-        (await cluster.Client.GetKeyAsync("there")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.GetKeyAsync("there")).AssertOk();
     }
 
     [Fact]
     public async Task A_key_of_1_KiB_can_be_read_with_every_byte_escaped()
     {
         var key = string.Concat(Enumerable.Repeat("😀", 256));
-        (await cluster.Client.PutKeyAsync(key, "v")).AssertJson(HttpStatusCode.OK);
+        (await cluster.Client.PutKeyAsync(key, "v")).AssertOk();
 
-        (await RawHttp.GetAsync(
-            cluster.Leader.Address, "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:x2}"))))
-            .AssertKeyValue(key, "v");
+        var target = "/keys/" + string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:x2}"));
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyValue(key, "v");
     }
 
     [Fact]
-    public async Task A_key_over_the_limit_is_unknown_and_not_an_error()
+    public async Task A_key_over_the_size_limit_is_404()
     {
         var target = "/keys/" + new string('k', 2000);
 
-        (await RawHttp.GetAsync(cluster.Leader.Address, target))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
-        (await RawHttp.SendAsync(cluster.Leader.Address, "DELETE", target))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+        (await RawHttp.GetAsync(cluster.Leader.Address, target)).AssertKeyNotFound();
+        (await RawHttp.DeleteAsync(cluster.Leader.Address, target)).AssertKeyNotFound();
     }
 
     [Fact]
-    public async Task A_null_byte_in_a_path_is_400_at_the_server_itself() =>
+    public async Task Kestrel_rejects_a_null_byte_in_the_path_with_400() =>
         Assert.Equal(HttpStatusCode.BadRequest, (await RawHttp.GetAsync(cluster.Leader.Address, "/keys/a%00b")).Status);
 }

@@ -1,47 +1,27 @@
-using System.Net;
-using System.Net.Http.Json;
-
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// A cluster with a secret, and a write timeout of 3 s, for tests that change its settings or pause followers; each
-/// begins with the same.
+/// A cluster with a cluster secret, shared by the tests that change settings or pause followers. Each of them calls
+/// <see cref="ResetAsync"/> before it runs.
 /// </summary>
-public sealed class SecuredCluster : IAsyncLifetime
+[CollectionDefinition(Name)]
+public sealed class SecuredCluster : ICollectionFixture<SecuredCluster>, IAsyncLifetime
 {
-    /// <summary>CLUSTER_SECRET.</summary>
-    public const string Secret = "a secret of the tests";
+    public const string Name = "Secured cluster";
 
-    /// <summary>The cluster.</summary>
-    public TestCluster Cluster { get; } = new() { Secret = Secret, Settings = new() { ["WRITE_TIMEOUT_MS"] = "3000" } };
+    /// <summary>The <c>CLUSTER_SECRET</c> of every node.</summary>
+    public const string Secret = "test cluster secret";
 
-    /// <summary>A client of the leader.</summary>
-    public HttpClient Client => Cluster.Client;
+    public TestCluster Cluster { get; } = new() { Secret = Secret };
 
-    /// <inheritdoc />
     public Task InitializeAsync() => Cluster.InitializeAsync();
 
-    /// <inheritdoc />
     public Task DisposeAsync() => Cluster.DisposeAsync();
 
-    /// <summary>Calls something that administers a node, with the secret.</summary>
-    internal Task<ApiResponse> PostAdminAsync(string path, object? body = null) =>
-        Client.RequestAsync(HttpMethod.Post, path, body is null ? null : JsonContent.Create(body), Secret);
-
-    /// <summary>Pauses a follower.</summary>
-    public async Task PauseAsync(string follower) =>
-        Assert.Equal($$"""{"status":"paused","node":"{{follower}}"}""",
-            (await PostAdminAsync($"/admin/replication/{follower}/pause")).Text);
-
-    /// <summary>Resumes a follower, and waits until it has caught up.</summary>
-    public async Task ResumeAsync(string follower)
+    /// <summary>Restores the initial settings: a write quorum of 3 and no simulated lag.</summary>
+    public async Task ResetAsync()
     {
-        Assert.Equal($$"""{"status":"resumed","node":"{{follower}}"}""",
-            (await PostAdminAsync($"/admin/replication/{follower}/resume")).Text);
-        await Cluster.WaitUntilHealthyAsync();
+        (await Cluster.PostAdminAsync("/config/lag", new { min_delay_ms = 0, max_delay_ms = 0 })).AssertOk();
+        (await Cluster.PostAdminAsync("/config/quorum", new { quorum = 3 })).AssertOk();
     }
-
-    /// <summary>Sets W.</summary>
-    public async Task SetQuorumAsync(int quorum) =>
-        (await Client.PostAsync("/config/quorum", new { quorum })).AssertJson(HttpStatusCode.OK);
 }

@@ -2,101 +2,94 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>The three reads, in a cluster whose followers show a write up to 600 ms after the leader.</summary>
-public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
+/// <summary>Session reads (<c>after</c>) and linearizable reads (<c>latest</c>) while followers lag.</summary>
+public sealed class SessionTests(SessionTests.LaggingCluster fixture) : IClassFixture<SessionTests.LaggingCluster>
 {
-    private readonly TestCluster _cluster;
-
-    public SessionTests(LaggingCluster lagging) => _cluster = lagging.Cluster;
+    private readonly TestCluster _cluster = fixture.Cluster;
 
     [Fact]
-    public async Task Whoever_sends_the_token_of_a_write_reads_it_on_every_node()
+    public async Task A_client_that_sends_the_token_of_its_write_reads_that_write_on_every_node()
     {
         for (var i = 0; i < 3; i++)
         {
-            var write = (await _cluster.Client.PutKeyAsync("own", $"{i}")).AssertJson(HttpStatusCode.OK);
+            var value = $"{i}";
+            var write = (await _cluster.Client.PutKeyAsync("own", value)).AssertOk();
             var token = write.GetString("token");
             Assert.Equal($"{write.GetInt64("term")}-{write.GetInt64("version")}", token);
 
             foreach (var node in _cluster.Nodes)
             {
-                var answer = await node.Client.FetchAsync($"/keys/own?after={token}");
+                var response = await node.Client.FetchAsync($"/keys/own?after={token}");
+                var read = response.AssertOk();
+                Assert.Equal(value, read.GetString("value"));
+                Assert.Equal(token, read.GetString("token"));
+                Assert.Equal(token, Assert.Single(response.Headers.GetValues("KvStore-Token")));
 
-                Assert.Equal(
-                    ($"{i}", token),
-                    (answer.AssertJson(HttpStatusCode.OK).GetString("value"), answer.Json.GetString("token")));
-                Assert.Equal(token, Assert.Single(answer.Headers.GetValues("KvStore-Token")));
-                var state = (await node.Client.FetchAsync($"/state?after={token}")).AssertJson(HttpStatusCode.OK);
-                Assert.Equal($"{i}", state.GetProperty("store").GetString("own"));
-                Assert.Contains(
-                    "own",
-                    (await node.Client.FetchAsync($"/keys?after={token}"))
-                        .AssertJson(HttpStatusCode.OK)
-                        .GetStrings("keys"));
+                var state = await node.Client.GetJsonAsync($"/state?after={token}");
+                Assert.Equal(value, state.GetProperty("store").GetString("own"));
+                Assert.Contains("own", (await node.Client.GetJsonAsync($"/keys?after={token}")).GetStrings("keys"));
             }
         }
     }
 
     [Fact]
-    public async Task A_404_has_a_token_as_well_so_that_a_deleted_value_does_not_come_back()
+    public async Task A_404_carries_a_token_so_that_a_deleted_key_does_not_reappear()
     {
-        (await _cluster.Client.PutKeyAsync("gone", "v")).AssertJson(HttpStatusCode.OK);
-        (await _cluster.Client.DeleteKeyAsync("gone")).AssertJson(HttpStatusCode.OK);
-        var token = (await _cluster.Client.GetKeyAsync("gone"))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found")
-            .GetString("token");
+        (await _cluster.Client.PutKeyAsync("gone", "v")).AssertOk();
+        (await _cluster.Client.DeleteKeyAsync("gone")).AssertOk();
+        var token = (await _cluster.Client.GetKeyAsync("gone")).AssertKeyNotFound().GetString("token");
 
         foreach (var node in _cluster.Followers)
         {
-            (await node.Client.FetchAsync($"/keys/gone?after={token}"))
-                .AssertProblem(HttpStatusCode.NotFound, "Key not found");
+            (await node.Client.FetchAsync($"/keys/gone?after={token}")).AssertKeyNotFound();
         }
 
-        Assert.NotEmpty((await _cluster.Client.DeleteKeyAsync("gone"))
-            .AssertProblem(HttpStatusCode.NotFound, "Key not found")
-            .GetString("token"));
+        Assert.NotEmpty((await _cluster.Client.DeleteKeyAsync("gone")).AssertKeyNotFound().GetString("token"));
     }
 
     [Fact]
-    public async Task The_latest_value_comes_from_the_leader_and_followers_lead_there()
+    public async Task The_leader_serves_a_linearizable_read_and_followers_redirect_to_it()
     {
-        (await _cluster.Client.PutKeyAsync("a/b c", "v")).AssertJson(HttpStatusCode.OK);
-        const string Path = "/keys/a%2Fb%20c?latest=true";
-        Assert.Equal("v", (await _cluster.Client.FetchAsync(Path)).AssertJson(HttpStatusCode.OK).GetString("value"));
+        const string Target = "/keys/a%2Fb%20c?latest=true";
+        var follower = _cluster.Followers[0];
+        (await _cluster.Client.PutKeyAsync("a/b c", "v")).AssertOk();
+        Assert.Equal("v", (await _cluster.Client.GetJsonAsync(Target)).GetString("value"));
 
         using var handler = new SocketsHttpHandler { AllowAutoRedirect = false };
-        using var client = new HttpClient(handler) { BaseAddress = _cluster.Followers[0].Address };
-        var redirect = await client.FetchAsync(Path);
+        using var client = new HttpClient(handler) { BaseAddress = follower.Address };
+        var redirect = await client.FetchAsync(Target);
 
         Assert.Equal(_cluster.Leader.Url, redirect.AssertProblem(HttpStatusCode.TemporaryRedirect).GetString("leader"));
-        Assert.Equal($"{_cluster.Leader.Url}{Path}", redirect.Headers.Location!.OriginalString);
-        Assert.Equal(
-            "v",
-            (await _cluster.Followers[0].Client.FetchAsync(Path)).AssertJson(HttpStatusCode.OK).GetString("value"));
+        Assert.Equal($"{_cluster.Leader.Url}{Target}", redirect.Headers.Location!.OriginalString);
+        Assert.Equal("v", (await follower.Client.GetJsonAsync(Target)).GetString("value"));
+    }
+
+    // Index 1 belongs to a later term than 0, so the token 0-1 looks like a write that a failover has overwritten.
+    [Fact]
+    public async Task A_token_of_a_lost_write_is_410_for_reads_and_writes()
+    {
+        (await _cluster.Client.PutKeyAsync("lost", "v")).AssertOk();
+
+        (await _cluster.Client.FetchAsync("/keys/lost?after=0-1")).AssertProblem(HttpStatusCode.Gone);
+        (await _cluster.Client.FetchAsync("/keys/lost?latest=true&after=0-1")).AssertProblem(HttpStatusCode.Gone);
+        (await _cluster.Client.FetchAsync("/state?after=0-1")).AssertProblem(HttpStatusCode.Gone);
+
+        var write = await _cluster.Client.PostAsync("/keys?after=0-1", new { key = "lost", value = "w" });
+        Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.Gone).GetString("outcome"));
+        Assert.Equal("v", await _cluster.Client.GetValueAsync("lost"));
     }
 
     [Fact]
-    public async Task What_a_session_has_seen_and_is_lost_is_410_and_nothing_is_written_after_it()
+    public async Task A_read_that_times_out_waiting_for_its_token_is_503_with_Retry_After()
     {
-        (await _cluster.Client.PutKeyAsync("lost", "v")).AssertJson(HttpStatusCode.OK);
+        // Reads wait as long as writes do. This cluster receives no writes, so its timeout can be short.
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = new() { ["WRITE_TIMEOUT_MS"] = "100" } });
 
-        foreach (var path in (string[])["/keys/lost?after=0-1", "/keys/lost?latest=true&after=0-1", "/state?after=0-1"])
-        {
-            (await _cluster.Client.FetchAsync(path)).AssertProblem(HttpStatusCode.Gone);
-        }
+        var response = await cluster.Followers[0].Client.FetchAsync("/keys/k?after=1000-1000000");
 
-        Assert.Equal("rejected", (await _cluster.Client.PostAsync("/keys?after=0-1", new { key = "lost", value = "w" }))
-            .AssertProblem(HttpStatusCode.Gone).GetString("outcome"));
-        Assert.Equal("v", (await _cluster.Client.GetKeyAsync("lost")).AssertJson(HttpStatusCode.OK).GetString("value"));
-    }
-
-    [Fact]
-    public async Task What_is_not_shown_in_time_is_503_and_says_when_to_retry()
-    {
-        var answer = await _cluster.Followers[0].Client.FetchAsync("/keys/k?after=1-1000000");
-
-        answer.AssertProblem(HttpStatusCode.ServiceUnavailable);
-        answer.AssertRetryAfter();
+        response.AssertProblem(HttpStatusCode.ServiceUnavailable);
+        response.AssertRetryAfter();
     }
 
     [Theory]
@@ -106,21 +99,18 @@ public sealed class SessionTests : IClassFixture<SessionTests.LaggingCluster>
     [InlineData("/keys/k?latest=yes")]
     [InlineData("/state?after=x-y")]
     [InlineData("/state?latest=true")]
-    public async Task Nonsense_is_422(string path) =>
+    public async Task An_invalid_consistency_parameter_is_422(string path) =>
         (await _cluster.Client.FetchAsync(path)).AssertProblem(HttpStatusCode.UnprocessableEntity);
 
-    /// <summary>W is 1, so that a write is answered long before all followers show it.</summary>
+    /// <summary>
+    /// A cluster with up to 600 ms of simulated lag and a write quorum of 1, so that a write succeeds well before it is
+    /// visible on every follower.
+    /// </summary>
     public sealed class LaggingCluster : IAsyncLifetime
     {
         public TestCluster Cluster { get; } = new()
         {
-            Settings = new()
-            {
-                ["WRITE_QUORUM"] = "1",
-                ["MIN_DELAY_MS"] = "0",
-                ["MAX_DELAY_MS"] = "600",
-                ["WRITE_TIMEOUT_MS"] = "6000"
-            },
+            Settings = new() { ["WRITE_QUORUM"] = "1", ["MAX_DELAY_MS"] = "600" },
         };
 
         public Task InitializeAsync() => Cluster.InitializeAsync();

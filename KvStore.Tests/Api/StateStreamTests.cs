@@ -1,101 +1,120 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text.Json;
+using KvStore.Node.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// <c>GET /keys</c> and <c>GET /state</c> of a store that no socket buffer holds: one consistent view, a bounded number
-/// at a time, and never a copy of the store in memory.
+/// <c>GET /keys</c> and <c>GET /state</c> on a store that is larger than the socket buffers, so that a client that does
+/// not read keeps its response in progress.
 /// </summary>
 public sealed class StateStreamTests : IAsyncLifetime
 {
-    private const int KeyCount = 40;
-
+    private static readonly string[] Keys = [.. Enumerable.Range(0, 40).Select(i => $"k{i:D2}")];
     private static readonly string Value = new('v', 500_000);
 
-    private readonly TestCluster _cluster = new();
+    // Drives the stall timeout, so that a stalled client is disconnected only when a test advances the time.
+    private readonly FakeTimeProvider _time = new();
+    private readonly TestCluster _cluster;
 
-    [Fact]
-    public async Task A_stream_shows_one_view_however_slowly_it_is_read()
+    public StateStreamTests() => _cluster = new TestCluster
     {
-        using var stream = await SlowReader.StartAsync(_cluster.Leader.Address, "/state");
-
-        (await _cluster.Client.PutKeyAsync("k39", "overwritten")).AssertJson(HttpStatusCode.OK);
-        (await _cluster.Client.DeleteKeyAsync("k38")).AssertJson(HttpStatusCode.OK);
-        (await _cluster.Client.PutKeyAsync("z new", "v")).AssertJson(HttpStatusCode.OK);
-
-        var state = await stream.ReadJsonAsync();
-        Assert.Equal(KeyCount, state.GetInt64("keys_count"));
-        Assert.All(
-            state.GetProperty("store").EnumerateObject(), member => Assert.Equal(Value, member.Value.GetString()));
-        Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
-            state.GetProperty("store").EnumerateObject().Select(member => member.Name));
-        Assert.Equal(Enumerable.Range(0, KeyCount).Select(i => $"k{i:D2}"),
-            state.GetProperty("versions").EnumerateObject().Select(member => member.Name));
-        Assert.Equal(
-            "overwritten", (await _cluster.Client.GetKeyAsync("k39")).AssertJson(HttpStatusCode.OK).GetString("value"));
-    }
-
-    [Fact]
-    public async Task A_third_stream_is_503_with_Retry_After_until_one_of_two_ends_and_who_does_not_read_loses_the_place()
-    {
-        var node = _cluster.Leader;
-        var first = await SlowReader.StartAsync(node.Address, "/state");
-        using var second = await SlowReader.StartAsync(node.Address, "/state");
-
-        foreach (var path in (string[])["/state", "/keys"])
-        {
-            var refused = await node.Client.FetchAsync(path);
-            refused.AssertProblem(HttpStatusCode.ServiceUnavailable);
-            refused.AssertRetryAfter();
-        }
-
-        first.Dispose();
-        await Eventually.IsTrueAsync("the place of a client that went away is free again", async () =>
-            (await node.Client.FetchAsync("/keys")).Status == HttpStatusCode.OK);
-
-        using var third = await SlowReader.StartAsync(node.Address, "/state");
-        await Eventually.IsTrueAsync("the places of clients that do not read are free again", async () =>
-            (await node.Client.FetchAsync("/keys")).Status == HttpStatusCode.OK);
-    }
+        Size = 2,
+        ConfigureLeaderServices = services =>
+            services.AddSingleton(provider => ActivatorUtilities.CreateInstance<StateStreamer>(provider, _time)),
+    };
 
     public async Task InitializeAsync()
     {
         await _cluster.InitializeAsync();
-        for (var i = 0; i < KeyCount; i++)
+        foreach (var key in Keys)
         {
-            (await _cluster.Client.PutKeyAsync($"k{i:D2}", Value)).AssertJson(HttpStatusCode.OK);
+            (await _cluster.Client.PutKeyAsync(key, Value)).AssertOk();
         }
     }
 
     public Task DisposeAsync() => _cluster.DisposeAsync();
 
-    // Reads the head of the answer and nothing more until it is told to.
-    private sealed class SlowReader : IDisposable
+    [Fact]
+    public async Task A_stream_is_unaffected_by_writes_that_happen_while_it_is_read()
+    {
+        using var client = await StalledClient.RequestStateAsync(_cluster.Leader.Address);
+
+        (await _cluster.Client.PutKeyAsync("k39", "overwritten")).AssertOk();
+        (await _cluster.Client.DeleteKeyAsync("k38")).AssertOk();
+        (await _cluster.Client.PutKeyAsync("z new", "v")).AssertOk();
+
+        var state = await client.ReadBodyAsync();
+        var store = state.GetProperty("store");
+        Assert.Equal(Keys.Length, state.GetInt64("keys_count"));
+        Assert.Equal(Keys, store.GetPropertyNames());
+        Assert.Equal(Keys, state.GetProperty("versions").GetPropertyNames());
+        Assert.All(Keys, key => Assert.Equal(Value, store.GetString(key)));
+        Assert.Equal("overwritten", await _cluster.Client.GetValueAsync("k39"));
+    }
+
+    [Fact]
+    public async Task A_third_concurrent_stream_is_503_until_a_client_disconnects_or_stalls_too_long()
+    {
+        var address = _cluster.Leader.Address;
+        using var first = await StalledClient.RequestStateAsync(address);
+        using var second = await StalledClient.RequestStateAsync(address);
+        await AssertNoFreeSlotAsync("/state");
+        await AssertNoFreeSlotAsync("/keys");
+
+        first.Dispose();
+        await Eventually.IsTrueAsync("the disconnected client's slot to be released", HasFreeSlotAsync);
+
+        using var third = await StalledClient.RequestStateAsync(address);
+        await AssertNoFreeSlotAsync("/keys");
+        await Eventually.IsTrueAsync("a stalled client's slot to be released", () =>
+        {
+            _time.Advance(StreamingResponse.StallTimeout);
+            return HasFreeSlotAsync();
+        });
+    }
+
+    private async Task<bool> HasFreeSlotAsync() =>
+        (await _cluster.Client.FetchAsync("/keys")).Status == HttpStatusCode.OK;
+
+    private async Task AssertNoFreeSlotAsync(string path)
+    {
+        var response = await _cluster.Client.FetchAsync(path);
+        response.AssertProblem(HttpStatusCode.ServiceUnavailable);
+        response.AssertRetryAfter();
+    }
+
+    /// <summary>A client that reads the response headers and then stops reading.</summary>
+    private sealed class StalledClient : IDisposable
     {
         private readonly Socket _socket =
             new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 128 << 10 };
 
-        public static async Task<SlowReader> StartAsync(Uri address, string path)
+        public static async Task<StalledClient> RequestStateAsync(Uri address)
         {
-            var reader = new SlowReader();
-            await reader._socket.ConnectAsync(IPAddress.Parse(address.Host), address.Port);
-            await reader._socket.SendAsync(
-                Encoding.ASCII.GetBytes($"GET {path} HTTP/1.0\r\nHost: {address.Authority}\r\n\r\n"));
-            var head = new StringBuilder();
-            var one = new byte[1];
-            while (!head.ToString().EndsWith("\r\n\r\n", StringComparison.Ordinal))
+            var client = new StalledClient();
+            await client._socket.ConnectAsync(IPAddress.Parse(address.Host), address.Port);
+
+            // An HTTP/1.0 response is not chunked: its body is everything up to the end of the connection.
+            var request = $"GET /state HTTP/1.0\r\nHost: {address.Authority}\r\n\r\n";
+            await client._socket.SendAsync(Encoding.ASCII.GetBytes(request));
+
+            var head = "";
+            var buffer = new byte[1];
+            while (!head.EndsWith("\r\n\r\n", StringComparison.Ordinal))
             {
-                Assert.Equal(1, await reader._socket.ReceiveAsync(one));
-                head.Append((char)one[0]);
+                Assert.Equal(1, await client._socket.ReceiveAsync(buffer));
+                head += (char)buffer[0];
             }
 
-            Assert.StartsWith("HTTP/1.1 200", head.ToString(), StringComparison.Ordinal);
-            return reader;
+            Assert.StartsWith("HTTP/1.1 200", head, StringComparison.Ordinal);
+            return client;
         }
 
-        public async Task<JsonElement> ReadJsonAsync()
+        public async Task<JsonElement> ReadBodyAsync()
         {
             await using var stream = new NetworkStream(_socket);
             using var body = new MemoryStream();

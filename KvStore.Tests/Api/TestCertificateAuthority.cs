@@ -4,51 +4,49 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>An authority and the certificates that it has signed, as files in a folder that goes with it.</summary>
+/// <summary>A certificate authority that issues node certificates as PEM files in a temporary directory.</summary>
 internal sealed class TestCertificateAuthority : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-certificates-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kvstore-certificates-");
     private readonly ECDsa _key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
-    private readonly X509Certificate2 _authority;
-    private readonly string _between = ""; // What stands behind each certificate that it signs.
+    private readonly X509Certificate2 _certificate;
+    private readonly string _chainPem = ""; // An intermediate CA appends its own certificate to those it issues.
 
-    /// <summary>An authority.</summary>
-    /// <param name="name">Its name.</param>
-    /// <param name="root">
-    /// Who has signed its certificate, which nobody knows but who is shown it; null for itself.
-    /// </param>
+    /// <summary>Creates a self-signed root CA, or an intermediate CA signed by <paramref name="root"/>.</summary>
     public TestCertificateAuthority(string name, TestCertificateAuthority? root = null)
     {
+        var now = DateTimeOffset.UtcNow;
         var request = new CertificateRequest($"CN={name}", _key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(true, false, 0, true));
+        request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
         if (root is null)
         {
-            _authority =
-                request.CreateSelfSigned(DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddYears(1));
-            File.WriteAllText(
-                CaCertificateFile = Path.Combine(_folder.FullName, "ca.pem"), _authority.ExportCertificatePem());
-            return;
+            _certificate = request.CreateSelfSigned(now.AddYears(-2), now.AddYears(1));
+            CaCertificateFile = Path.Combine(_directory.FullName, "ca.pem");
+            File.WriteAllText(CaCertificateFile, _certificate.ExportCertificatePem());
         }
-
-        using var certificate = request.Create(
-            root._authority, DateTimeOffset.UtcNow.AddYears(-2), DateTimeOffset.UtcNow.AddDays(300), serialNumber: [1]);
-        _authority = certificate.CopyWithPrivateKey(_key);
-        CaCertificateFile = root.CaCertificateFile;
-        _between = certificate.ExportCertificatePem();
+        else
+        {
+            using var signed = request.Create(root._certificate, now.AddYears(-2), now.AddDays(300), serialNumber: [1]);
+            _certificate = signed.CopyWithPrivateKey(_key);
+            _chainPem = signed.ExportCertificatePem();
+            CaCertificateFile = root.CaCertificateFile;
+        }
     }
 
-    /// <summary>What TLS_CA_CERT_FILE names.</summary>
+    /// <summary>The path of the root certificate, for <c>TLS_CA_CERT_FILE</c>.</summary>
     public string CaCertificateFile { get; }
 
-    /// <summary>The variables of a node that has a certificate for an address, until a day.</summary>
+    /// <summary>Issues a certificate, and returns the environment variables that make a node use it.</summary>
+    /// <param name="address">The IP address that the certificate is valid for.</param>
+    /// <param name="notAfter">The expiry time; 30 days from now by default.</param>
     public Dictionary<string, string> IssueNodeSettings(string address, DateTimeOffset? notAfter = null)
     {
-        var file = Path.Combine(_folder.FullName, $"{Guid.NewGuid():N}.pem");
+        var file = Path.Combine(_directory.FullName, $"{Guid.NewGuid():N}.pem");
         WriteCertificate(file, address, notAfter);
         return new() { ["TLS_CERT_FILE"] = file, ["TLS_CA_CERT_FILE"] = CaCertificateFile };
     }
 
-    /// <summary>Writes a certificate with its key into a file.</summary>
+    /// <summary>Issues a certificate, and writes it to one file together with its chain and private key.</summary>
     public void WriteCertificate(string file, string address, DateTimeOffset? notAfter = null)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
@@ -56,19 +54,17 @@ internal sealed class TestCertificateAuthority : IDisposable
         var names = new SubjectAlternativeNameBuilder();
         names.AddIpAddress(IPAddress.Parse(address));
         request.CertificateExtensions.Add(names.Build());
-        using var certificate = request.Create(
-            _authority,
-            DateTimeOffset.UtcNow.AddYears(-1),
-            notAfter ?? DateTimeOffset.UtcNow.AddDays(30),
-            Guid.NewGuid().ToByteArray());
-        File.WriteAllText(
-            file, $"{certificate.ExportCertificatePem()}\n{_between}\n{key.ExportPkcs8PrivateKeyPem()}\n");
+
+        var now = DateTimeOffset.UtcNow;
+        var serialNumber = Guid.NewGuid().ToByteArray();
+        using var issued = request.Create(_certificate, now.AddYears(-1), notAfter ?? now.AddDays(30), serialNumber);
+        File.WriteAllText(file, $"{issued.ExportCertificatePem()}\n{_chainPem}\n{key.ExportPkcs8PrivateKeyPem()}\n");
     }
 
     public void Dispose()
     {
-        _authority.Dispose();
+        _certificate.Dispose();
         _key.Dispose();
-        _folder.Delete(recursive: true);
+        _directory.Delete(recursive: true);
     }
 }

@@ -1,61 +1,57 @@
-using System.Net;
+using System.Collections.Concurrent;
+using System.Net.Http.Json;
 using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// Tests that leave the cluster as they found it share one: it takes longer to start than they do to run.
-/// </summary>
-[CollectionDefinition(Name)]
-public sealed class SharedCluster : ICollectionFixture<TestCluster>
-{
-    public const string Name = "a shared cluster";
-}
-
-/// <summary>
-/// Nodes on free ports, with data in a temporary folder that goes with them. <c>leader</c> leads, W is 3, and there is
-/// no secret.
+/// A cluster of <see cref="TestNode"/>s inside the test process, on free ports and with temporary data directories. The
+/// nodes are named <c>leader</c>, <c>follower1</c>, <c>follower2</c> and so on. By default there are six, with a write
+/// quorum of 3 and no cluster secret.
 /// </summary>
 public sealed class TestCluster : IAsyncLifetime
 {
-    private static readonly string[] Names =
-        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+    private const string LeaderId = "leader";
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-api-tests-");
-    private readonly Dictionary<string, int> _ports = Names.ToDictionary(id => id, _ => FreePort.Next());
-    private readonly Dictionary<string, int> _redisPorts = Names.ToDictionary(id => id, _ => FreePort.Next());
-    private readonly SortedDictionary<int, TestNode> _running = [];
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kvstore-api-tests-");
+    private readonly ConcurrentDictionary<string, int> _httpPorts = [];
+    private readonly ConcurrentDictionary<string, int> _redisPorts = [];
+    private readonly ConcurrentDictionary<string, TestNode> _running = [];
 
-    /// <summary>How many nodes there are. What has nothing to do with quorums needs no more than two.</summary>
-    public int Size { get; init; } = Names.Length;
+    /// <summary>The number of nodes. Two suffice unless a test is about quorums, and three allow a failover.</summary>
+    public int Size { get; init; } = 6;
 
-    /// <summary>CLUSTER_SECRET of every node.</summary>
+    /// <summary>The <c>CLUSTER_SECRET</c> of every node; empty for none.</summary>
     public string Secret { get; init; } = "";
 
-    /// <summary>https for nodes that have a certificate.</summary>
+    /// <summary>The URL scheme of the nodes. <c>https</c> needs a certificate in <see cref="Settings"/>.</summary>
     public string Scheme { get; init; } = "http";
 
-    /// <summary>Variables of every node.</summary>
+    /// <summary>Additional environment variables for every node.</summary>
     public Dictionary<string, string> Settings { get; init; } = [];
 
-    private string[] Ids => Names[..Size];
+    /// <summary>Replaces services of the node named <c>leader</c>, for example to give one a fake clock.</summary>
+    public Action<IServiceCollection>? ConfigureLeaderServices { get; init; }
 
-    /// <summary>The node named <c>leader</c>.</summary>
-    public TestNode Leader => _running[0];
+    /// <summary>The node named <c>leader</c>, which is the preferred leader, whatever its current role.</summary>
+    public TestNode Leader => _running[LeaderId];
 
-    /// <summary>The others that run.</summary>
-    public IReadOnlyList<TestNode> Followers => [.. _running.Where(node => node.Key > 0).Select(node => node.Value)];
+    /// <summary>The running nodes other than <see cref="Leader"/>, in order.</summary>
+    public IReadOnlyList<TestNode> Followers => [.. Nodes.Where(node => node.Id != LeaderId)];
 
-    /// <summary>Every node that runs.</summary>
-    public IReadOnlyList<TestNode> Nodes => [.. _running.Values];
+    /// <summary>All running nodes, in order.</summary>
+    public IReadOnlyList<TestNode> Nodes => [.. NodeIds.Select(_running.GetValueOrDefault).OfType<TestNode>()];
 
-    /// <summary>A client of <see cref="Leader"/>.</summary>
+    /// <summary>The HTTP client of <see cref="Leader"/>.</summary>
     public HttpClient Client => Leader.Client;
 
-    /// <summary>The addresses of all but <c>leader</c>, whether they run or not.</summary>
-    public IReadOnlyList<string> FollowerUrls => [.. Ids[1..].Select(id => UrlOf(id))];
+    /// <summary>The URLs of all nodes other than <see cref="Leader"/>, including stopped ones.</summary>
+    public IReadOnlyList<string> FollowerUrls => [.. NodeIds.Skip(1).Select(GetUrl)];
 
-    /// <summary>Starts a cluster and waits until <c>leader</c> leads five healthy followers.</summary>
+    private IEnumerable<string> NodeIds => Enumerable.Range(1, Size - 1).Select(i => $"follower{i}").Prepend(LeaderId);
+
+    /// <summary>Initializes a cluster that is not an xunit fixture, and disposes it if that fails.</summary>
     public static async Task<TestCluster> StartAsync(TestCluster cluster)
     {
         try
@@ -70,31 +66,23 @@ public sealed class TestCluster : IAsyncLifetime
         }
     }
 
-    /// <inheritdoc />
+    /// <summary>Starts all nodes and waits until the cluster is healthy.</summary>
     public async Task InitializeAsync()
     {
-        // Building a node opens its database, on the caller's thread.
-        foreach (var node in await Task.WhenAll(Ids.Select(id => Task.Run(() => NewNodeAsync(id, [])))))
-        {
-            _running.Add(Array.IndexOf(Names, node.Id), node);
-        }
-
+        // Building a node opens its database synchronously, so each node starts on a thread of its own.
+        await Task.WhenAll(NodeIds.Select(id => Task.Run(() => StartNodeAsync(id))));
         await WaitUntilHealthyAsync();
     }
 
-    /// <summary>Stops a node in good order. Nobody else takes its port: see <see cref="FreePort"/>.</summary>
-    public async Task StopNodeAsync(string id)
+    public async Task DisposeAsync()
     {
-        if (_running.Remove(Array.IndexOf(Names, id), out var node))
-        {
-            await node.DisposeAsync();
-        }
+        await StopAllAsync();
+        _directory.Delete(recursive: true);
     }
 
-    /// <summary>Starts a node that was stopped, at the same address.</summary>
-    /// <param name="id">Its name.</param>
-    /// <param name="overrides">Variables that are not as for the others.</param>
-    /// <param name="wipeData">Whether its folder is empty now.</param>
+    /// <summary>Starts a node that is not running, on the ports that it used before.</summary>
+    /// <param name="overrides">Environment variables that differ from those of the other nodes.</param>
+    /// <param name="wipeData">Whether to delete the node's data directory first.</param>
     public async Task<TestNode> StartNodeAsync(
         string id, Dictionary<string, string>? overrides = null, bool wipeData = false)
     {
@@ -103,93 +91,175 @@ public sealed class TestCluster : IAsyncLifetime
             Directory.Delete(GetDataDirectory(id), recursive: true);
         }
 
-        return _running[Array.IndexOf(Names, id)] = await NewNodeAsync(id, overrides ?? []);
+        KeyValuePair<string, string>[] settings =
+            [new("REDIS_PORT", $"{GetRedisPort(id)}"), .. GetSettings(GetDataDirectory(id)), .. overrides ?? []];
+        var node = await TestNode.StartAsync(id, GetUrl(id), settings, id == LeaderId ? ConfigureLeaderServices : null);
+        _running[id] = node;
+        return node;
     }
 
     /// <summary>
-    /// Starts another node with the name of one that runs, an address of its own, and an empty folder.
+    /// Starts a second node with the ID of a running one, but with its own port and an empty data directory. The caller
+    /// disposes it.
     /// </summary>
-    public Task<TestNode> StartDuplicateNodeAsync(string id) => TestNode.StartAsync(
-        id, $"http://127.0.0.1:{FreePort.Next()}",
-        [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))),
-            new("DATA_DIR", GetDataDirectory($"{id}-twin")),
-            new("CLUSTER_SECRET", Secret), .. Settings,
-        ]);
+    public Task<TestNode> StartDuplicateNodeAsync(string id) =>
+        TestNode.StartAsync(id, $"http://127.0.0.1:{FreePort.Next()}", GetSettings(GetDataDirectory($"{id}-copy")));
 
-    /// <summary>Waits until <c>leader</c> leads, and every other node that runs is healthy.</summary>
-    public Task WaitUntilHealthyAsync() => Eventually.WaitForAsync(
-        () => Client.FetchAsync("/replication"),
-        answer => answer.Json.GetString("role") == "leader" && answer.Json.GetProperty("followers").EnumerateArray()
-            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
-            .All(follower => follower.GetString("state") == "healthy"),
-        answer => answer.Text, "a leader with healthy followers");
+    /// <summary>Stops a node gracefully. Its ports stay reserved; see <see cref="FreePort"/>.</summary>
+    public async Task StopNodeAsync(string id)
+    {
+        if (_running.TryRemove(id, out var node))
+        {
+            await node.DisposeAsync();
+        }
+    }
 
-    /// <summary>Waits until a node of those that run leads.</summary>
-    public Task<TestNode?> WaitForLeaderAsync() => Eventually.WaitForAsync(
-        async () =>
+    /// <summary>Stops all nodes without causing a failover.</summary>
+    public async Task StopAllAsync()
+    {
+        // The current leader stops last. While it has followers it spends seconds trying to transfer leadership to
+        // them, and a follower that has lost its leader waits for a new one before it stops.
+        var followers = Nodes.Where(node => !node.IsLeader).ToList();
+        await Task.WhenAll(followers.Select(node => StopNodeAsync(node.Id)));
+        await Task.WhenAll(Nodes.Select(node => StopNodeAsync(node.Id)));
+    }
+
+    /// <summary>
+    /// Waits until <see cref="Leader"/> is the leader, reports every running follower as healthy, and all running nodes
+    /// are connected to each other. Without those connections, a follower could not win an election.
+    /// </summary>
+    public async Task WaitUntilHealthyAsync()
+    {
+        await WaitForReplicationStatusAsync(Leader, IsLeaderWithHealthyFollowers, "a leader with healthy followers");
+        foreach (var follower in Followers)
+        {
+            await WaitForReplicationStatusAsync(
+                follower, IsConnectedToAllPeers, $"{follower.Id} to connect to its peers");
+        }
+    }
+
+    /// <summary>Waits until some node is the leader of all other running nodes, and returns that node.</summary>
+    public async Task<TestNode> WaitForLeaderAsync()
+    {
+        var leader = await Eventually.WaitForAsync(
+            FindLeaderAsync, node => node is not null, _ => "none", "a leader with healthy followers");
+        return leader!;
+
+        async Task<TestNode?> FindLeaderAsync()
         {
             foreach (var node in Nodes)
             {
-                if ((await node.Client.FetchAsync("/")).Json.GetString("role") == "leader")
+                if (IsLeaderWithHealthyFollowers(await node.Client.GetJsonAsync("/replication")))
                 {
                     return node;
                 }
             }
 
             return null;
-        },
-        node => node is not null, _ => "nobody", "a leader");
-
-    /// <summary>Waits until every follower that runs shows the leader's whole log.</summary>
-    public Task WaitUntilVisibleEverywhereAsync() => Eventually.WaitForAsync(
-        async () => (await Client.FetchAsync("/replication")).AssertJson(HttpStatusCode.OK),
-        seen => seen
-            .GetProperty("followers")
-            .EnumerateArray()
-            .Where(follower => Followers.Any(node => node.Id == follower.GetString("id")))
-            .All(follower => follower.GetInt64("shown_index") == seen.GetInt64("last_index")),
-        seen => $"{seen}", "every follower to show everything");
-
-    /// <summary>Waits until every node that runs has the same state, with all that is in a log (SAME END).</summary>
-    public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
-        async () =>
-        {
-            var indexes = await Task.WhenAll(
-                Nodes.Select(async node => (await node.Client.FetchAsync("/")).Json.GetInt64("last_index")));
-            var digests = await Task.WhenAll(
-                Nodes.Select(async node => (await node.Client.FetchAsync("/replication/digest")).Text));
-            return (Last: indexes.Max(), Digests: digests);
-        },
-        seen => seen.Digests.Distinct().Count() == 1 && JsonDocument.Parse(seen.Digests[0]).RootElement is var digest
-            && digest.HasProperty("digest") && digest.GetInt64("index") >= seen.Last,
-        seen => string.Join(", ", seen.Digests), "equal digests");
-
-    /// <summary>The newest entry in the log of <c>leader</c>.</summary>
-    public async Task<long> GetLastIndexAsync() => (await Client.FetchAsync("/")).Json.GetInt64("last_index");
-
-    /// <summary>A folder for a node with this name.</summary>
-    public string GetDataDirectory(string id) => Path.Combine(_folder.FullName, id);
-
-    /// <inheritdoc />
-    public async Task DisposeAsync()
-    {
-        await Task.WhenAll(_running.Values.Select(node => node.DisposeAsync().AsTask()));
-        _folder.Delete(recursive: true);
+        }
     }
 
-    /// <summary>Where a node serves Redis clients.</summary>
-    public int GetRedisPort(string id) => _redisPorts[id];
+    /// <summary>Waits until the leader's whole log is visible to reads on every running follower.</summary>
+    public Task WaitUntilVisibleEverywhereAsync() => WaitForReplicationStatusAsync(
+        Leader,
+        status => GetRunningPeers(status, "followers")
+            .All(follower => follower.GetInt64("shown_index") == status.GetInt64("last_index")),
+        "all writes to become visible on every follower");
 
-    private string UrlOf(string id) => $"{Scheme}://127.0.0.1:{_ports[id]}";
+    /// <summary>Waits until all running nodes have applied every entry and have equal state digests.</summary>
+    public async Task WaitForConvergenceAsync()
+    {
+        await Eventually.WaitForAsync(ObserveAsync, HasConverged, Describe, "equal state digests");
 
-    private Task<TestNode> NewNodeAsync(string id, Dictionary<string, string> changed) => TestNode.StartAsync(
-        id, UrlOf(id),
-        [
-            new("NODES", string.Join(',', Ids.Select(node => $"{node}={UrlOf(node)}"))),
-            new("DATA_DIR", GetDataDirectory(id)),
-            new("CLUSTER_SECRET", Secret),
-            new("REDIS_PORT", $"{_redisPorts[id]}"),
-            .. Settings, .. changed,
-        ]);
+        async Task<(long LastIndex, ApiResponse[] Digests)> ObserveAsync()
+        {
+            var infos = await Task.WhenAll(Nodes.Select(node => node.Client.GetJsonAsync("/")));
+            var digests = await Task.WhenAll(Nodes.Select(node => node.Client.FetchAsync("/replication/digest")));
+            return (infos.Max(info => info.GetInt64("last_index")), digests);
+        }
+
+        static bool HasConverged((long LastIndex, ApiResponse[] Digests) observed)
+        {
+            var first = observed.Digests[0];
+            return observed.Digests.All(digest => digest.Text == first.Text)
+                && first.Json.HasProperty("digest")
+                && first.Json.GetInt64("index") >= observed.LastIndex;
+        }
+
+        static string Describe((long LastIndex, ApiResponse[] Digests) observed) =>
+            string.Join(", ", observed.Digests.Select(digest => digest.Text));
+    }
+
+    /// <summary>Waits until the status that the leader reports for a follower is as expected, and returns it.</summary>
+    /// <param name="description">Completes "Timed out waiting for …".</param>
+    public Task<JsonElement> WaitForFollowerAsync(string id, Func<JsonElement, bool> isExpected, string description)
+    {
+        return Eventually.WaitForAsync(GetStatusAsync, isExpected, status => $"{status}", description);
+
+        async Task<JsonElement> GetStatusAsync()
+        {
+            var replication = await Client.GetJsonAsync("/replication");
+            return replication.GetArray("followers").Single(follower => follower.GetString("id") == id);
+        }
+    }
+
+    /// <summary>Waits until the cause that the leader reports for a follower's problem contains some text.</summary>
+    public Task WaitForFollowerCauseAsync(string id, string text) => WaitForFollowerAsync(
+        id,
+        status => status.HasProperty("cause") && status.GetString("cause").Contains(text, StringComparison.Ordinal),
+        $"the leader to report '{text}' for {id}");
+
+    /// <summary>Stops the leader from sending log entries to a follower.</summary>
+    public async Task PauseReplicationAsync(string followerId)
+    {
+        var response = await PostAdminAsync($"/admin/replication/{followerId}/pause");
+        Assert.Equal($$"""{"status":"paused","node":"{{followerId}}"}""", response.Text);
+    }
+
+    /// <summary>Resumes replication to a follower, and waits until the follower has caught up.</summary>
+    public async Task ResumeReplicationAsync(string followerId)
+    {
+        var response = await PostAdminAsync($"/admin/replication/{followerId}/resume");
+        Assert.Equal($$"""{"status":"resumed","node":"{{followerId}}"}""", response.Text);
+        await WaitUntilHealthyAsync();
+    }
+
+    /// <summary>Returns the index of the last entry in the log of <see cref="Leader"/>.</summary>
+    public async Task<long> GetLastIndexAsync() => (await Client.GetJsonAsync("/")).GetInt64("last_index");
+
+    /// <summary>Returns a node's data directory, which may not exist yet.</summary>
+    public string GetDataDirectory(string id) => Path.Combine(_directory.FullName, id);
+
+    public int GetRedisPort(string id) => _redisPorts.GetOrAdd(id, _ => FreePort.Next());
+
+    /// <summary>Posts to <see cref="Leader"/> with the cluster secret, if there is one.</summary>
+    internal Task<ApiResponse> PostAdminAsync(string path, object? body = null) => Client.RequestAsync(
+        HttpMethod.Post, path, body is null ? null : JsonContent.Create(body), Secret.Length > 0 ? Secret : null);
+
+    private static Task<JsonElement> WaitForReplicationStatusAsync(
+        TestNode node, Func<JsonElement, bool> isExpected, string description) =>
+        Eventually.WaitForAsync(
+            () => node.Client.GetJsonAsync("/replication"), isExpected, status => $"{status}", description);
+
+    private bool IsLeaderWithHealthyFollowers(JsonElement status) =>
+        status.GetString("role") == "leader"
+        && GetRunningPeers(status, "followers").All(follower => follower.GetString("state") == "healthy");
+
+    // Only a node that is not the leader lists its peers under "nodes".
+    private bool IsConnectedToAllPeers(JsonElement status) =>
+        status.HasProperty("nodes")
+        && GetRunningPeers(status, "nodes").All(peer => peer.GetProperty("connected").GetBoolean());
+
+    private IEnumerable<JsonElement> GetRunningPeers(JsonElement status, string property) =>
+        status.GetArray(property).Where(peer => _running.ContainsKey(peer.GetString("id")));
+
+    private string GetUrl(string id) => $"{Scheme}://127.0.0.1:{_httpPorts.GetOrAdd(id, _ => FreePort.Next())}";
+
+    private KeyValuePair<string, string>[] GetSettings(string dataDirectory) =>
+    [
+        new("NODES", string.Join(',', NodeIds.Select(id => $"{id}={GetUrl(id)}"))),
+        new("DATA_DIR", dataDirectory),
+        new("CLUSTER_SECRET", Secret),
+        .. Settings,
+    ];
 }

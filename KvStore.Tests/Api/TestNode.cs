@@ -1,4 +1,5 @@
 using KvStore.Node;
+using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -6,12 +7,16 @@ using Microsoft.Extensions.Hosting;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// One node of the real program inside the test's process, on a real socket. Every variable that a node reads is given
-/// as an argument, so the environment of the machine changes nothing.
+/// A real node that runs inside the test process and listens on a real socket. Every setting is passed as a
+/// command-line argument, so the machine's environment variables have no effect.
 /// </summary>
 public sealed class TestNode : IAsyncDisposable
 {
-    private static readonly Dictionary<string, string> Defaults = new()
+    /// <summary>The default <c>WRITE_TIMEOUT_MS</c>, long enough that no write times out on a busy machine.</summary>
+    public const int WriteTimeoutMs = 20_000;
+
+    // An empty value masks the environment variable, which leaves the node's own default in effect.
+    private static readonly Dictionary<string, string> DefaultSettings = new()
     {
         ["environment"] = "Production",
         ["Logging:LogLevel:Default"] = "None",
@@ -19,7 +24,7 @@ public sealed class TestNode : IAsyncDisposable
         ["WRITE_QUORUM"] = "",
         ["MIN_DELAY_MS"] = "0",
         ["MAX_DELAY_MS"] = "0",
-        ["WRITE_TIMEOUT_MS"] = "20000",
+        ["WRITE_TIMEOUT_MS"] = $"{WriteTimeoutMs}",
         ["CLUSTER_SECRET"] = "",
         ["CLUSTER_SECRET_FILE"] = "",
         ["TLS_CERT_FILE"] = "",
@@ -29,13 +34,14 @@ public sealed class TestNode : IAsyncDisposable
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
         ["ALLOW_FLUSH"] = "",
+        ["SOCKETS"] = "",
         ["OTEL_EXPORTER_OTLP_ENDPOINT"] = "",
         ["OTEL_TRACES_SAMPLER"] = "",
         ["OTEL_TRACES_SAMPLER_ARG"] = "",
     };
 
     private readonly WebApplication _app;
-    private bool _isStopped;
+    private bool _isDisposed;
 
     private TestNode(string id, WebApplication app)
     {
@@ -43,42 +49,54 @@ public sealed class TestNode : IAsyncDisposable
         _app = app;
         Address = new Uri(app.Urls.First());
 
-        // Without propagation, so that the trace of a request is the one that the test names, whatever listens in this
-        // process. Whom a client trusts is its own affair.
+        // Trace propagation is off, so a request carries only the trace context that the test gives it.
         var handler = new SocketsHttpHandler { ActivityHeadersPropagator = null };
-        handler.SslOptions.RemoteCertificateValidationCallback = static (_, shown, _, _) => shown is not null;
+
+        // Tests also query nodes whose certificates are deliberately invalid, so this client accepts any.
+        handler.SslOptions.RemoteCertificateValidationCallback =
+            static (_, certificate, _, _) => certificate is not null;
         Client = new HttpClient(handler) { BaseAddress = Address, Timeout = TimeSpan.FromSeconds(60) };
     }
 
-    /// <summary>NODE_ID.</summary>
+    /// <summary>The <c>NODE_ID</c>.</summary>
     public string Id { get; }
 
-    /// <summary>Where the node listens.</summary>
+    /// <summary>The HTTP address that the node listens on.</summary>
     public Uri Address { get; }
 
-    /// <summary>The address as a person would write it.</summary>
+    /// <summary>The address without a trailing slash, as it appears in <c>NODES</c> and in responses.</summary>
     public string Url => Address.GetLeftPart(UriPartial.Authority);
 
-    /// <summary>A client of this node.</summary>
+    /// <summary>An HTTP client whose base address is this node.</summary>
     public HttpClient Client { get; }
 
-    /// <summary>What it is made of.</summary>
     public IServiceProvider Services => _app.Services;
 
-    /// <summary>Starts a node and returns when it listens.</summary>
-    /// <param name="id">NODE_ID.</param>
-    /// <param name="url">Where it listens.</param>
-    /// <param name="settings">Further variables; they win over the defaults of the tests.</param>
+    /// <summary>Whether the node currently considers itself the leader.</summary>
+    public bool IsLeader => !_isDisposed && Services.GetRequiredService<ReplicationLoop>().Status.IsLeader;
+
+    /// <summary>Starts a node and returns once it is listening.</summary>
+    /// <param name="url">The address to listen on.</param>
+    /// <param name="settings">Environment variables, which override the test defaults and earlier entries.</param>
+    public static Task<TestNode> StartAsync(
+        string id, string url, params IEnumerable<KeyValuePair<string, string>> settings) =>
+        StartAsync(id, url, settings, configureServices: null);
+
+    /// <summary>Starts a node with some of its services replaced, and returns once it is listening.</summary>
     public static async Task<TestNode> StartAsync(
-        string id, string url, params IEnumerable<KeyValuePair<string, string>> settings)
+        string id,
+        string url,
+        IEnumerable<KeyValuePair<string, string>> settings,
+        Action<IServiceCollection>? configureServices)
     {
-        var variables = new Dictionary<string, string>(Defaults) { ["NODE_ID"] = id, ["urls"] = url };
+        var merged = new Dictionary<string, string>(DefaultSettings) { ["NODE_ID"] = id, ["urls"] = url };
         foreach (var (name, value) in settings)
         {
-            variables[name] = value;
+            merged[name] = value;
         }
 
-        var app = NodeApplication.Build([.. variables.Select(variable => $"--{variable.Key}={variable.Value}")]);
+        var args = merged.Select(setting => $"--{setting.Key}={setting.Value}").ToArray();
+        var app = NodeApplication.Build(args, configureServices);
         try
         {
             await app.StartAsync();
@@ -91,20 +109,20 @@ public sealed class TestNode : IAsyncDisposable
         }
     }
 
-    /// <summary>
-    /// The node is told to stop but goes on listening, as it does while it answers the last requests.
-    /// </summary>
+    /// <summary>Raises <c>ApplicationStopping</c>, as SIGTERM does, but leaves the node listening.</summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
 
-    /// <summary>Stops the node in good order and frees its address and its folder.</summary>
+    /// <summary>Stops the node gracefully, which releases its ports and closes its database.</summary>
     public async ValueTask DisposeAsync()
     {
-        if (!_isStopped)
+        if (_isDisposed)
         {
-            _isStopped = true;
-            Client.Dispose();
-            await _app.StopAsync();
-            await _app.DisposeAsync();
+            return;
         }
+
+        _isDisposed = true;
+        Client.Dispose();
+        await _app.StopAsync();
+        await _app.DisposeAsync();
     }
 }

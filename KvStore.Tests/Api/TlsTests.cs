@@ -1,86 +1,93 @@
-using System.Net;
 using KvStore.Tests.Redis;
 using StackExchange.Redis;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Nodes with certificates: to one another, over HTTP, and to Redis clients.</summary>
-public sealed class TlsTests : IAsyncLifetime, IDisposable
+/// <summary>TLS between nodes, for HTTP clients and for Redis clients.</summary>
+public sealed class TlsTests : IDisposable
 {
-    private const string Address = "127.0.0.1";
+    private const string Host = "127.0.0.1";
 
-    private readonly TestCertificateAuthority _files = new("our authority");
-    private TestCluster _cluster = null!;
+    private readonly TestCertificateAuthority _authority = new("trusted authority");
 
-    public async Task InitializeAsync() => _cluster = await TestCluster.StartAsync(
-        new TestCluster { Size = 3, Scheme = "https", Settings = _files.IssueNodeSettings(Address) });
-
-    public Task DisposeAsync() => _cluster.DisposeAsync();
-
-    public void Dispose() => _files.Dispose();
+    public void Dispose() => _authority.Dispose();
 
     [Fact]
-    public async Task Clients_of_both_protocols_read_and_write()
+    public async Task HTTP_and_Redis_clients_read_and_write_over_TLS()
     {
-        (await _cluster.Client.PutKeyAsync("city", "Soroca")).AssertJson(HttpStatusCode.OK);
+        await using var cluster = await TestCluster.StartAsync(CreateCluster(size: 2));
+        (await cluster.Client.PutKeyAsync("city", "Soroca")).AssertOk();
 
         var options = new ConfigurationOptions
         {
             Ssl = true,
+            ConnectTimeout = 60_000,
             AsyncTimeout = 60_000,
-            EndPoints = { { Address, _cluster.GetRedisPort("leader") } }
+            EndPoints = { { Host, cluster.GetRedisPort("leader") } },
         };
-        options.TrustIssuer(_files.CaCertificateFile);
+        options.TrustIssuer(_authority.CaCertificateFile);
         await using var redis = await ConnectionMultiplexer.ConnectAsync(options);
-        var keys = redis.GetDatabase();
-        Assert.Equal("Soroca", (string?)await keys.StringGetAsync("city"));
-        var large = new string('x', 1 << 20);
-        await Task.WhenAll(Enumerable.Range(0, 20).Select(i => keys.StringSetAsync($"large/{i}", $"{i}{large[2..]}")));
-        Assert.Equal($"19{large[2..]}", (string?)await keys.StringGetAsync("large/19"));
+        var database = redis.GetDatabase();
+        Assert.Equal("Soroca", (string?)await database.StringGetAsync("city"));
+
+        // Values of up to 1 MiB span many TLS records.
+        var padding = new string('x', (1 << 20) - 2);
+        await Task.WhenAll(Enumerable.Range(0, 20).Select(i => database.StringSetAsync($"large/{i}", $"{i}{padding}")));
+        Assert.Equal($"19{padding}", (string?)await database.StringGetAsync("large/19"));
     }
 
     [Fact]
-    public async Task Who_comes_without_TLS_is_told_so()
+    public async Task A_plaintext_Redis_client_gets_an_error_and_is_disconnected()
     {
-        using var client = await RedisClient.ConnectAsync(_cluster.GetRedisPort("leader"));
+        await using var cluster = await TestCluster.StartAsync(CreateCluster(size: 2));
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
-        Assert.StartsWith("-ERR This port has TLS", await client.ExecuteAsync("GET city"), StringComparison.Ordinal);
+        Assert.StartsWith("-ERR This port requires TLS", await client.ExecuteAsync("GET city"), StringComparison.Ordinal);
         Assert.Null(await client.ReadReplyAsync());
     }
 
     [Fact]
-    public async Task Who_calls_brings_the_certificates_between_its_own_and_the_authority()
+    public async Task A_node_presents_its_intermediate_certificate_when_it_connects_to_a_peer()
     {
-        using var between = new TestCertificateAuthority("between", _files);
-        await _cluster.StopNodeAsync("leader");
-        await _cluster.StartNodeAsync("leader", between.IssueNodeSettings(Address)); // It calls all others.
+        using var intermediate = new TestCertificateAuthority("intermediate authority", root: _authority);
+        await using var cluster = CreateCluster(size: 2);
 
-        await _cluster.WaitUntilHealthyAsync();
+        // The node that is listed first in NODES opens the connection, so it is the TLS client.
+        await cluster.StartNodeAsync("follower1");
+        await cluster.StartNodeAsync("leader", intermediate.IssueNodeSettings(Host));
+
+        await cluster.WaitUntilHealthyAsync();
     }
 
     [Fact]
-    public async Task A_node_with_a_wrong_certificate_is_refused_in_words_until_its_file_has_a_right_one()
+    public async Task A_node_with_an_invalid_certificate_is_refused_with_the_reason_until_the_file_is_replaced()
     {
-        using var others = new TestCertificateAuthority("another authority");
-        foreach (var (settings, words) in new[]
+        using var untrusted = new TestCertificateAuthority("untrusted authority");
+        var yesterday = DateTimeOffset.UtcNow.AddDays(-1);
+        (string NodeId, Dictionary<string, string> Settings, string Reason)[] cases =
+        [
+            ("follower3", untrusted.IssueNodeSettings(Host), "was not issued by a trusted CA"),
+            ("follower4", _authority.IssueNodeSettings("127.0.0.2"), $"is not valid for {Host}"),
+            ("follower5", _authority.IssueNodeSettings(Host, notAfter: yesterday), "expired on"),
+        ];
+        await using var cluster = await TestCluster.StartAsync(CreateCluster(size: 6));
+
+        foreach (var (nodeId, settings, reason) in cases)
         {
-            (others.IssueNodeSettings(Address), "from nobody whom this node trusts"),
-            (_files.IssueNodeSettings("127.0.0.2"), $"is not for {Address}"),
-            (_files.IssueNodeSettings(Address, notAfter: DateTimeOffset.UtcNow.AddDays(-1)), "ended on"),
-        })
-        {
-            await _cluster.StopNodeAsync("follower2");
-            await _cluster.StartNodeAsync(
-                "follower2", new(settings) { ["TLS_CA_CERT_FILE"] = _files.CaCertificateFile });
-            await Eventually.WaitForAsync(
-                async () => (await _cluster.Client.FetchAsync("/replication")).Json.GetProperty("followers")[1],
-                follower =>
-                    follower.HasProperty("cause")
-                    && follower.GetString("cause").Contains(words, StringComparison.Ordinal),
-                follower => $"{follower}", $"a cause with '{words}'");
-            _files.WriteCertificate(settings["TLS_CERT_FILE"], Address);
+            settings["TLS_CA_CERT_FILE"] = _authority.CaCertificateFile;
+            await cluster.StopNodeAsync(nodeId);
+            await cluster.StartNodeAsync(nodeId, settings);
+            await cluster.WaitForFollowerCauseAsync(nodeId, reason);
         }
 
-        await _cluster.WaitUntilHealthyAsync();
+        foreach (var (_, settings, _) in cases)
+        {
+            _authority.WriteCertificate(settings["TLS_CERT_FILE"], Host);
+        }
+
+        await cluster.WaitUntilHealthyAsync();
     }
+
+    private TestCluster CreateCluster(int size) =>
+        new() { Size = size, Scheme = "https", Settings = _authority.IssueNodeSettings(Host) };
 }

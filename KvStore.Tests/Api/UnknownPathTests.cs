@@ -2,7 +2,7 @@ using System.Net;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Paths that nobody serves, and methods that a path does not have.</summary>
+/// <summary>Unknown paths, unsupported methods, and HEAD.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class UnknownPathTests(TestCluster cluster)
 {
@@ -34,13 +34,13 @@ public sealed class UnknownPathTests(TestCluster cluster)
     [InlineData("PUT", "/config/quorum", "GET, POST")]
     [InlineData("PUT", "/config/lag", "GET, POST")]
     [InlineData("POST", "/writes/1", "GET")]
-    public async Task A_wrong_method_on_the_leader_is_405_and_names_the_right_ones(
+    public async Task An_unsupported_method_on_the_leader_is_405_and_lists_the_allowed_ones(
         string method, string path, string allowed)
     {
-        var answer = await cluster.Client.RequestAsync(new HttpMethod(method), path);
+        var response = await cluster.Client.RequestAsync(new HttpMethod(method), path);
 
-        answer.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed");
-        Assert.Equal(allowed, string.Join(", ", answer.ContentHeaders.Allow.Order()));
+        response.AssertProblem(HttpStatusCode.MethodNotAllowed, "Method Not Allowed");
+        Assert.Equal(allowed, string.Join(", ", response.ContentHeaders.Allow.Order()));
     }
 
     [Theory]
@@ -51,16 +51,16 @@ public sealed class UnknownPathTests(TestCluster cluster)
     [InlineData("/replication", HttpStatusCode.OK)]
     [InlineData("/health", HttpStatusCode.OK)]
     [InlineData("/nothing", HttpStatusCode.NotFound)]
-    public async Task HEAD_is_answered_as_GET_without_a_body(string path, HttpStatusCode status)
+    public async Task HEAD_responds_like_GET_without_a_body(string path, HttpStatusCode status)
     {
         foreach (var node in cluster.Nodes)
         {
-            var answer = await node.Client.RequestAsync(HttpMethod.Head, path);
+            var response = await node.Client.RequestAsync(HttpMethod.Head, path);
 
-            Assert.Equal(status, answer.Status);
+            Assert.Equal(status, response.Status);
             Assert.Equal(
-                status == HttpStatusCode.OK ? "application/json" : "application/problem+json", answer.MediaType);
-            Assert.Empty(answer.Body);
+                status == HttpStatusCode.OK ? "application/json" : "application/problem+json", response.MediaType);
+            Assert.Empty(response.Body);
         }
     }
 }

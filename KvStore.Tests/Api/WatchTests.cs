@@ -1,126 +1,112 @@
 using System.Net;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
-using KvStore.Cli.Commands;
+using KvStore.Tests.Cli;
 
 namespace KvStore.Tests.Api;
 
-/// <summary><c>GET /watch</c>: every committed change, once and in order, on every node.</summary>
+/// <summary><c>GET /watch</c>, which streams every committed change once and in log order, on any node.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class WatchTests(TestCluster cluster)
 {
-    private readonly string _name = $"watched {Guid.NewGuid()} ";
+    private readonly string _prefix = $"watched {Guid.NewGuid()} ";
+
+    private string WatchPath => $"/watch?prefix={Uri.EscapeDataString(_prefix)}";
 
     [Fact]
-    public async Task Every_node_tells_of_the_changes_under_a_prefix_in_the_order_of_the_log()
+    public async Task Every_node_streams_the_changes_under_a_prefix_in_log_order()
     {
         await cluster.WaitUntilVisibleEverywhereAsync();
-        var watchers = await Task.WhenAll(cluster.Nodes.Select(node => Watcher.StartAsync(node, PathOf(_name))));
+        var watchers = await Task.WhenAll(cluster.Nodes.Select(node => Watcher.StartAsync(node, WatchPath)));
 
-        var versions = new List<long>();
+        var writes = new List<JsonElement>();
         for (var i = 0; i < 20; i++)
         {
-            versions.Add((await cluster.Client.PutKeyAsync($"{_name}{i % 3}", $"{i}\n"))
-                .AssertJson(HttpStatusCode.OK)
-                .GetInt64("version"));
-            (await cluster.Client.PutKeyAsync("another", "v")).AssertJson(HttpStatusCode.OK);
+            writes.Add((await cluster.Client.PutKeyAsync($"{_prefix}{i % 3}", $"{i}\n")).AssertOk());
+            (await cluster.Client.PutKeyAsync("unwatched", "v")).AssertOk();
         }
 
-        var deleted = (await cluster.Client.DeleteKeyAsync($"{_name}0")).AssertJson(HttpStatusCode.OK);
+        var delete = (await cluster.Client.DeleteKeyAsync($"{_prefix}0")).AssertOk();
 
         foreach (var watcher in watchers)
         {
-            for (var i = 0; i < versions.Count; i++)
+            foreach (var write in writes)
             {
-                var (kind, id, change) = await watcher.NextAsync();
-                Assert.Equal(("put", change.GetString("token")), (kind, id));
-                Assert.Equal(($"{_name}{i % 3}", $"{i}\n", versions[i]),
-                    (change.GetString("key"), change.GetString("value"), change.GetInt64("version")));
+                var put = await watcher.ReadEventAsync("put");
+                Assert.Equal(put.GetString("token"), watcher.LastEventId);
+                Assert.Equal(write.GetString("key"), put.GetString("key"));
+                Assert.Equal(write.GetString("value"), put.GetString("value"));
+                Assert.Equal(write.GetInt64("version"), put.GetInt64("version"));
             }
 
-            var (last, _, gone) = await watcher.NextAsync();
-            Assert.Equal(
-                ("delete", $"{_name}0", deleted.GetString("token")),
-                (last, gone.GetString("key"), gone.GetString("token")));
+            var deleted = await watcher.ReadEventAsync("delete");
+            Assert.Equal($"{_prefix}0", deleted.GetString("key"));
+            Assert.Equal(delete.GetString("token"), deleted.GetString("token"));
             watcher.Dispose();
         }
     }
 
     [Fact]
-    public async Task Who_comes_back_to_another_node_with_the_last_id_misses_nothing_and_gets_a_batch_whole()
+    public async Task A_client_that_reconnects_in_the_middle_of_a_batch_receives_the_whole_batch_from_any_node()
     {
-        var first = (await cluster.Client.PutKeyAsync($"{_name}a", "1")).AssertJson(HttpStatusCode.OK);
-        var second = (await cluster.Client.PostAsync("/batch", new
-        {
-            writes = (object[])
-                [
-                    new { key = $"{_name}a", delete = true },
-                    new { key = $"{_name}b", value = "2" },
-                    new { key = "another", value = "3" }
-                ],
-        })).AssertJson(HttpStatusCode.OK);
+        var put = (await cluster.Client.PutKeyAsync($"{_prefix}a", "1")).AssertOk();
+        object[] writes =
+        [
+            new { key = $"{_prefix}a", delete = true },
+            new { key = $"{_prefix}b", value = "2" },
+            new { key = "unwatched", value = "3" },
+        ];
+        var batch = (await cluster.Client.PostAsync("/batch", new { writes })).AssertOk();
 
-        using var watcher =
-            await Watcher.StartAsync(cluster.Leader, $"{PathOf(_name)}&from={first.GetInt64("version")}");
-        Assert.Equal(first.GetString("token"), (await watcher.NextAsync()).Id);
-        var half = await watcher.NextAsync();
-        // It has no id of its own, so the one before counts.
-        Assert.Equal(("delete", first.GetString("token")), (half.Kind, half.Id));
+        using var watcher = await Watcher.StartAsync(cluster.Leader, $"{WatchPath}&from={put.GetInt64("version")}");
+        await watcher.ReadEventAsync("put");
+        Assert.Equal(put.GetString("token"), watcher.LastEventId);
+        await watcher.ReadEventAsync("delete");
+        Assert.Equal(put.GetString("token"), watcher.LastEventId); // Only the last event of a batch has an ID.
 
         foreach (var node in cluster.Nodes)
         {
-            using var back = await Watcher.StartAsync(node, $"{PathOf(_name)}&from=1", half.Id);
-            Assert.Equal(("delete", second.GetInt64("version")), (await back.NextAsync()) is var (kind, _, change)
-                ? (kind, change.GetInt64("version")) : default);
-            Assert.Equal(
-                ("put", second.GetString("token")),
-                (await back.NextAsync()) is var (next, id, _) ? (next, id) : default);
+            using var resumed = await Watcher.StartAsync(node, $"{WatchPath}&from=1", watcher.LastEventId);
+            Assert.Equal(batch.GetInt64("version"), (await resumed.ReadEventAsync("delete")).GetInt64("version"));
+            await resumed.ReadEventAsync("put");
+            Assert.Equal(batch.GetString("token"), resumed.LastEventId);
         }
     }
 
     [Fact]
-    public async Task It_ends_at_once_when_the_node_stops_and_never_tells_of_what_may_be_lost()
+    public async Task A_watch_omits_uncommitted_writes_and_ends_when_the_node_shuts_down()
     {
-        await using var own =
-            await TestCluster.StartAsync(new TestCluster { Settings = new() { ["WRITE_TIMEOUT_MS"] = "2000" } });
-        using var watcher = await Watcher.StartAsync(own.Leader, "/watch");
-        // One is left, which is too few to commit.
-        await Task.WhenAll(own.Followers.Skip(1).Select(follower => own.StopNodeAsync(follower.Id)));
-        var write = own.Client.PutKeyAsync("lonely", "v");
-        await Eventually.IsTrueAsync(
-            "the write is in the log",
-            async () => (await own.Client.GetKeyAsync("lonely")).Status == HttpStatusCode.OK);
+        await using var pair = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+        using var watcher = await Watcher.StartAsync(pair.Leader, "/watch");
+        await pair.StopNodeAsync("follower1");
+        var write = await pair.Client.PutKeyAsync("uncommitted", "v");
+        Assert.Equal("unknown", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
+        Assert.Equal("v", await pair.Client.GetValueAsync("uncommitted"));
 
-        own.Leader.BeginShutdown();
+        pair.Leader.BeginShutdown();
 
-        Assert.Null((await watcher.NextAsync()).Kind);
-        _ = await write;
+        await watcher.AssertEndOfStreamAsync();
     }
 
     [Fact]
-    public async Task What_the_log_no_longer_has_is_410_and_who_waits_for_it_is_told()
+    public async Task A_compacted_version_is_410_and_ends_a_watch_that_is_waiting_for_it()
     {
-        var folder = Directory.CreateTempSubdirectory("kvstore-watch-tests-");
-        var path = Path.Combine(folder.FullName, "snapshot");
-        (await cluster.Client.PutKeyAsync("k", "v")).AssertJson(HttpStatusCode.OK);
-        Assert.Equal(0, await SnapshotCommand.RunAsync(["save", "--node", cluster.Leader.Url, path]));
-        await using var restored = new TestCluster();
-        Assert.Equal(
-            0, await SnapshotCommand.RunAsync(["restore", path, "--data", restored.GetDataDirectory("leader")]));
-        folder.Delete(recursive: true);
+        // A cluster that is restored from a snapshot has no log entries for the snapshot's data.
+        await using var restored = new TestCluster { Size = 2 };
+        var snapshot = restored.GetDataDirectory("backup.snapshot");
+        var dataDirectory = restored.GetDataDirectory("leader");
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+        (await KvStoreCli.RunAsync("snapshot", "save", "--node", cluster.Leader.Url, snapshot)).AssertSuccess();
+        (await KvStoreCli.RunAsync("snapshot", "restore", snapshot, "--data", dataDirectory)).AssertSuccess();
 
-        // A follower with an empty log, which gets all that was in it as a snapshot.
-        using var watcher = await Watcher.StartAsync(await restored.StartNodeAsync("follower1"), "/watch?from=1");
-        foreach (var id in (string[])["leader", "follower2", "follower3", "follower4", "follower5"])
-        {
-            await restored.StartNodeAsync(id);
-        }
-
+        // The follower starts with an empty log, and then installs the leader's snapshot instead of version 1.
+        var follower = await restored.StartNodeAsync("follower1");
+        using var watcher = await Watcher.StartAsync(follower, "/watch?from=1");
+        await restored.StartNodeAsync("leader");
         await restored.WaitUntilHealthyAsync();
 
-        var (kind, _, problem) = await watcher.NextAsync();
-        Assert.Equal(("lost", 410), (kind, problem.GetInt64("status")));
-        Assert.Null((await watcher.NextAsync()).Kind);
+        Assert.Equal(410, (await watcher.ReadEventAsync("lost")).GetInt64("status"));
+        await watcher.AssertEndOfStreamAsync();
         (await restored.Client.FetchAsync("/watch?from=1")).AssertProblem(HttpStatusCode.Gone);
     }
 
@@ -128,61 +114,85 @@ public sealed class WatchTests(TestCluster cluster)
     [InlineData("x")]
     [InlineData("-1")]
     [InlineData("")]
-    public async Task Nonsense_is_422(string from)
+    public async Task An_invalid_start_position_is_422(string position)
     {
-        (await cluster.Client.FetchAsync($"/watch?from={from}")).AssertProblem(HttpStatusCode.UnprocessableEntity);
-        (await cluster.Client.RequestAsync(HttpMethod.Get, "/watch", header: ("Last-Event-ID", from)))
-            .AssertProblem(HttpStatusCode.UnprocessableEntity);
+        var inQuery = await cluster.Client.FetchAsync($"/watch?from={position}");
+        var inHeader = await cluster.Client.RequestAsync(HttpMethod.Get, "/watch", header: ("Last-Event-ID", position));
+
+        inQuery.AssertProblem(HttpStatusCode.UnprocessableEntity);
+        inHeader.AssertProblem(HttpStatusCode.UnprocessableEntity);
     }
 
     [Fact]
-    public async Task So_many_may_watch_a_node_and_no_more()
+    public async Task A_node_accepts_at_most_100_watchers()
     {
-        // Twice, since those who went away make room.
+        var node = cluster.Followers[4];
+
+        // The second round shows that watchers release their slots when they disconnect.
         for (var round = 0; round < 2; round++)
         {
-            var watchers = await Task.WhenAll(
-                Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(cluster.Followers[4], "/watch")));
+            var watchers = await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => Watcher.StartAsync(node, "/watch")));
 
-            var refused = await cluster.Followers[4].Client.FetchAsync("/watch");
+            var response = await node.Client.FetchAsync("/watch");
 
-            refused.AssertProblem(HttpStatusCode.ServiceUnavailable);
-            refused.AssertRetryAfter();
-            Assert.All(watchers, watcher => watcher.Dispose());
+            response.AssertProblem(HttpStatusCode.ServiceUnavailable);
+            response.AssertRetryAfter();
+            Array.ForEach(watchers, watcher => watcher.Dispose());
         }
     }
 
-    private static string PathOf(string prefix) => $"/watch?prefix={Uri.EscapeDataString(prefix)}";
-
+    /// <summary>A client of the event stream.</summary>
     private sealed class Watcher(HttpResponseMessage response, SseParser<string> parser) : IDisposable
     {
+        private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(1);
+
         private readonly IAsyncEnumerator<SseItem<string>> _events = parser.EnumerateAsync().GetAsyncEnumerator();
+
+        /// <summary>The <c>Last-Event-ID</c> that the client would send if it reconnected now.</summary>
+        public string LastEventId => parser.LastEventId;
 
         public static async Task<Watcher> StartAsync(TestNode node, string path, string? lastEventId = null)
         {
-            // Those of the test before may still hold every place: a node sees a moment later that they have gone.
+            // A node notices disconnected watchers asynchronously, so earlier ones may still occupy every slot.
             var response = await Eventually.WaitForAsync(
-                () =>
-                {
-                    var request = new HttpRequestMessage(HttpMethod.Get, path);
-                    request.Headers.TryAddWithoutValidation("Last-Event-ID", lastEventId is null ? [] : [lastEventId]);
-                    return node.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
-                },
-                response => response.StatusCode != HttpStatusCode.ServiceUnavailable,
-                response => $"{response.StatusCode}",
-                "a place");
-            Assert.Equal(
-                (HttpStatusCode.OK, "text/event-stream"),
-                (response.StatusCode, response.Content.Headers.ContentType?.MediaType));
+                SendAsync,
+                attempt => attempt.StatusCode != HttpStatusCode.ServiceUnavailable,
+                attempt => $"{attempt.StatusCode}",
+                "a free watcher slot");
+            Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+            Assert.Equal("text/event-stream", response.Content.Headers.ContentType?.MediaType);
             return new Watcher(response, SseParser.Create(await response.Content.ReadAsStreamAsync()));
+
+            async Task<HttpResponseMessage> SendAsync()
+            {
+                using var request = new HttpRequestMessage(HttpMethod.Get, path);
+                if (lastEventId is not null)
+                {
+                    request.Headers.Add("Last-Event-ID", lastEventId);
+                }
+
+                return await node.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+            }
         }
 
-        // The id is what a client sends that comes back now. Nothing when it has ended.
-        public async Task<(string? Kind, string Id, JsonElement Change)> NextAsync() =>
-            await _events.MoveNextAsync().AsTask().WaitAsync(TimeSpan.FromMinutes(1))
-            ? (_events.Current.EventType, parser.LastEventId, JsonDocument.Parse(_events.Current.Data).RootElement)
-            : default;
+        /// <summary>Reads the next event, asserts its type, and returns its data.</summary>
+        public async Task<JsonElement> ReadEventAsync(string expectedType)
+        {
+            Assert.True(await MoveNextAsync(), $"The stream ended before a '{expectedType}' event.");
+            Assert.Equal(expectedType, _events.Current.EventType);
+            return JsonDocument.Parse(_events.Current.Data).RootElement;
+        }
+
+        public async Task AssertEndOfStreamAsync()
+        {
+            if (await MoveNextAsync())
+            {
+                Assert.Fail($"Expected the end of the stream, but got {_events.Current.Data}");
+            }
+        }
 
         public void Dispose() => response.Dispose();
+
+        private Task<bool> MoveNextAsync() => _events.MoveNextAsync().AsTask().WaitAsync(Timeout);
     }
 }

@@ -5,98 +5,104 @@ using KvStore.Tests.Telemetry;
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// What a write's trace tells. All nodes are in this process, so the leader's exporter has the followers' spans too.
+/// The spans of a traced write. All nodes share this process, so each exporter also sends the other nodes' spans.
 /// </summary>
 public sealed class WriteTraceTests : IAsyncLifetime
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     private readonly string _traceId = ActivityTraceId.CreateRandom().ToHexString();
-    private OtlpReceiver? _receiver;
-
-    private OtlpReceiver Receiver =>
-        _receiver ?? throw new InvalidOperationException("The receiver has not been started.");
+    private OtlpReceiver _receiver = null!;
 
     public async Task InitializeAsync() => _receiver = await OtlpReceiver.StartAsync();
 
-    public async Task DisposeAsync() => await Receiver.DisposeAsync();
+    public async Task DisposeAsync() => await _receiver.DisposeAsync();
 
     [Fact]
-    public async Task It_shows_the_wait_for_the_quorum_the_commit_and_each_followers_work_and_lag()
+    public async Task A_trace_has_spans_for_the_quorum_wait_the_commit_and_each_followers_append_and_lag()
     {
-        await using var cluster = await StartAsync(new() { ["MIN_DELAY_MS"] = "20", ["MAX_DELAY_MS"] = "120" });
+        await using var cluster =
+            await StartClusterAsync(size: 6, new() { ["MIN_DELAY_MS"] = "20", ["MAX_DELAY_MS"] = "120" });
 
-        var answer = (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertJson(HttpStatusCode.OK);
+        var write = (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertOk();
 
-        // The request, the wait, the commit, and for each follower its share, its append and its lag.
-        await Receiver.WaitForAsync(() => Trace().Count == 18, Deadline);
-        var request = Assert.Single(Trace(), span => span.Kind == ActivityKind.Server);
-        Assert.Equal((answer.GetInt64("version"), 3L, "success"),
-            (request.Attributes["kvstore.version"],
-                request.Attributes["kvstore.write_quorum"],
-                request.Attributes["kvstore.outcome"]));
-        Assert.Equal(request.SpanId, Assert.Single(Trace(), span => span.Name == "commit").ParentSpanId);
-        var shares = Trace()
+        // The request, the quorum wait and the commit, plus "replicate", "append" and "simulated lag" per follower.
+        await _receiver.WaitForAsync(() => GetSpans().Count == 3 + (5 * 3), Deadline);
+        var spans = GetSpans();
+        var request = Assert.Single(spans, span => span.Kind == ActivityKind.Server);
+        Assert.Equal(write.GetInt64("version"), request.Attributes["kvstore.version"]);
+        Assert.Equal(3L, request.Attributes["kvstore.write_quorum"]);
+        Assert.Equal("success", request.Attributes["kvstore.outcome"]);
+        Assert.Equal(request.SpanId, Assert.Single(spans, span => span.Name == "commit").ParentSpanId);
+
+        var replications = spans
             .Where(span => span.Name.StartsWith("replicate ", StringComparison.Ordinal))
             .OrderBy(span => span.End)
             .ToList();
         Assert.Equal(
-            cluster.Followers.Select(node => $"replicate {node.Id}"), shares.Select(span => span.Name).Order());
-        Assert.All(shares, share =>
+            cluster.Followers.Select(node => $"replicate {node.Id}"), replications.Select(span => span.Name).Order());
+        foreach (var replication in replications)
         {
-            Assert.Equal(request.SpanId, share.ParentSpanId);
-            var append = Assert.Single(Trace(), span => span.Name == "append" && span.ParentSpanId == share.SpanId);
-            var lag = Assert.Single(Trace(), span => span.Name == "simulated lag" && span.ParentSpanId == share.SpanId);
-            Assert.InRange((lag.End - lag.Start).TotalMilliseconds, 20, 120);
-            Assert.True(
-                append.End <= share.End && lag.End <= share.End, "A follower went on working after it had confirmed.");
-        });
+            Assert.Equal(request.SpanId, replication.ParentSpanId);
+            var children = spans.FindAll(span => span.ParentSpanId == replication.SpanId);
+            var append = Assert.Single(children, span => span.Name == "append");
+            var lag = Assert.Single(children, span => span.Name == "simulated lag");
+            Assert.InRange((lag.End - lag.Start).TotalMilliseconds, 20, 120); // The drawn lag, not a measurement.
+            Assert.True(append.End <= replication.End, "The append ended after the acknowledgement.");
+            Assert.True(lag.End <= replication.End, "The simulated lag ended after the acknowledgement.");
+        }
 
-        // It ends at the third confirmation.
-        var wait = Assert.Single(Trace(), span => span.Name == "wait for 3 of 5 followers");
-        Assert.Equal((request.SpanId, ActivityStatusCode.Unset), (wait.ParentSpanId, wait.Status));
-        Assert.InRange(wait.End, shares[2].End, request.End);
-
-        // A write of a Redis client begins a trace of its own.
-        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        Assert.Equal("+OK", await redis.ExecuteAsync("SET k v"));
-        await Receiver.WaitForAsync(() =>
-            Receiver.Spans.Any(span =>
-                span.Name == "set" && Receiver.Spans.Any(wait => wait.ParentSpanId == span.SpanId)), Deadline);
+        // The wait ends with the third acknowledgement.
+        var wait = Assert.Single(spans, span => span.Name == "wait for 3 of 5 followers");
+        Assert.Equal(request.SpanId, wait.ParentSpanId);
+        Assert.Equal(ActivityStatusCode.Unset, wait.Status);
+        Assert.InRange(wait.End, replications[2].End, request.End);
     }
 
     [Fact]
-    public async Task A_write_without_its_quorum_is_an_error_that_says_how_many_confirmed()
+    public async Task A_Redis_write_starts_its_own_trace()
     {
-        await using var cluster = await StartAsync(new() { ["WRITE_QUORUM"] = "5", ["WRITE_TIMEOUT_MS"] = "5000" });
-        (await cluster.Client.PostAdminAsync("/admin/replication/follower3/pause")).AssertJson(HttpStatusCode.OK);
+        await using var cluster = await StartClusterAsync(size: 2, []);
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        Assert.Equal("+OK", await redis.ExecuteAsync("SET k v"));
+
+        await _receiver.WaitForAsync(() => _receiver.Spans.Any(span => span.Name == "set" && HasChild(span)), Deadline);
+
+        bool HasChild(ReceivedSpan parent) => _receiver.Spans.Any(span => span.ParentSpanId == parent.SpanId);
+    }
+
+    [Fact]
+    public async Task A_write_that_misses_its_quorum_has_an_error_status_with_the_acknowledgement_count()
+    {
+        const string WaitSpanName = "wait for 2 of 2 followers";
+        await using var cluster = await StartClusterAsync(size: 3, new() { ["WRITE_TIMEOUT_MS"] = "3000" });
+        await cluster.PauseReplicationAsync("follower2");
 
         (await cluster.Client.PutKeyTracedAsync("k", "v", _traceId)).AssertProblem(HttpStatusCode.ServiceUnavailable);
 
-        await Receiver.WaitForAsync(() => Trace().Any(span => span.Kind == ActivityKind.Server)
-            && Trace().Any(span => span.Name.StartsWith("wait", StringComparison.Ordinal)), Deadline);
-        var request = Assert.Single(Trace(), span => span.Kind == ActivityKind.Server);
-        var tags = request.Attributes;
-        Assert.Equal(
-            ("unknown", 4L, 5L),
-            (tags["kvstore.outcome"], tags["kvstore.replicated_to"], tags["kvstore.write_quorum"]));
-        Assert.StartsWith("4 of 5 confirmations: ", request.StatusMessage, StringComparison.Ordinal);
-        Assert.Equal(
-            ActivityStatusCode.Error, Assert.Single(Trace(), span => span.Name == "wait for 5 of 5 followers").Status);
+        await _receiver.WaitForAsync(() => GetSpans().Any(span => span.Kind == ActivityKind.Server), Deadline);
+        await _receiver.WaitForAsync(() => GetSpans().Any(span => span.Name == WaitSpanName), Deadline);
+        var spans = GetSpans();
+        var request = Assert.Single(spans, span => span.Kind == ActivityKind.Server);
+        Assert.Equal("unknown", request.Attributes["kvstore.outcome"]);
+        Assert.Equal(1L, request.Attributes["kvstore.replicated_to"]);
+        Assert.Equal(2L, request.Attributes["kvstore.write_quorum"]);
+        Assert.StartsWith("1 of 2 confirmations: ", request.StatusMessage, StringComparison.Ordinal);
+        Assert.Equal(ActivityStatusCode.Error, Assert.Single(spans, span => span.Name == WaitSpanName).Status);
     }
 
-    // The sampler sees the requests of every test in this process, and at the usual rate they would take this one's
-    // place.
-    private Task<TestCluster> StartAsync(Dictionary<string, string> settings) => TestCluster.StartAsync(new TestCluster
+    private Task<TestCluster> StartClusterAsync(int size, Dictionary<string, string> settings)
     {
-        Settings = new(settings)
-        {
-            ["OTEL_EXPORTER_OTLP_ENDPOINT"] = Receiver.GrpcEndpoint,
-            ["OTEL_BSP_SCHEDULE_DELAY"] = "100",
-            ["OTEL_TRACES_SAMPLER_ARG"] = "1000000",
-        },
-    });
+        settings["OTEL_EXPORTER_OTLP_ENDPOINT"] = _receiver.GrpcEndpoint;
+        settings["OTEL_BSP_SCHEDULE_DELAY"] = "100";
 
-    private List<ReceivedSpan> Trace() =>
-        [.. Receiver.Spans.Where(span => span.TraceId == _traceId).DistinctBy(span => span.SpanId)];
+        // The sampler sees the requests of all tests in this process, which would exhaust its default rate limit.
+        settings["OTEL_TRACES_SAMPLER_ARG"] = "1000000";
+        return TestCluster.StartAsync(new TestCluster { Size = size, Settings = settings });
+    }
+
+    // Returns the spans of this test's trace, without the duplicates from the other nodes' exporters.
+    private List<ReceivedSpan> GetSpans() =>
+        [.. _receiver.Spans.Where(span => span.TraceId == _traceId).DistinctBy(span => span.SpanId)];
 }

@@ -3,20 +3,20 @@ using System.Text.RegularExpressions;
 
 namespace KvStore.Tests.Deployment;
 
-/// <summary>The services of <c>docker-compose.yml</c>, as they are when no variable is set.</summary>
+/// <summary>The repository's <c>docker-compose.yml</c>, with every variable replaced by its default.</summary>
 internal static partial class ComposeFile
 {
-    /// <summary>Every service with its settings.</summary>
-    public static IReadOnlyDictionary<string, JsonObject> Services { get; } = Read();
+    /// <summary>The definition of each service, by name.</summary>
+    public static IReadOnlyDictionary<string, JsonObject> Services { get; } = ReadServices();
 
-    private static Dictionary<string, JsonObject> Read()
+    private static Dictionary<string, JsonObject> ReadServices()
     {
-        var text = Variable().Replace(
-            File.ReadAllText(Repository.GetPath("docker-compose.yml")), match => match.Groups["default"].Value);
-        return YamlDocuments.Read(text).Single()["services"]!.AsObject()
+        var template = File.ReadAllText(Repository.GetPath("docker-compose.yml"));
+        var yaml = VariableRegex().Replace(template, match => match.Groups["default"].Value);
+        return YamlDocuments.Parse(yaml).Single()["services"]!.AsObject()
             .ToDictionary(service => service.Key, service => service.Value!.AsObject());
     }
 
     [GeneratedRegex(@"\$\{\w+(:?-(?<default>[^}]*))?\}")]
-    private static partial Regex Variable();
+    private static partial Regex VariableRegex();
 }

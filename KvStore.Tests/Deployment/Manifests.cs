@@ -4,31 +4,28 @@ using k8s.Models;
 
 namespace KvStore.Tests.Deployment;
 
-/// <summary>The resources of <c>deploy/kubernetes</c>, in the types of Kubernetes' own interface.</summary>
+/// <summary>The resources in <c>deploy/kubernetes</c>, parsed into the Kubernetes client's model types.</summary>
 internal static class Manifests
 {
-    /// <summary>Every resource that the kustomization names.</summary>
+    /// <summary>The resources of every file that the kustomization lists.</summary>
     public static IReadOnlyList<IKubernetesObject<V1ObjectMeta>> All { get; } =
-        [
-            .. ReadFile("kustomization.yaml")
-                .Single()["resources"]!
-                .AsArray()
-                .SelectMany(file => ReadFile($"{file}"))
-                .Select(Read)
-        ];
+        ReadDocuments("kustomization.yaml").Single()["resources"]!.AsArray()
+            .SelectMany(file => ReadDocuments($"{file}"))
+            .Select(Parse)
+            .ToList();
 
-    /// <summary>The pods by the name of what makes them: kvstore, web, dashboard.</summary>
-    public static IReadOnlyDictionary<string, V1PodTemplateSpec> Pods { get; } = All.OfType<V1StatefulSet>()
-        .Select(set => (set.Metadata.Name, set.Spec.Template))
+    /// <summary>The pod templates by workload name: <c>kvstore</c>, <c>web</c> and <c>dashboard</c>.</summary>
+    public static IReadOnlyDictionary<string, V1PodTemplateSpec> PodTemplates { get; } = All.OfType<V1StatefulSet>()
+        .Select(statefulSet => (statefulSet.Metadata.Name, statefulSet.Spec.Template))
         .Concat(All.OfType<V1Deployment>().Select(deployment => (deployment.Metadata.Name, deployment.Spec.Template)))
         .ToDictionary();
 
     /// <summary>
-    /// Reads one resource, twice: the reader of YAML refuses fields that there are not but takes 5 for "5", as the API
-    /// server does not; the reader of JSON is the other way about.
+    /// Parses a resource as strictly as the API server does, which takes both of the client's parsers. The YAML parser
+    /// rejects unknown fields but accepts 5 for "5"; the JSON parser does the opposite.
     /// </summary>
-    /// <exception cref="Exception">A field is unknown, or has a value of another type.</exception>
-    public static IKubernetesObject<V1ObjectMeta> Read(JsonNode resource)
+    /// <exception cref="Exception">A field is unknown, or its value has the wrong type.</exception>
+    public static IKubernetesObject<V1ObjectMeta> Parse(JsonNode resource)
     {
         KubernetesYaml.LoadAllFromString(resource.ToJsonString(), strict: true);
         return $"{resource["apiVersion"]} {resource["kind"]}" switch
@@ -37,10 +34,10 @@ internal static class Manifests
             "v1 Service" => KubernetesJson.Deserialize<V1Service>(resource),
             "apps/v1 StatefulSet" => KubernetesJson.Deserialize<V1StatefulSet>(resource),
             "apps/v1 Deployment" => KubernetesJson.Deserialize<V1Deployment>(resource),
-            var other => throw new NotSupportedException($"No type is known here for '{other}'."),
+            var kind => throw new NotSupportedException($"Unsupported resource kind '{kind}'."),
         };
     }
 
-    private static IEnumerable<JsonNode> ReadFile(string name) =>
-        YamlDocuments.Read(File.ReadAllText(Repository.GetPath("deploy", "kubernetes", name)));
+    private static IEnumerable<JsonNode> ReadDocuments(string fileName) =>
+        YamlDocuments.Parse(File.ReadAllText(Repository.GetPath("deploy", "kubernetes", fileName)));
 }

@@ -2,33 +2,47 @@ using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Deployment;
 
-/// <summary>
-/// The compose file that the AppHost publishes. <c>.ci/run</c> compares it with the one in the repository, and runs
-/// that.
-/// </summary>
+/// <summary>Tests the Compose file that the AppHost generates.</summary>
 public sealed class PublishTests
 {
+    // If this test fails, regenerate docker-compose.yml as CONTRIBUTING.md describes.
     [Fact]
-    public async Task Settings_are_published_as_defaults_and_secrets_not_at_all()
+    public async Task The_compose_file_in_the_repository_is_up_to_date()
     {
-        using var folder = new TemporaryFolder();
-        // The AppHost's own has the same end, such as Debug/net10.0.
-        var output = new DirectoryInfo(AppContext.BaseDirectory);
-        var appHost =
-            Repository.GetPath("KvStore.AppHost", "bin", output.Parent!.Name, output.Name, "KvStore.AppHost.dll");
+        var published = await PublishAsync();
 
-        (await ChildProcess.RunAsync(
+        var committed = await File.ReadAllTextAsync(Repository.GetPath("docker-compose.yml"));
+        Assert.Equal(published, committed, ignoreLineEndingDifferences: true);
+    }
+
+    [Fact]
+    public async Task Settings_are_published_as_variable_defaults_and_secrets_are_omitted()
+    {
+        const string Secret = "a-secret-that-must-not-be-published";
+
+        var published = await PublishAsync("--Parameters:write-quorum=2", $"--Parameters:cluster-secret={Secret}");
+
+        Assert.Contains("WRITE_QUORUM: ${WRITE_QUORUM:-2}", published, StringComparison.Ordinal);
+        Assert.DoesNotContain(Secret, published, StringComparison.Ordinal);
+        var variables = published.Split("${").Skip(1).Select(text => text.Split('}')[0]);
+        Assert.All(variables, variable => Assert.Contains(":-", variable, StringComparison.Ordinal));
+    }
+
+    private static async Task<string> PublishAsync(params string[] arguments)
+    {
+        // The AppHost is built with the same configuration and target framework as the tests, such as Debug/net10.0.
+        var framework = new DirectoryInfo(AppContext.BaseDirectory);
+        var configuration = framework.Parent!;
+        var appHost = Repository.GetPath(
+            "KvStore.AppHost", "bin", configuration.Name, framework.Name, "KvStore.AppHost.dll");
+        using var output = new TemporaryFolder();
+
+        var result = await ChildProcess.RunAsync(
             Environment.GetEnvironmentVariable("DOTNET_HOST_PATH") ?? "dotnet",
-            [
-                appHost, "--operation", "publish", "--step", "publish", "--output-path", folder.Path,
-                "--Parameters:write-quorum=2", "--Parameters:cluster-secret=a-secret-that-stays-here",
-            ],
-            TimeSpan.FromMinutes(2))).EnsureSuccess();
+            [appHost, "--operation", "publish", "--step", "publish", "--output-path", output.Path, .. arguments],
+            TimeSpan.FromMinutes(2));
 
-        var text = await File.ReadAllTextAsync(Path.Combine(folder.Path, "docker-compose.yaml"));
-        Assert.Contains("WRITE_QUORUM: ${WRITE_QUORUM:-2}", text, StringComparison.Ordinal);
-        Assert.DoesNotContain("a-secret-that-stays-here", text, StringComparison.Ordinal);
-        Assert.All(text.Split("${").Skip(1), variable =>
-            Assert.Contains(":-", variable.Split('}')[0], StringComparison.Ordinal));
+        result.EnsureSuccess();
+        return await File.ReadAllTextAsync(Path.Combine(output.Path, "docker-compose.yaml"));
     }
 }

@@ -1,47 +1,52 @@
 namespace KvStore.Tests.Hosting;
 
-/// <summary>What <c>AddKvStore</c> puts into an application, without starting it.</summary>
+/// <summary>Tests the application model that <c>AddKvStore</c> builds, without starting any node.</summary>
 public sealed class KvStoreResourceTests
 {
     [Fact]
-    public async Task A_cluster_has_as_many_nodes_as_was_said_last_and_its_connection_string_names_them_all()
+    public async Task The_last_WithFollowers_call_wins_and_the_connection_string_lists_every_node()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
 
         var cluster = builder.AddKvStore("shop").WithFollowers(1).WithFollowers(3).WithFollowers(2).Resource;
 
-        string[] nodes = ["shop-leader", "shop-follower1", "shop-follower2"];
-        var added = builder.Resources.OfType<KvStoreNodeResource>().Where(node => node.Cluster == cluster);
-        Assert.Equal(nodes, added.Select(node => node.Name));
+        string[] expectedNames = ["shop-leader", "shop-follower1", "shop-follower2"];
+        var nodes = builder.Resources.OfType<KvStoreNodeResource>().Where(node => node.Cluster == cluster);
+        Assert.Equal(expectedNames, nodes.Select(node => node.Name));
+
+        var addresses = expectedNames.Select(name => $"{{{name}.bindings.redis.host}}:{{{name}.bindings.redis.port}}");
         Assert.StartsWith(
-            string.Concat(nodes.Select(node => $"{{{node}.bindings.redis.host}}:{{{node}.bindings.redis.port}},"))
-                + "password={shop-password.value}",
-            cluster.ConnectionStringExpression.ValueExpression, StringComparison.Ordinal);
+            string.Join(',', addresses) + ",password={shop-password.value}",
+            cluster.ConnectionStringExpression.ValueExpression,
+            StringComparison.Ordinal);
         Assert.Equal(
             ["Host", "Port", "Password", "Uri", "HttpUri"],
             ((IResourceWithConnectionString)cluster).GetConnectionProperties().Select(property => property.Key));
     }
 
     [Fact]
-    public async Task A_quorum_of_more_followers_than_there_are_is_refused_at_the_start()
+    public async Task A_write_quorum_larger_than_the_follower_count_fails_at_startup()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
         builder.AddKvStore("shop").WithWriteQuorum(4).WithFollowers(3);
         await using var app = await builder.BuildAsync();
 
         var error = await Assert.ThrowsAsync<AggregateException>(() => app.StartAsync());
+
         Assert.Equal(
-            "WithWriteQuorum(4) asks for more followers than 'shop' has, which are 3.",
+            "WithWriteQuorum(4) exceeds the number of followers in 'shop', which is 3.",
             Assert.Single(error.InnerExceptions).Message);
     }
 
     [Fact]
-    public async Task The_dashboard_draws_one_arrow_for_each_node()
+    public async Task In_the_dashboard_graph_each_process_is_linked_only_to_the_cluster()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
 
-        Assert.All(builder.Resources.OfType<ExecutableResource>(), program =>
-            Assert.Equal(
-                "kvstore", Assert.Single(program.Annotations.OfType<ResourceRelationshipAnnotation>()).Resource.Name));
+        foreach (var executable in builder.Resources.OfType<ExecutableResource>())
+        {
+            var relationship = Assert.Single(executable.Annotations.OfType<ResourceRelationshipAnnotation>());
+            Assert.Equal("kvstore", relationship.Resource.Name);
+        }
     }
 }

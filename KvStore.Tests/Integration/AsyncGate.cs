@@ -1,34 +1,34 @@
 namespace KvStore.Tests.Integration;
 
-/// <summary>One direction of a <see cref="TcpLink"/>.</summary>
+/// <summary>Blocks or allows one direction of a <see cref="TcpLink"/>. It is initially open.</summary>
 internal sealed class AsyncGate
 {
-    private readonly Lock _gate = new();
+    private readonly Lock _lock = new();
     private TaskCompletionSource? _closed;
 
-    /// <summary>Lets nothing pass from now on.</summary>
+    /// <summary>Makes subsequent calls to <see cref="WaitAsync"/> wait.</summary>
     public void Close()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _closed ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         }
     }
 
-    /// <summary>Lets everything pass, and first what waits.</summary>
+    /// <summary>Releases all waiters.</summary>
     public void Open()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _closed?.SetResult();
             _closed = null;
         }
     }
 
-    /// <summary>Waits while it is closed.</summary>
+    /// <summary>Waits until the gate is open.</summary>
     public Task WaitAsync(CancellationToken cancellationToken)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return _closed?.Task.WaitAsync(cancellationToken) ?? Task.CompletedTask;
         }

@@ -1,97 +1,91 @@
 namespace KvStore.Tests.Integration;
 
-/// <content>A disk that can be full: the nodes' folders are on a small file system of their own, where the tests may
-/// mount one.</content>
+/// <content>Fault injection for the system tests: full, slow, stale and wiped disks.</content>
 public sealed partial class Cluster
 {
-    private const string DiskSize = "3g";
+    private const string SmallDiskSize = "3g";
 
-    private const string Tracer = "/usr/bin/strace";
-
-    private readonly List<Process> _withoutRoom = [];
+    private readonly List<Process> _processesOnFullDisk = [];
     private readonly List<Process> _tracers = [];
-    private bool _hasOwnDisk;
+    private bool _isDiskMounted;
 
-    private string Balloon => Path.Combine(_dataPath, "balloon");
+    private string FillerPath => Path.Combine(_dataPath, "filler");
 
-    /// <summary>
-    /// Fills the disk that all nodes share, if the tests may have one. Who cannot write any more ends itself.
-    /// </summary>
+    /// <summary>Fills the file system that all nodes share. Each node exits when its next write fails.</summary>
     public async Task FillDiskAsync()
     {
-        if (!_hasOwnDisk)
-        {
-            return;
-        }
-
-        _withoutRoom.AddRange(await GetProcessesAsync(Nodes));
+        Assert.True(_isDiskMounted, "Only a cluster on its own small disk may fill it.");
+        _processesOnFullDisk.AddRange(await GetProcessesAsync(Nodes));
         foreach (var node in Nodes)
         {
             MarkDown(node);
         }
 
-        using (var balloon = File.OpenHandle(Balloon, FileMode.Create, FileAccess.Write))
+        using var filler = File.OpenHandle(FillerPath, FileMode.Create, FileAccess.Write);
+        var block = new byte[1 << 20].AsMemory();
+        var length = 0L;
+        while (!block.IsEmpty)
         {
-            var size = 0L;
-            for (var bytes = new byte[1 << 20]; bytes.Length > 0; Array.Resize(ref bytes, bytes.Length / 2))
+            try
             {
-                try
-                {
-                    for (; ; size += bytes.Length)
-                    {
-                        RandomAccess.Write(balloon, bytes, size);
-                    }
-                }
-                catch (IOException)
-                {
-                    // That much has no room any more.
-                }
+                RandomAccess.Write(filler, block.Span, length);
+                length += block.Length;
+            }
+            catch (IOException)
+            {
+                block = block[..(block.Length / 2)]; // Fill the remaining space with smaller blocks.
             }
         }
     }
 
-    /// <summary>
-    /// Has each fsync of a node take longer, until <see cref="HealAsync"/>. It needs Debian's package strace.
-    /// </summary>
-    public async Task SlowDiskAsync(string node, TimeSpan fsync)
+    /// <summary>Delays every fsync of a node until <see cref="HealAsync"/>. This requires <c>strace</c>.</summary>
+    public async Task SlowDiskAsync(string node, TimeSpan fsyncDelay)
     {
-        if (File.Exists(Tracer))
+        var info = await GetInfoAsync(node);
+        string[] arguments =
+        [
+            "--follow-forks", $"--attach={info.Pid}", "--output=/dev/null", "--trace=fdatasync",
+            $"--inject=fdatasync:delay_enter={fsyncDelay.TotalMicroseconds:0}",
+        ];
+        var tracer = Process.Start(new ProcessStartInfo("strace", arguments) { RedirectStandardError = true })!;
+        lock (_tracers)
         {
-            var pid = (await GetInfoAsync(node)).Pid;
-            _tracers.Add(Process.Start(new ProcessStartInfo(
-                Tracer,
-                [
-                    "--follow-forks", $"--attach={pid}", "--output=/dev/null", "--trace=fdatasync",
-                    $"--inject=fdatasync:delay_enter={fsync.TotalMicroseconds:0}",
-                ])
-            {
-                RedirectStandardError = true,
-            })!);
+            _tracers.Add(tracer);
         }
     }
 
-    /// <summary>Takes a copy of a node's folder, and puts it back after a while, as an old backup would be.</summary>
-    public async Task RestoreStaleCopyAsync(string node, Func<Task> meanwhile)
+    /// <summary>Restarts a node with an empty data directory.</summary>
+    public async Task WipeAsync(string node)
     {
-        var copy = $"{GetDataDirectory(node)}.copy";
-        await StopAsync(node);
-        await RunAsync("cp", "--archive", GetDataDirectory(node), copy);
-        await StartAsync(node);
-        await meanwhile();
         await StopAsync(node);
         Directory.Delete(GetDataDirectory(node), recursive: true);
-        Directory.Move(copy, GetDataDirectory(node));
         await StartAsync(node);
     }
 
-    // The node goes on without its tracer.
+    /// <summary>Copies a node's data directory, lets the cluster make progress, and restores the stale copy.</summary>
+    public async Task RestoreStaleCopyAsync(string node, Func<Task> waitForProgress)
+    {
+        var directory = GetDataDirectory(node);
+        var copy = $"{directory}.copy";
+        await StopAsync(node);
+        await RunAsync("cp", "--archive", directory, copy);
+        await StartAsync(node);
+        await waitForProgress();
+        await StopAsync(node);
+        Directory.Delete(directory, recursive: true);
+        Directory.Move(copy, directory);
+        await StartAsync(node);
+    }
+
+    // On SIGTERM, strace detaches and the node keeps running.
     private async Task DetachTracersAsync()
     {
         foreach (var tracer in _tracers)
         {
             using (tracer)
             {
-                await RunAsync("kill", $"{tracer.Id}");
+                // The exit code is ignored, because the tracer has already exited if its node was killed.
+                await ChildProcess.RunAsync("kill", [$"{tracer.Id}"], Deadline);
                 await tracer.WaitForExitAsync().WaitAsync(Deadline);
             }
         }
@@ -99,32 +93,28 @@ public sealed partial class Cluster
         _tracers.Clear();
     }
 
-    // Whoever has had nothing to write yet ends as well.
+    // Also kills the nodes that have not tried to write yet, so that all six are known to be down.
     private async Task FreeDiskSpaceAsync()
     {
-        if (_withoutRoom.Count > 0)
+        if (_processesOnFullDisk.Count > 0)
         {
-            File.Delete(Balloon);
-            await KillAsync(Nodes, _withoutRoom);
-            _withoutRoom.Clear();
+            File.Delete(FillerPath);
+            await KillAsync(Nodes, _processesOnFullDisk);
+            _processesOnFullDisk.Clear();
         }
     }
 
-    private async Task MountDiskAsync() => _hasOwnDisk = OperatingSystem.IsLinux() && Environment.IsPrivilegedProcess
-        && await RunAsync("mount", "-t", "tmpfs", "-o", $"size={DiskSize}", "kvstore-tests", _dataPath) == 0;
+    private async Task MountDiskAsync()
+    {
+        await RunAsync("mount", "-t", "tmpfs", "-o", $"size={SmallDiskSize}", "kvstore-tests", _dataPath);
+        _isDiskMounted = true;
+    }
 
     private async Task UnmountDiskAsync()
     {
-        if (_hasOwnDisk)
+        if (_isDiskMounted)
         {
             await RunAsync("umount", "--lazy", _dataPath);
         }
-    }
-
-    private static async Task<int> RunAsync(string command, params string[] arguments)
-    {
-        using var process = Process.Start(command, arguments);
-        await process.WaitForExitAsync().WaitAsync(Deadline);
-        return process.ExitCode;
     }
 }

@@ -5,26 +5,51 @@ using System.Text.Json;
 
 namespace KvStore.Tests.Integration;
 
-/// <content>What a client asks of the nodes. Every call has a time limit, since a node that is away may hang instead of
-/// refusing.</content>
+/// <content>Calls to the HTTP API. Each has a timeout, because a failed node may hang instead of refusing.</content>
 public sealed partial class Cluster
 {
     private static readonly JsonSerializerOptions Json =
         new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
+
     private static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly HttpClient _client;
 
-    /// <summary>Writes a value, and returns the answer, success or not.</summary>
+    /// <summary>Returns the base address of a node's HTTP API.</summary>
+    public Uri GetHttpAddress(string node) => _tlsAddresses.GetValueOrDefault(node) ?? App.GetEndpoint(node);
+
+    /// <summary>Returns the address of a node's Redis listener.</summary>
+    public Uri GetRedisAddress(string node) => App.GetEndpoint(node, "redis");
+
+    /// <summary>Returns the current write quorum.</summary>
+    public async Task<int> GetQuorumAsync() =>
+        (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
+
+    /// <summary>Changes the write quorum.</summary>
+    public Task SetQuorumAsync(int quorum) => PostToLeaderAsync("/config/quorum", new { quorum });
+
+    /// <summary>Changes the range of the simulated lag.</summary>
+    public Task SetLagAsync(int minMs, int maxMs) =>
+        PostToLeaderAsync("/config/lag", new { min_delay_ms = minMs, max_delay_ms = maxMs });
+
+    /// <summary>Returns the current range of the simulated lag.</summary>
+    internal Task<LagResponse> GetLagAsync() => GetAsync<LagResponse>(Leader, "/config/lag");
+
+    /// <summary>Writes a value, and returns the response whether or not the write succeeded.</summary>
+    /// <param name="node">The node to send the write to; null for <see cref="Leader"/>.</param>
+    /// <param name="ttlSeconds">The key's TTL; null for none.</param>
     internal async Task<WriteResponse> WriteAsync(
         string key,
         string value,
         string? traceParent = null,
         string? node = null,
+        double? ttlSeconds = null,
         CancellationToken cancellationToken = default)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(node ?? Leader, "/keys"));
-        request.Content = JsonContent.Create(new { key, value });
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetUri(node ?? Leader, "/keys"));
+        request.Content = ttlSeconds is null
+            ? JsonContent.Create(new { key, value })
+            : JsonContent.Create(new { key, value, ttl_seconds = ttlSeconds });
         if (traceParent is not null)
         {
             request.Headers.Add("traceparent", traceParent);
@@ -36,71 +61,44 @@ public sealed partial class Cluster
     /// <summary>Deletes a key on the leader.</summary>
     internal async Task<WriteResponse> DeleteAsync(string key, CancellationToken cancellationToken = default)
     {
-        // HttpClient sends a request without a body again by itself when its connection breaks, also one that was
-        // received.
-        using var request = new HttpRequestMessage(HttpMethod.Delete, GetKeyAddress(Leader, key))
-        {
-            Content = new ByteArrayContent([])
-        };
+        // The empty body stops HttpClient from silently resending the request when its connection breaks.
+        using var request = new HttpRequestMessage(HttpMethod.Delete, GetKeyUri(Leader, key));
+        request.Content = new ByteArrayContent([]);
         return await SendWriteAsync(request, cancellationToken);
     }
 
-    /// <summary>Reads a key on one node; null when it has no value there.</summary>
+    /// <summary>Reads a key from one node. Returns null if the key does not exist there.</summary>
     internal async Task<KeyResponse?> ReadAsync(string node, string key)
     {
-        using var response = await _client.GetAsync(GetKeyAddress(node, key));
+        using var response = await _client.GetAsync(GetKeyUri(node, key));
         return response.StatusCode == HttpStatusCode.NotFound ? null : await ReadBodyAsync<KeyResponse>(response);
     }
 
-    /// <summary>A node's whole state.</summary>
     internal Task<StateResponse> GetStateAsync(string node) => GetAsync<StateResponse>(node, "/state");
 
-    /// <summary>Who a node says that it is.</summary>
     internal Task<NodeInfo> GetInfoAsync(string node) => GetAsync<NodeInfo>(node, "/");
 
-    /// <summary>A follower as the leader sees it.</summary>
-    internal async Task<FollowerStatus> GetFollowerAsync(string follower) =>
-        (await GetReplicationAsync(Leader)).Followers!.Single(other => other.Id == follower);
-
-    /// <summary>What a node says of the cluster.</summary>
     internal Task<ReplicationResponse> GetReplicationAsync(string node) =>
         GetAsync<ReplicationResponse>(node, "/replication");
 
-    /// <summary>The write quorum in force.</summary>
-    public async Task<int> GetQuorumAsync() =>
-        (await GetAsync<JsonElement>(Leader, "/config/quorum")).GetProperty("quorum").GetInt32();
+    /// <summary>Returns the leader's view of a follower.</summary>
+    internal async Task<FollowerStatus> GetFollowerAsync(string follower) =>
+        (await GetReplicationAsync(Leader)).Followers!.Single(status => status.Id == follower);
 
-    /// <summary>Changes the write quorum.</summary>
-    public Task SetQuorumAsync(int quorum) => PostAsync("/config/quorum", new { quorum });
-
-    /// <summary>The simulated lag in force.</summary>
-    internal Task<LagResponse> GetLagAsync() => GetAsync<LagResponse>(Leader, "/config/lag");
-
-    /// <summary>Changes the simulated lag.</summary>
-    public Task SetLagAsync(int minMs, int maxMs) =>
-        PostAsync("/config/lag", new { min_delay_ms = minMs, max_delay_ms = maxMs });
-
-    /// <summary>Waits until one node leads, and all others follow it, each with a disk that counts.</summary>
-    /// <param name="requireCaughtUp">Whether nobody writes: then they must have all that it has.</param>
+    /// <summary>Waits until all nodes agree on a leader, and that leader reports five healthy followers.</summary>
+    /// <param name="requireCaughtUp">Whether the followers must have no lag. Pass false while clients write.</param>
     internal async Task WaitForStableLeaderAsync(bool requireCaughtUp = true)
     {
-        var seen = await Eventually.WaitForAsync(
+        var reports = await Eventually.WaitForAsync(
             () => Task.WhenAll(Nodes.Select(GetReplicationAsync)),
-            now =>
-                now.Count(IsFollowed) == 1 && now.All(node => node.Leader == now[0].Leader && node.Leader is not null),
-            now => string.Join("; ", now.Select(node => $"{node} {string.Join(", ", node.Followers ?? [])}")),
-            "a leader that five nodes follow");
-        Leader = seen[0].Leader!;
-
-        bool IsFollowed(ReplicationResponse node) =>
-            node.Followers?.All(follower =>
-                follower.State == "healthy" && (follower.LagEntries == 0 || !requireCaughtUp)) == true;
+            reports => ReplicationResponse.ShowStableLeader(reports, requireCaughtUp),
+            reports => string.Join("; ", reports.Select(node => $"{node} {string.Join(", ", node.Followers ?? [])}")),
+            "a leader with five healthy followers");
+        Leader = reports[0].Leader!;
     }
 
-    /// <summary>
-    /// Waits until the node named <c>leader</c> leads. Asked for by hand, it need not wait longer for its deaths.
-    /// </summary>
-    internal Task RestorePreferredLeaderAsync() => Eventually.IsTrueAsync("the first node to lead", async () =>
+    /// <summary>Transfers leadership to the preferred leader, which bypasses its failback backoff.</summary>
+    internal Task RestorePreferredLeaderAsync() => Eventually.IsTrueAsync("the preferred leader to lead", async () =>
     {
         await WaitForStableLeaderAsync();
         if (Leader == Nodes[0])
@@ -108,69 +106,70 @@ public sealed partial class Cluster
             return true;
         }
 
-        await TryPostAsync($"/admin/handover/{Nodes[0]}", body: null); // It may have taken over by itself meanwhile.
+        // The transfer is refused if the preferred leader has taken over by itself in the meantime.
+        await TryPostToLeaderAsync($"/admin/handover/{Nodes[0]}", body: null);
         return false;
     });
 
-    /// <summary>Waits until all six nodes hold the same.</summary>
-    /// <returns>That state.</returns>
+    /// <summary>Waits until all six nodes have applied the whole log and are identical. Returns their state.</summary>
     internal async Task<StateResponse> WaitForConvergenceAsync()
     {
-        var seen = await Eventually.WaitForAsync(
-            async () =>
-                (Nodes: await Task.WhenAll(Nodes.Select(GetInfoAsync)),
-                    States: await Task.WhenAll(Nodes.Select(GetStateAsync))),
-            now =>
-                now.Nodes.All(node => node.AppliedIndex == now.Nodes[0].LastIndex)
-                && now.States.All(now.States[0].IsSameAs),
-            now => string.Join(", ", now.Nodes.Zip(now.States.Select(now.States[0].IsSameAs))),
+        var converged = await Eventually.WaitForAsync(
+            ObserveAsync,
+            observed => observed.Infos.All(info => info.AppliedIndex == observed.Infos[0].LastIndex)
+                && observed.States.All(observed.States[0].IsSameAs),
+            observed => string.Join(", ", observed.Infos.Zip(observed.States.Select(observed.States[0].IsSameAs))),
             "six identical states");
-        return seen.States[0];
+        return converged.States[0];
+
+        async Task<(NodeInfo[] Infos, StateResponse[] States)> ObserveAsync() =>
+            (await Task.WhenAll(Nodes.Select(GetInfoAsync)), await Task.WhenAll(Nodes.Select(GetStateAsync)));
     }
 
-    /// <summary>Where a node is.</summary>
-    public Uri GetHttpAddress(string node) => _secureAddresses.GetValueOrDefault(node) ?? App.GetEndpoint(node);
+    private Uri GetUri(string node, string path) => new(GetHttpAddress(node), path);
 
-    /// <summary>Where a node serves Redis clients.</summary>
-    public Uri GetRedisAddress(string node) => App.GetEndpoint(node, "redis");
-
-    private Uri GetHttpAddress(string node, string path) => new(GetHttpAddress(node), path);
-
-    // Every byte is escaped, and nothing normalises the path on its way.
-    private Uri GetKeyAddress(string node, string key) => new(
-        $"{GetHttpAddress(node, "/keys/")}{string.Concat(System.Text.Encoding.UTF8.GetBytes(key).Select(b => $"%{b:X2}"))}",
-        new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true });
+    // Escapes every byte, and disables canonicalization, so that the node receives the key exactly.
+    private Uri GetKeyUri(string node, string key)
+    {
+        var escapedKey = string.Concat(Encoding.UTF8.GetBytes(key).Select(b => $"%{b:X2}"));
+        var options = new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true };
+        return new Uri($"{GetUri(node, "/keys/")}{escapedKey}", options);
+    }
 
     private async Task<WriteResponse> SendWriteAsync(HttpRequestMessage request, CancellationToken cancellationToken)
     {
         using var response = await _client.SendAsync(request, cancellationToken);
-        var answer = await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken);
-        return answer! with { Code = response.StatusCode };
+        var body = await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken);
+        return body! with { Code = response.StatusCode };
     }
 
     private async Task<T> GetAsync<T>(string node, string path)
     {
-        using var response = await _client.GetAsync(GetHttpAddress(node, path));
+        using var response = await _client.GetAsync(GetUri(node, path));
         return await ReadBodyAsync<T>(response);
     }
 
-    // A leader that was just elected may be replaced at once, by a node that stood at the same time.
-    private async Task PostAsync(string path, object body) => await Eventually.WaitForAsync(
+    // Follows leader changes: a newly elected leader can be replaced at once by a concurrent candidate.
+    private async Task PostToLeaderAsync(string path, object body) => await Eventually.WaitForAsync(
         async () =>
         {
-            var refusal = await TryPostAsync(path, body);
-            await (refusal is null ? Task.CompletedTask : WaitForStableLeaderAsync(requireCaughtUp: false));
+            var refusal = await TryPostToLeaderAsync(path, body);
+            if (refusal is not null)
+            {
+                await WaitForStableLeaderAsync(requireCaughtUp: false);
+            }
+
             return refusal;
         },
-        refusal => refusal is null, refusal => refusal!, $"the leader to take {path}");
+        refusal => refusal is null,
+        refusal => refusal!,
+        $"the leader to accept POST {path}");
 
-    // What a node says that does not lead, or not any more; null for success.
-    private async Task<string?> TryPostAsync(string path, object? body)
+    // Returns null on success, or the error body if the node is no longer the leader.
+    private async Task<string?> TryPostToLeaderAsync(string path, object? body)
     {
-        using var request = new HttpRequestMessage(HttpMethod.Post, GetHttpAddress(Leader, path))
-        {
-            Content = JsonContent.Create(body)
-        };
+        using var request = new HttpRequestMessage(HttpMethod.Post, GetUri(Leader, path));
+        request.Content = JsonContent.Create(body);
         request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", Secret);
         using var response = await _client.SendAsync(request);
         if (response.StatusCode is HttpStatusCode.NotFound or HttpStatusCode.ServiceUnavailable)
@@ -190,21 +189,17 @@ public sealed partial class Cluster
         return JsonSerializer.Deserialize<T>(body, Json)!;
     }
 
-    private async Task WaitUntilAsync(string node, string path, Func<int, bool> isRight) =>
-        await Eventually.WaitForAsync(
-            () => ProbeAsync(node, path), now => isRight(now.Status), now => now.Body, $"{path} of {node} as wanted");
-
-    private async Task<(int Status, string Body)> ProbeAsync(string node, string path)
+    private Task WaitUntilAliveAsync(string node) => Eventually.IsTrueAsync($"{node} to respond", async () =>
     {
-        using var limit = new CancellationTokenSource(ProbeTimeout);
+        using var timeout = new CancellationTokenSource(ProbeTimeout);
         try
         {
-            using var response = await _client.GetAsync(GetHttpAddress(node, path), limit.Token);
-            return ((int)response.StatusCode, await response.Content.ReadAsStringAsync(limit.Token));
+            using var response = await _client.GetAsync(GetUri(node, "/alive"), timeout.Token);
+            return response.IsSuccessStatusCode;
         }
         catch (Exception e) when (NetworkFailure.Matches(e))
         {
-            return (0, e.Message); // Not there yet; the deadline's message shows it.
+            return false;
         }
-    }
+    });
 }

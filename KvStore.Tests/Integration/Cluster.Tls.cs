@@ -5,39 +5,44 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Integration;
 
-/// <content>
-/// With <c>KVSTORE_CRASH_TLS=1</c> nodes have TLS, to one another and to clients. Only those of crash rounds are made
-/// for that. </content>
+/// <content>Client connections, and optional TLS for both clients and peers.</content>
 public sealed partial class Cluster : IClusterEndpoints
 {
-    private const string Host = "127.0.0.1";
+    private const string TlsHost = "127.0.0.1";
 
-    private readonly TestCertificateAuthority? _certificates =
-        Environment.GetEnvironmentVariable("KVSTORE_CRASH_TLS") == "1" ? new("crash rounds") : null;
-    private readonly Dictionary<string, Uri> _secureAddresses = [];
-
-    private SslClientAuthenticationOptions? Tls => _certificates is null ? null : field ??= new()
-    {
-        TargetHost = Host,
-        CertificateChainPolicy = new()
-        {
-            TrustMode = X509ChainTrustMode.CustomRootTrust,
-            RevocationMode = X509RevocationMode.NoCheck,
-            CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(_certificates.CaCertificateFile) },
-        },
-    };
+    private readonly TestCertificateAuthority? _certificates; // Null when TLS is off.
+    private readonly Dictionary<string, Uri> _tlsAddresses = [];
 
     /// <inheritdoc />
-    public HttpClient CreateClient(TimeSpan limit) =>
-        new(new SocketsHttpHandler { UseProxy = false, SslOptions = Tls }) { Timeout = limit };
+    public HttpClient CreateClient(TimeSpan timeout) =>
+        new(new SocketsHttpHandler { UseProxy = false, SslOptions = CreateTlsOptions() }) { Timeout = timeout };
 
-    /// <summary>A Redis client of a node.</summary>
+    /// <summary>Opens a Redis connection to a node.</summary>
     internal Task<RedisClient> ConnectRedisAsync(string node) =>
-        RedisClient.ConnectAsync(GetRedisAddress(node).Port, Tls);
+        RedisClient.ConnectAsync(GetRedisAddress(node).Port, CreateTlsOptions());
 
     Task<RedisClient> IClusterEndpoints.ConnectRedisAsync(string node) => ConnectRedisAsync(node);
 
-    // Its plain port stays, for Aspire's health checks.
+    private SslClientAuthenticationOptions? CreateTlsOptions()
+    {
+        if (_certificates is null)
+        {
+            return null;
+        }
+
+        return new SslClientAuthenticationOptions
+        {
+            TargetHost = TlsHost,
+            CertificateChainPolicy = new X509ChainPolicy
+            {
+                TrustMode = X509ChainTrustMode.CustomRootTrust,
+                RevocationMode = X509RevocationMode.NoCheck,
+                CustomTrustStore = { X509CertificateLoader.LoadCertificateFromFile(_certificates.CaCertificateFile) },
+            },
+        };
+    }
+
+    // The node keeps its plain HTTP port, because Aspire's health checks use it.
     private void ConfigureTls(IResourceBuilder<KvStoreNodeResource> node)
     {
         if (_certificates is null)
@@ -46,18 +51,21 @@ public sealed partial class Cluster : IClusterEndpoints
         }
 
         var id = node.Resource.Id;
-        var address = $"https://{Host}:{FreePort.Next()}";
-        _secureAddresses[id] = new Uri(address);
-        foreach (var (name, value) in _certificates.IssueNodeSettings(Host))
+        var address = $"https://{TlsHost}:{FreePort.Next()}";
+        _tlsAddresses[id] = new Uri(address);
+        foreach (var (name, value) in _certificates.IssueNodeSettings(TlsHost))
         {
             node.WithEnvironment(name, value);
         }
 
         node.WithEnvironment("PUBLIC_URL", address)
             .WithEnvironment("ASPNETCORE_URLS", $"{node.Resource.HttpEndpoint};{address}")
-            .WithEnvironment(
-                "NODES", () => string.Join(',', Nodes.Select(to => $"{to}=https://{WayTo(to).Authority}")));
+            .WithEnvironment("NODES", () => string.Join(',', Nodes.Select(FormatPeer)));
 
-        Uri WayTo(string to) => _links.TryGetValue((id, to), out var link) ? new(link.Address) : _secureAddresses[to];
+        string FormatPeer(string peer)
+        {
+            var target = _links.TryGetValue((id, peer), out var link) ? new Uri(link.Address) : _tlsAddresses[peer];
+            return $"{peer}=https://{target.Authority}";
+        }
     }
 }

@@ -1,3 +1,4 @@
+using KvStore.Tests.Api;
 using KvStore.Tests.Telemetry;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
@@ -5,90 +6,96 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// The AppHost's cluster, six real processes with data in a temporary folder. Several tests share one; before each it
-/// is brought back to six running nodes, quorum 3 and no lag.
+/// The AppHost's cluster under the Aspire testing harness: six node processes with their data in a temporary directory.
+/// Tests share one cluster, and <see cref="ResetAsync"/> restores its initial state between them.
 /// </summary>
 public sealed partial class Cluster : IAsyncDisposable
 {
-    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
-
-    public static readonly IReadOnlyList<string> Nodes =
-        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
-
-    /// <summary>Who led when it was last looked at.</summary>
-    public string Leader { get; private set; } = Nodes[0];
-
-    /// <summary>The others.</summary>
-    public IReadOnlyList<string> Followers => [.. Nodes.Where(node => node != Leader)];
-
     /// <summary>How long a write waits for its quorum.</summary>
     public const int WriteTimeoutMs = 2500;
 
-    /// <summary>What the nodes share.</summary>
+    /// <summary>The cluster secret.</summary>
     public const string Secret = "a-secret-of-the-tests-that-is-long-enough";
 
-    private readonly string _dataPath;
+    /// <summary>The timeout of operations such as starting or stopping a node.</summary>
+    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
+
+    /// <summary>The node IDs. The first node is the preferred leader.</summary>
+    public static readonly IReadOnlyList<string> Nodes =
+        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+
+    private readonly string _dataPath = Directory.CreateTempSubdirectory("kvstore-integration-").FullName;
     private readonly Dictionary<(string From, string To), TcpLink> _links = [];
     private readonly HashSet<string> _down = [];
     private DistributedApplication? _app;
     private OtlpReceiver? _telemetry;
 
-    private Cluster()
+    private Cluster(bool useTls)
     {
-        _dataPath = Directory.CreateTempSubdirectory("kvstore-integration-").FullName;
+        _certificates = useTls ? new TestCertificateAuthority("crash rounds") : null;
         _client = CreateClient(TimeSpan.FromSeconds(60));
     }
 
-    /// <summary>What the nodes printed.</summary>
-    internal ClusterLog Log { get; } = new();
+    /// <summary>The leader as of the last <see cref="WaitForStableLeaderAsync"/>.</summary>
+    public string Leader { get; private set; } = Nodes[0];
 
-    /// <summary>Set while nodes may be in a state that <see cref="ResetAsync"/> does not mend.</summary>
+    /// <summary>All nodes except <see cref="Leader"/>.</summary>
+    public IReadOnlyList<string> Followers => [.. Nodes.Where(node => node != Leader)];
+
+    /// <summary>Set while the nodes may be in a state that <see cref="ResetAsync"/> cannot repair.</summary>
     public bool NeedsReplacement { get; set; }
 
-    /// <summary>What the nodes say over OTLP.</summary>
+    /// <summary>The console output of all nodes.</summary>
+    internal ClusterLog Log { get; } = new();
+
+    /// <summary>Receives the telemetry that the nodes export over OTLP.</summary>
     internal OtlpReceiver Telemetry =>
         _telemetry ?? throw new InvalidOperationException("The cluster has not been started.");
 
     private DistributedApplication App =>
         _app ?? throw new InvalidOperationException("The cluster has not been started.");
 
-    /// <summary>Starts the six nodes, and returns when each is healthy.</summary>
-    internal static async Task<Cluster> StartAsync()
+    /// <summary>Starts a cluster, and returns when all six nodes are healthy.</summary>
+    /// <param name="mountSmallDisk">Whether to mount a file system that a test can fill. This requires root.</param>
+    /// <param name="useTls">Whether peer and client connections use TLS.</param>
+    internal static async Task<Cluster> StartNewAsync(bool mountSmallDisk = false, bool useTls = false)
     {
-        var cluster = new Cluster();
+        var cluster = new Cluster(useTls);
         try
         {
-            await cluster.StartNodesAsync();
+            if (mountSmallDisk)
+            {
+                await cluster.MountDiskAsync();
+            }
+
+            await cluster.StartAppHostAsync();
             return cluster;
         }
         catch (Exception e)
         {
             var log = string.Join(Environment.NewLine, cluster.Log.Since(0));
             await cluster.DisposeAsync();
-            throw new InvalidOperationException(
-                $"The cluster does not start. The nodes said:{Environment.NewLine}{log}", e);
+            throw new InvalidOperationException($"The cluster failed to start. Its log:{Environment.NewLine}{log}", e);
         }
     }
 
-    /// <summary>
-    /// Ends every fault that an earlier test left, sets quorum 3 and no lag, and waits until all follow the first node.
-    /// </summary>
+    /// <summary>Restores the initial state: no faults, the preferred leader in charge, no lag, and W = 3.</summary>
     public async Task ResetAsync()
     {
         await HealAsync();
-        await RestorePreferredLeaderAsync(); // Else it would take over in the middle of the test.
+        await RestorePreferredLeaderAsync(); // Otherwise it would take leadership back in the middle of the test.
         await SetLagAsync(0, 0);
         await SetQuorumAsync(3);
     }
 
-    /// <summary>
-    /// Heals the links, makes room on the disk, puts the clocks right, and sees to it that six nodes run.
-    /// </summary>
+    /// <summary>Removes all disk, clock and network faults, and starts or resumes every node.</summary>
     public async Task HealAsync()
     {
         await DetachTracersAsync();
         await FreeDiskSpaceAsync();
-        ResetClocks(); // Before nodes start: if all were down, the cluster's time would go on where most clocks are.
+
+        // Reset the clocks before starting nodes: after a full outage, cluster time resumes from most nodes' clocks.
+        ResetClocks();
         foreach (var link in _links.Values)
         {
             link.Heal();
@@ -98,16 +105,7 @@ public sealed partial class Cluster : IAsyncDisposable
         await StartAsync([.. _down]);
     }
 
-    /// <summary>Cuts a node off from all others.</summary>
-    internal void Isolate(string node, LinkFault how)
-    {
-        foreach (var link in _links.Where(link => link.Key.From == node || link.Key.To == node))
-        {
-            link.Value.Break(how);
-        }
-    }
-
-    /// <summary>Stops nodes in an orderly way, side by side; their processes are gone on return.</summary>
+    /// <summary>Stops nodes gracefully and in parallel, and waits for their processes to exit.</summary>
     public Task StopAsync(params string[] nodes) => Task.WhenAll(nodes.Select(async node =>
     {
         MarkDown(node);
@@ -115,17 +113,23 @@ public sealed partial class Cluster : IAsyncDisposable
         await WaitForExitAsync(node);
     }));
 
-    /// <summary>Starts nodes that do not run, side by side, and returns when each answers.</summary>
+    /// <summary>Starts stopped nodes in parallel, and waits until each responds.</summary>
     public Task StartAsync(params string[] nodes) => Task.WhenAll(nodes.Select(async node =>
     {
-        await LaunchAsync(node);
-        await WaitUntilAsync(node, "/alive", status => status == 200);
+        await ExecuteAsync(node, KnownResourceCommands.StartCommand);
+        await App.ResourceNotifications.WaitForResourceAsync(node, KnownResourceStates.Running).WaitAsync(Deadline);
+        lock (_down)
+        {
+            _down.Remove(node);
+        }
+
+        await WaitUntilAliveAsync(node);
     }));
 
-    /// <summary>Kills nodes with SIGKILL, as nearly at once as can be; their processes are gone on return.</summary>
+    /// <summary>Kills nodes with SIGKILL, as simultaneously as possible, and waits for them to exit.</summary>
     public async Task KillAsync(params string[] nodes) => await KillAsync(nodes, await GetProcessesAsync(nodes));
 
-    /// <summary>Kills a node by the command that Aspire's dashboard shows on it.</summary>
+    /// <summary>Kills a node through its command in the Aspire dashboard.</summary>
     public async Task CrashAsync(string node)
     {
         MarkDown(node);
@@ -133,21 +137,37 @@ public sealed partial class Cluster : IAsyncDisposable
         await WaitForExitAsync(node);
     }
 
-    /// <summary>Takes a node's disk away and gives it an empty one.</summary>
-    public async Task WipeAsync(string node)
-    {
-        await StopAsync(node);
-        Directory.Delete(GetDataDirectory(node), recursive: true);
-        await StartAsync(node);
-    }
+    /// <summary>Waits until a node's process has exited.</summary>
+    public Task WaitForExitAsync(string node) =>
+        App.ResourceNotifications.WaitForResourceAsync(node, KnownResourceStates.TerminalStates).WaitAsync(Deadline);
 
-    /// <summary>What the AppHost gives to a project that refers to the cluster, for its Redis client.</summary>
+    /// <summary>Returns the Redis connection string that the AppHost gives to projects that use the cluster.</summary>
     public async Task<string> GetRedisConnectionStringAsync() =>
         await App.GetConnectionStringAsync("kvstore")
         ?? throw new InvalidOperationException("The AppHost has no connection string.");
 
-    /// <summary>The folder of a node's database.</summary>
+    /// <summary>Returns the directory of a node's database.</summary>
     public string GetDataDirectory(string node) => Path.Combine(_dataPath, node);
+
+    /// <summary>Executes a dashboard command on a node or on the cluster, and asserts that it succeeds.</summary>
+    public async Task<ExecuteCommandResult> ExecuteAsync(
+        string resource, string command, params (string Name, string Value)[] arguments)
+    {
+        var result = await TryExecuteAsync(resource, command, arguments);
+        Assert.True(result.Success, $"{command} {resource}: {result.Message}");
+        return result;
+    }
+
+    /// <summary>Executes a dashboard command on a node or on the cluster, and returns its result.</summary>
+    public Task<ExecuteCommandResult> TryExecuteAsync(
+        string resource, string command, params (string Name, string Value)[] arguments)
+    {
+        var inputs = arguments.Select(argument =>
+            new InteractionInput { Name = argument.Name, InputType = InputType.Number, Value = argument.Value });
+        return App.ResourceCommands
+            .ExecuteCommandAsync(resource, command, new InteractionInputCollection([.. inputs]))
+            .WaitAsync(Deadline);
+    }
 
     /// <inheritdoc />
     public async ValueTask DisposeAsync()
@@ -174,9 +194,8 @@ public sealed partial class Cluster : IAsyncDisposable
         Directory.Delete(_dataPath, recursive: true);
     }
 
-    private async Task StartNodesAsync()
+    private async Task StartAppHostAsync()
     {
-        await MountDiskAsync();
         _telemetry = await OtlpReceiver.StartAsync();
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
         [
@@ -187,50 +206,54 @@ public sealed partial class Cluster : IAsyncDisposable
         ]);
         builder.Services.AddLogging(logging =>
             logging.AddProvider(Log).AddFilter<ClusterLog>((_, level) => level >= LogLevel.Information));
-        foreach (var node in builder.Resources.OfType<ExecutableResource>().Select(builder.CreateResourceBuilder))
+        foreach (var resource in builder.Resources.OfType<ExecutableResource>().Select(builder.CreateResourceBuilder))
         {
-            node.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", _telemetry.GrpcEndpoint)
+            resource.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", _telemetry.GrpcEndpoint)
                 .WithEnvironment("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc");
         }
 
-        // Of two nodes the one that comes first calls the other, through a link that a test can cut.
-        foreach (var (index, from) in Nodes.Index())
+        var nodes = Nodes.Select(builder.CreateResourceBuilder<KvStoreNodeResource>).ToList();
+        foreach (var node in nodes)
         {
-            foreach (var to in Nodes.Skip(index + 1))
-            {
-                _links[(from, to)] = new TcpLink(() => GetHttpAddress(to));
-            }
-
-            var addresses = new ReferenceExpressionBuilder();
-            foreach (var to in Nodes)
-            {
-                addresses.AppendLiteral($"{(to == Nodes[0] ? "" : ",")}{to}=");
-                if (_links.TryGetValue((from, to), out var link))
-                {
-                    addresses.AppendLiteral($"{link.Address}");
-                }
-                else
-                {
-                    addresses.Append($"{NodeOf(to).Resource.HttpEndpoint}");
-                }
-            }
-
-            NodeOf(from).WithEnvironment("NODES", addresses.Build());
-            ConfigureTls(NodeOf(from));
+            RouteThroughLinks(node, nodes);
+            ConfigureTls(node);
         }
 
         _app = await builder.BuildAsync();
         await _app.StartAsync().WaitAsync(Deadline);
-        await Task.WhenAll(
-            Nodes.Select(node => _app.ResourceNotifications.WaitForResourceHealthyAsync(node).WaitAsync(Deadline)));
-
-        IResourceBuilder<KvStoreNodeResource> NodeOf(string name) =>
-            builder.CreateResourceBuilder<KvStoreNodeResource>(name);
+        await Task.WhenAll(Nodes.Select(node => _app.ResourceNotifications.WaitForResourceHealthyAsync(node)))
+            .WaitAsync(Deadline);
     }
 
-    // The process that the engine knows may be a launcher around the node, so the node is asked.
-    private async Task<Process[]> GetProcessesAsync(IEnumerable<string> nodes) =>
-        [.. (await Task.WhenAll(nodes.Select(GetInfoAsync))).Select(info => Process.GetProcessById(info.Pid))];
+    // A node dials the peers that come after it in NODES. Each of those connections gets a link that a test can break.
+    private void RouteThroughLinks(
+        IResourceBuilder<KvStoreNodeResource> node, List<IResourceBuilder<KvStoreNodeResource>> nodes)
+    {
+        var addresses = new ReferenceExpressionBuilder();
+        foreach (var (index, peer) in Nodes.Index())
+        {
+            addresses.AppendLiteral(index == 0 ? $"{peer}=" : $",{peer}=");
+            if (index > nodes.IndexOf(node))
+            {
+                var link = new TcpLink(() => GetHttpAddress(peer));
+                _links[(node.Resource.Id, peer)] = link;
+                addresses.AppendLiteral(link.Address);
+            }
+            else
+            {
+                addresses.Append($"{nodes[index].Resource.HttpEndpoint}");
+            }
+        }
+
+        node.WithEnvironment("NODES", addresses.Build());
+    }
+
+    // The process that Aspire tracks may be a launcher, so each node is asked for its own process ID.
+    private async Task<Process[]> GetProcessesAsync(IEnumerable<string> nodes)
+    {
+        var infos = await Task.WhenAll(nodes.Select(GetInfoAsync));
+        return [.. infos.Select(info => Process.GetProcessById(info.Pid))];
+    }
 
     private async Task KillAsync(IReadOnlyList<string> nodes, IReadOnlyList<Process> processes)
     {
@@ -243,39 +266,6 @@ public sealed partial class Cluster : IAsyncDisposable
 
         await Task.WhenAll(nodes.Select(WaitForExitAsync));
     }
-
-    private async Task LaunchAsync(string node)
-    {
-        await ExecuteAsync(node, KnownResourceCommands.StartCommand);
-        await App.ResourceNotifications.WaitForResourceAsync(node, KnownResourceStates.Running).WaitAsync(Deadline);
-        lock (_down)
-        {
-            _down.Remove(node);
-        }
-    }
-
-    /// <summary>Executes a command of a node or of the cluster, and fails the test when it fails.</summary>
-    public async Task<ExecuteCommandResult> ExecuteAsync(
-        string node, string command, params (string Name, string Value)[] arguments)
-    {
-        var result = await TryExecuteAsync(node, command, arguments);
-        Assert.True(result.Success, $"{command} {node}: {result.Message}");
-        return result;
-    }
-
-    /// <summary>Executes a command of a node or of the cluster.</summary>
-    public Task<ExecuteCommandResult> TryExecuteAsync(
-        string node, string command, params (string Name, string Value)[] arguments)
-    {
-        var inputs = new InteractionInputCollection([.. arguments.Select(
-            argument =>
-                new InteractionInput { Name = argument.Name, InputType = InputType.Number, Value = argument.Value })]);
-        return App.ResourceCommands.ExecuteCommandAsync(node, command, inputs).WaitAsync(Deadline);
-    }
-
-    /// <summary>Waits until the process of a node has ended.</summary>
-    public Task WaitForExitAsync(string node) =>
-        App.ResourceNotifications.WaitForResourceAsync(node, KnownResourceStates.TerminalStates).WaitAsync(Deadline);
 
     private void MarkDown(string node)
     {

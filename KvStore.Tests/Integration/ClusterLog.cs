@@ -2,13 +2,15 @@ using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>Keeps what the nodes print, which the testing builder hands to loggers named after the resources.</summary>
+/// <summary>
+/// Collects the nodes' console output, which the Aspire testing harness sends to loggers named after the resources.
+/// </summary>
 internal sealed class ClusterLog : ILoggerProvider
 {
-    private const int LinesMax = 50_000;
+    private const int MaxLines = 50_000;
     private readonly List<string> _lines = [];
 
-    /// <summary>How many lines there are.</summary>
+    /// <summary>The number of lines collected so far.</summary>
     public int Count
     {
         get
@@ -20,7 +22,7 @@ internal sealed class ClusterLog : ILoggerProvider
         }
     }
 
-    /// <summary>The lines after the first <paramref name="count"/>.</summary>
+    /// <summary>Returns the lines after the first <paramref name="count"/>.</summary>
     public IReadOnlyList<string> Since(int count)
     {
         lock (_lines)
@@ -35,14 +37,14 @@ internal sealed class ClusterLog : ILoggerProvider
     /// <inheritdoc />
     public void Dispose()
     {
-        // The lines outlive the application: a test may fail because of how it ended.
+        // The lines are kept after the application stops, because a test may fail during shutdown.
     }
 
     private void Add(string line)
     {
         lock (_lines)
         {
-            if (_lines.Count < LinesMax)
+            if (_lines.Count < MaxLines)
             {
                 _lines.Add(line);
             }

@@ -3,7 +3,8 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// A test on a cluster. What the nodes said meanwhile is in the output, which is shown when the test fails.
+/// The base class for tests on a shared <see cref="Integration.Cluster"/>. It resets the cluster before each test, and
+/// copies the nodes' logs to the test's output.
 /// </summary>
 public abstract class ClusterTest(ClusterFixture fixture, ITestOutputHelper output) : IAsyncLifetime
 {

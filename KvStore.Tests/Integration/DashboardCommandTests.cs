@@ -2,7 +2,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>The commands that Aspire's dashboard shows on the nodes.</summary>
+/// <summary>Tests the commands that the Aspire dashboard offers on the cluster and its nodes.</summary>
 [Collection(IntegrationTests.Name)]
 public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHelper output)
     : ClusterTest(fixture, output)
@@ -19,12 +19,12 @@ public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHel
     }
 
     [Fact]
-    public async Task A_setting_of_the_cluster_reaches_its_leader_and_the_answer_says_what_is_set()
+    public async Task Setting_commands_reach_the_leader_and_report_the_new_value()
     {
         var quorum = await Cluster.ExecuteAsync("kvstore", "set-quorum", ("quorum", "4"));
         var lag = await Cluster.ExecuteAsync("kvstore", "set-lag", ("min", "1"), ("max", "2"));
 
-        Assert.Equal("4 of 5 followers must confirm a write.", quorum.Message);
+        Assert.Equal("4 of 5 followers must acknowledge a write.", quorum.Message);
         Assert.Equal("""{"min_delay_ms":1,"max_delay_ms":2}""", lag.Data?.Value);
         Assert.Equal((4, new LagResponse(1, 2)), (await Cluster.GetQuorumAsync(), await Cluster.GetLagAsync()));
     }
@@ -45,7 +45,7 @@ public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHel
     }
 
     [Fact]
-    public async Task A_node_that_is_cut_off_comes_back_and_another_can_be_made_the_leader()
+    public async Task An_isolated_node_rejoins_and_leadership_can_be_transferred()
     {
         var next = Cluster.Followers[0];
         await Cluster.ExecuteAsync(Cluster.Followers[4], "cut-off", ("seconds", "1"));
@@ -54,11 +54,11 @@ public sealed class DashboardCommandTests(ClusterFixture fixture, ITestOutputHel
         await Cluster.ExecuteAsync(next, "hand-over");
         await Eventually.IsTrueAsync(
             $"{next} to lead", async () => (await Cluster.GetReplicationAsync(next)).Role == "leader");
-        await Cluster.RestorePreferredLeaderAsync(); // For other tests.
+        await Cluster.RestorePreferredLeaderAsync(); // Later tests expect the original preferred leader.
     }
 
     [Fact]
-    public async Task A_crashed_node_is_brought_back_by_start()
+    public async Task A_crashed_node_can_be_restarted()
     {
         var follower = Cluster.Followers[0];
         await Cluster.CrashAsync(follower);

@@ -1,48 +1,48 @@
 namespace KvStore.Tests.Integration;
 
-/// <summary>
-/// A wall clock for one process, which jumps when a test says so (libfaketime). Elapsed time stays true.
-/// </summary>
-/// <param name="path">The file by which it is set.</param>
+/// <summary>Controls the wall clock of one process through libfaketime. The monotonic clock is unaffected.</summary>
+/// <param name="path">The file from which libfaketime reads the offset.</param>
 internal sealed class FakeWallClock(string path)
 {
-    /// <summary>Where Debian's package <c>faketime</c> puts it; null when it is not there.</summary>
-    public static string? LibraryPath { get; } = !OperatingSystem.IsLinux()
-        ? null
-        : Directory.GetDirectories("/usr/lib")
-            .Select(folder => Path.Combine(folder, "faketime", "libfaketime.so.1")).FirstOrDefault(File.Exists);
-
     /// <summary>
-    /// The variables that make a process go by this clock. If it was never set, there are none: the library costs time.
+    /// The environment variables that make a process use this clock. They are empty until <see cref="Set"/> is called,
+    /// because libfaketime slows the process down.
     /// </summary>
     public IReadOnlyDictionary<string, string> Variables => !File.Exists(path) ? [] : new Dictionary<string, string>
     {
-        ["LD_PRELOAD"] = LibraryPath ?? "",
+        ["LD_PRELOAD"] = FindLibrary(),
         ["FAKETIME_TIMESTAMP_FILE"] = path,
         ["FAKETIME_NO_CACHE"] = "1",
         ["FAKETIME_DONT_FAKE_MONOTONIC"] = "1",
-        // It makes each timed wait of .NET return at once, and the process spin.
+
+        // With this fix enabled, every timed wait in .NET returns immediately, and the process spins.
         ["FAKETIME_FORCE_MONOTONIC_FIX"] = "0",
     };
 
-    /// <summary>Makes it jump.</summary>
-    /// <param name="ahead">How far it is ahead of the right time from now on; less than zero for behind.</param>
-    public void Set(TimeSpan ahead)
-    {
-        // The process reads the file at any moment, so a whole one takes its place.
-        File.WriteAllText($"{path}.new", $"{ahead.TotalSeconds:+0;-0;+0}\n");
-        File.Move($"{path}.new", path, overwrite: true);
-    }
-
-    /// <summary>Deletes what killed processes have left in memory, as the library's manual asks.</summary>
+    /// <summary>Deletes the shared memory that killed processes leave behind, as libfaketime's manual asks.</summary>
     public static void CleanUp()
     {
-        foreach (var left in LibraryPath is null ? [] : Directory.GetFiles("/dev/shm", "*faketime_s*_*"))
+        foreach (var file in Directory.GetFiles("/dev/shm", "*faketime_s*_*"))
         {
-            if (!Directory.Exists($"/proc/{left[(left.LastIndexOf('_') + 1)..]}"))
+            var processId = file[(file.LastIndexOf('_') + 1)..];
+            if (!Directory.Exists($"/proc/{processId}"))
             {
-                File.Delete(left);
+                File.Delete(file);
             }
         }
     }
+
+    /// <summary>Sets the clock's offset from the real time. A negative offset puts the clock behind.</summary>
+    public void Set(TimeSpan offset)
+    {
+        // The process may read the file at any moment, so it is replaced atomically.
+        File.WriteAllText($"{path}.new", $"{offset.TotalSeconds:+0;-0;+0}\n");
+        File.Move($"{path}.new", path, overwrite: true);
+    }
+
+    private static string FindLibrary() =>
+        Directory.GetDirectories("/usr/lib")
+            .Select(folder => Path.Combine(folder, "faketime", "libfaketime.so.1"))
+            .FirstOrDefault(File.Exists)
+        ?? throw new InvalidOperationException("libfaketime was not found. Install the faketime package.");
 }

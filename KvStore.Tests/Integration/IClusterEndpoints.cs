@@ -2,15 +2,15 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>How clients reach the six nodes, wherever those run.</summary>
+/// <summary>Connects clients to the six nodes, whether they run under the AppHost or in network namespaces.</summary>
 internal interface IClusterEndpoints
 {
-    /// <summary>Where a node answers HTTP.</summary>
+    /// <summary>Returns the base address of a node's HTTP API.</summary>
     Uri GetHttpAddress(string node);
 
-    /// <summary>A client of the nodes, which waits so long for an answer.</summary>
-    HttpClient CreateClient(TimeSpan limit);
+    /// <summary>Creates an HTTP client that can reach every node.</summary>
+    HttpClient CreateClient(TimeSpan timeout);
 
-    /// <summary>A Redis client of a node.</summary>
+    /// <summary>Opens a Redis connection to a node.</summary>
     Task<RedisClient> ConnectRedisAsync(string node);
 }

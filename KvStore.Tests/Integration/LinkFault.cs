@@ -1,21 +1,17 @@
 namespace KvStore.Tests.Integration;
 
-/// <summary>How a <see cref="TcpLink"/> is cut.</summary>
+/// <summary>The ways in which a <see cref="TcpLink"/> can be broken.</summary>
 internal enum LinkFault
 {
-    /// <summary>
-    /// No byte passes, either way, and every connection stays open: packets are lost and nobody says so.
-    /// </summary>
+    /// <summary>Connections stay open, but no bytes pass in either direction.</summary>
     BlackHole,
 
-    /// <summary>As <see cref="BlackHole"/>, but answers of the follower pass.</summary>
+    /// <summary>Bytes from the client are held back; bytes from the server pass.</summary>
     LostRequests,
 
-    /// <summary>
-    /// As <see cref="BlackHole"/>, but what the leader sends passes: the follower writes it, and its answer is lost.
-    /// </summary>
+    /// <summary>Bytes from the server are held back; bytes from the client pass.</summary>
     LostResponses,
 
-    /// <summary>Every connection is reset, and so is each new one.</summary>
+    /// <summary>Every existing connection is reset, and so is every new one.</summary>
     Reset,
 }

@@ -4,88 +4,89 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// The network between the leader and one follower: a TCP proxy that can be cut and healed. What a cut holds up arrives
-/// when the link is healed, also when its sender has given up or is dead by then, as late packets do.
+/// A TCP proxy between two nodes that a test can break and heal. Bytes that a broken link holds back are delivered when
+/// it is healed, like delayed packets, even if the sender has given up or exited by then.
 /// </summary>
 internal sealed class TcpLink : IAsyncDisposable
 {
     private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-    private readonly Func<Uri> _follower;
+    private readonly Func<Uri> _server;
     private readonly AsyncGate _requests = new();
-    private readonly AsyncGate _answers = new();
-    private readonly CancellationTokenSource _ending = new();
-    private readonly Lock _gate = new();
+    private readonly AsyncGate _responses = new();
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Lock _lock = new();
     private readonly Dictionary<TcpLinkConnection, Task> _connections = [];
     private readonly Task _accepting;
     private bool _isReset;
 
-    /// <summary>Starts a link that is whole.</summary>
-    /// <param name="follower">
-    /// Where the follower really is, asked for each connection: it is not known before the cluster runs.
+    /// <summary>Starts listening, with no fault.</summary>
+    /// <param name="server">
+    /// Returns the server's real address. It is called for each connection, because the address is unknown until the
+    /// cluster runs.
     /// </param>
-    public TcpLink(Func<Uri> follower)
+    public TcpLink(Func<Uri> server)
     {
-        _follower = follower;
+        _server = server;
         _listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
         _listener.Listen();
         Address = $"http://{_listener.LocalEndPoint}";
         _accepting = AcceptAsync();
     }
 
-    /// <summary>Where the leader finds the follower.</summary>
+    /// <summary>The address that the client connects to.</summary>
     public string Address { get; }
 
-    /// <summary>Cuts the link; a link that is cut already is cut this way from now on.</summary>
-    public void Break(LinkFault how)
+    /// <summary>Injects a fault, replacing any previous one.</summary>
+    public void Break(LinkFault fault)
     {
         List<TcpLinkConnection> broken;
-        lock (_gate)
+        lock (_lock)
         {
-            _isReset = how == LinkFault.Reset;
-            Set(_requests, isOpen: how is LinkFault.LostResponses or LinkFault.Reset);
-            Set(_answers, isOpen: how is LinkFault.LostRequests or LinkFault.Reset);
+            _isReset = fault == LinkFault.Reset;
+            Set(_requests, isOpen: fault is LinkFault.LostResponses or LinkFault.Reset);
+            Set(_responses, isOpen: fault is LinkFault.LostRequests or LinkFault.Reset);
             broken = _isReset ? [.. _connections.Keys] : [];
         }
 
         broken.ForEach(connection => connection.Reset());
     }
 
-    /// <summary>Makes the link whole.</summary>
+    /// <summary>Removes the fault, and delivers the bytes that were held back.</summary>
     public void Heal()
     {
-        lock (_gate)
+        lock (_lock)
         {
             _isReset = false;
             _requests.Open();
-            _answers.Open();
+            _responses.Open();
         }
     }
 
     /// <inheritdoc />
     public async ValueTask DisposeAsync()
     {
-        await _ending.CancelAsync();
+        await _stopping.CancelAsync();
         await _accepting;
         _listener.Dispose();
         Task[] running;
-        lock (_gate)
+        lock (_lock)
         {
             running = [.. _connections.Values];
         }
 
         await Task.WhenAll(running);
-        _ending.Dispose();
+        _stopping.Dispose();
     }
 
-    private static void Set(AsyncGate valve, bool isOpen)
+    private static void Set(AsyncGate gate, bool isOpen)
     {
         if (isOpen)
         {
-            valve.Open();
+            gate.Open();
         }
         else
         {
-            valve.Close();
+            gate.Close();
         }
     }
 
@@ -95,18 +96,19 @@ internal sealed class TcpLink : IAsyncDisposable
         {
             while (true)
             {
-                Begin(new TcpLinkConnection(await _listener.AcceptAsync(_ending.Token), _requests, _answers));
+                StartConnection(
+                    new TcpLinkConnection(await _listener.AcceptAsync(_stopping.Token), _requests, _responses));
             }
         }
         catch (OperationCanceledException)
         {
-            // The link ends.
+            // The link is being disposed.
         }
     }
 
-    private void Begin(TcpLinkConnection connection)
+    private void StartConnection(TcpLinkConnection connection)
     {
-        lock (_gate)
+        lock (_lock)
         {
             if (_isReset)
             {
@@ -121,8 +123,8 @@ internal sealed class TcpLink : IAsyncDisposable
 
     private async Task RunAsync(TcpLinkConnection connection)
     {
-        await connection.RunAsync(_follower(), _ending.Token);
-        lock (_gate)
+        await connection.RunAsync(_server(), _stopping.Token);
+        lock (_lock)
         {
             _connections.Remove(connection);
         }

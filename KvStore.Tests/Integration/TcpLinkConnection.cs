@@ -3,26 +3,26 @@ using System.Net.Sockets;
 namespace KvStore.Tests.Integration;
 
 /// <summary>
-/// One connection through a <see cref="TcpLink"/>. The end of a stream and a reset travel like bytes: past a closed
-/// valve the other side hears of neither.
+/// One connection through a <see cref="TcpLink"/>. A closed gate holds back end-of-stream and resets as well as bytes.
 /// </summary>
-internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, AsyncGate answers) : IDisposable
+internal sealed class TcpLinkConnection(Socket client, AsyncGate requests, AsyncGate responses) : IDisposable
 {
     private const int BufferBytes = 64 << 10;
 
-    private readonly Socket _follower = new(SocketType.Stream, ProtocolType.Tcp);
+    private readonly Socket _server = new(SocketType.Stream, ProtocolType.Tcp);
 
-    /// <summary>Connects to the follower and passes bytes on until both sides have ended.</summary>
-    public async Task RunAsync(Uri follower, CancellationToken cancellationToken)
+    /// <summary>Connects to the server and forwards bytes until both sides have closed.</summary>
+    public async Task RunAsync(Uri server, CancellationToken cancellationToken)
     {
         try
         {
-            leader.NoDelay = _follower.NoDelay = true;
-            if (await TryConnectAsync(follower, cancellationToken))
+            client.NoDelay = true;
+            _server.NoDelay = true;
+            if (await TryConnectAsync(server, cancellationToken))
             {
                 await Task.WhenAll(
-                    PassAsync(leader, _follower, requests, cancellationToken),
-                    PassAsync(_follower, leader, answers, cancellationToken));
+                    ForwardAsync(client, _server, requests, cancellationToken),
+                    ForwardAsync(_server, client, responses, cancellationToken));
             }
             else
             {
@@ -31,7 +31,7 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
         }
         catch (Exception e) when (e is OperationCanceledException or ObjectDisposedException or SocketException)
         {
-            // The link ends, or this connection was reset.
+            // The link is being disposed, or this connection was reset.
         }
         finally
         {
@@ -39,68 +39,69 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
         }
     }
 
-    /// <summary>Breaks the connection off, on both sides.</summary>
+    /// <summary>Resets the connection on both sides.</summary>
     public void Reset()
     {
-        Reset(leader);
-        Reset(_follower);
+        Reset(client);
+        Reset(_server);
     }
 
     /// <inheritdoc />
     public void Dispose()
     {
-        leader.Dispose();
-        _follower.Dispose();
+        client.Dispose();
+        _server.Dispose();
     }
 
-    private async Task<bool> TryConnectAsync(Uri follower, CancellationToken cancellationToken)
+    private async Task<bool> TryConnectAsync(Uri server, CancellationToken cancellationToken)
     {
         try
         {
-            await _follower.ConnectAsync(follower.Host, follower.Port, cancellationToken);
+            await _server.ConnectAsync(server.Host, server.Port, cancellationToken);
             return true;
         }
         catch (SocketException)
         {
-            await answers.WaitAsync(cancellationToken);
+            await responses.WaitAsync(cancellationToken);
             return false;
         }
     }
 
-    private static async Task PassAsync(Socket from, Socket to, AsyncGate valve, CancellationToken cancellationToken)
+    private static async Task ForwardAsync(
+        Socket source, Socket destination, AsyncGate gate, CancellationToken cancellationToken)
     {
         var buffer = new byte[BufferBytes];
         while (true)
         {
-            var count = await TryReceiveAsync(from, buffer, cancellationToken);
-            await valve.WaitAsync(cancellationToken);
+            var count = await TryReceiveAsync(source, buffer, cancellationToken);
+            await gate.WaitAsync(cancellationToken);
             if (count is null)
             {
-                Reset(to);
+                Reset(destination);
                 return;
             }
 
             if (count == 0)
             {
-                to.Shutdown(SocketShutdown.Send);
+                destination.Shutdown(SocketShutdown.Send);
                 return;
             }
 
-            if (!await TrySendAsync(to, buffer.AsMemory(0, count.Value), cancellationToken))
+            if (!await TrySendAsync(destination, buffer.AsMemory(0, count.Value), cancellationToken))
             {
-                // Whoever is gone there is seen by the other direction, whose valve decides when it is heard of here.
+                // The opposite direction also detects the failure, and reports it when its gate allows.
                 return;
             }
         }
     }
 
-    // Null when the connection was reset.
+    // Returns null if the connection was reset.
     private static async Task<int?> TryReceiveAsync(
-        Socket from, Memory<byte> buffer, CancellationToken cancellationToken)
+        Socket source, Memory<byte> buffer, CancellationToken cancellationToken)
     {
         try
         {
-            return await from.ReceiveAsync(buffer, cancellationToken);
+            return await source.ReceiveAsync(buffer, cancellationToken);
         }
         catch (SocketException)
         {
@@ -109,13 +110,13 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
     }
 
     private static async Task<bool> TrySendAsync(
-        Socket to, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
+        Socket destination, ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         try
         {
             while (!bytes.IsEmpty)
             {
-                bytes = bytes[await to.SendAsync(bytes, cancellationToken)..];
+                bytes = bytes[await destination.SendAsync(bytes, cancellationToken)..];
             }
 
             return true;
@@ -134,7 +135,7 @@ internal sealed class TcpLinkConnection(Socket leader, AsyncGate requests, Async
         }
         catch (Exception e) when (e is ObjectDisposedException or SocketException)
         {
-            // Gone already.
+            // The socket is already closed.
         }
 
         socket.Dispose();

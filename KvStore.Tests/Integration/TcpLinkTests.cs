@@ -3,12 +3,12 @@ using System.Net.Sockets;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>The network of the crash rounds loses, holds up and breaks off what it is told to.</summary>
+/// <summary>Checks that each <see cref="LinkFault"/> has the effect that the crash tests rely on.</summary>
 public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(30);
 
-    private readonly TcpListener _follower = new(IPAddress.Loopback, 0);
+    private readonly TcpListener _server = new(IPAddress.Loopback, 0);
     private readonly List<Socket> _sockets = [];
     private TcpLink? _link;
 
@@ -16,8 +16,8 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
 
     public Task InitializeAsync()
     {
-        _follower.Start();
-        _link = new TcpLink(() => new Uri($"http://{_follower.LocalEndpoint}"));
+        _server.Start();
+        _link = new TcpLink(() => new Uri($"http://{_server.LocalEndpoint}"));
         return Task.CompletedTask;
     }
 
@@ -26,34 +26,34 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     public void Dispose()
     {
         _sockets.ForEach(socket => socket.Dispose());
-        _follower.Dispose();
+        _server.Dispose();
     }
 
     [Fact]
-    public async Task A_whole_link_passes_bytes_and_ends_both_ways()
+    public async Task A_healthy_link_forwards_bytes_and_end_of_stream_in_both_directions()
     {
-        var (leader, follower) = await ConnectAsync();
+        var (client, server) = await ConnectAsync();
 
-        await SendAsync(leader, "request");
-        Assert.Equal("request", await ReceiveAsync(follower));
-        await SendAsync(follower, "answer");
-        Assert.Equal("answer", await ReceiveAsync(leader));
-        leader.Shutdown(SocketShutdown.Send);
-        Assert.Equal("", await ReceiveAsync(follower));
-        follower.Shutdown(SocketShutdown.Send);
-        Assert.Equal("", await ReceiveAsync(leader));
+        await SendAsync(client, "request");
+        Assert.Equal("request", await ReceiveAsync(server));
+        await SendAsync(server, "response");
+        Assert.Equal("response", await ReceiveAsync(client));
+        client.Shutdown(SocketShutdown.Send);
+        Assert.Equal("", await ReceiveAsync(server));
+        server.Shutdown(SocketShutdown.Send);
+        Assert.Equal("", await ReceiveAsync(client));
     }
 
     [Fact]
-    public async Task Lost_requests_arrive_when_the_link_is_healed_and_answers_pass_meanwhile()
+    public async Task Lost_requests_arrive_when_the_link_is_healed_and_responses_pass_meanwhile()
     {
-        var (leader, follower) = await ConnectAsync();
+        var (client, server) = await ConnectAsync();
         Link.Break(LinkFault.LostRequests);
-        await SendAsync(leader, "request");
-        var request = ReceiveAsync(follower);
+        await SendAsync(client, "request");
+        var request = ReceiveAsync(server);
 
-        await SendAsync(follower, "answer");
-        Assert.Equal("answer", await ReceiveAsync(leader));
+        await SendAsync(server, "response");
+        Assert.Equal("response", await ReceiveAsync(client));
         Assert.False(request.IsCompleted);
 
         Link.Heal();
@@ -61,69 +61,69 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task Lost_answers_arrive_when_the_link_is_healed_and_requests_pass_meanwhile()
+    public async Task Lost_responses_arrive_when_the_link_is_healed_and_requests_pass_meanwhile()
     {
-        var (leader, follower) = await ConnectAsync();
+        var (client, server) = await ConnectAsync();
         Link.Break(LinkFault.LostResponses);
-        await SendAsync(follower, "answer");
-        var answer = ReceiveAsync(leader);
+        await SendAsync(server, "response");
+        var response = ReceiveAsync(client);
 
-        await SendAsync(leader, "request");
-        Assert.Equal("request", await ReceiveAsync(follower));
-        Assert.False(answer.IsCompleted);
+        await SendAsync(client, "request");
+        Assert.Equal("request", await ReceiveAsync(server));
+        Assert.False(response.IsCompleted);
 
         Link.Heal();
-        Assert.Equal("answer", await answer);
+        Assert.Equal("response", await response);
     }
 
     [Fact]
-    public async Task What_a_black_hole_took_arrives_also_when_its_sender_is_gone()
+    public async Task Bytes_held_by_a_black_hole_arrive_even_after_the_sender_has_closed()
     {
-        var (leader, follower) = await ConnectAsync();
+        var (client, server) = await ConnectAsync();
         Link.Break(LinkFault.BlackHole);
-        await SendAsync(leader, "late");
-        leader.Dispose();
-        var late = ReceiveAsync(follower);
+        await SendAsync(client, "late");
+        client.Dispose();
+        var late = ReceiveAsync(server);
 
-        // Another connection is made, as far as its client can tell, and nothing comes of it.
-        var other = await ConnectLeaderAsync();
+        // A second connection appears to succeed, but its bytes are held back too.
+        var other = await ConnectClientAsync();
         await SendAsync(other, "other");
         Assert.False(late.IsCompleted);
 
         Link.Heal();
         Assert.Equal("late", await late);
-        Assert.Equal("", await ReceiveAsync(follower));
+        Assert.Equal("", await ReceiveAsync(server));
         Assert.Equal("other", await ReceiveAsync(await AcceptAsync()));
     }
 
     [Fact]
-    public async Task A_reset_link_breaks_off_old_and_new_connections_until_it_is_healed()
+    public async Task A_reset_fault_resets_existing_and_new_connections_until_it_is_healed()
     {
-        var (leader, follower) = await ConnectAsync();
+        var (client, server) = await ConnectAsync();
 
         Link.Break(LinkFault.Reset);
 
-        await AssertResetAsync(() => ReceiveAsync(leader));
-        await AssertResetAsync(() => ReceiveAsync(follower));
+        await AssertResetAsync(() => ReceiveAsync(client));
+        await AssertResetAsync(() => ReceiveAsync(server));
         await AssertResetAsync(ConnectAndReceiveAsync);
         Link.Heal();
-        (leader, follower) = await ConnectAsync();
-        await SendAsync(leader, "healed");
-        Assert.Equal("healed", await ReceiveAsync(follower));
+        (client, server) = await ConnectAsync();
+        await SendAsync(client, "healed");
+        Assert.Equal("healed", await ReceiveAsync(server));
     }
 
     [Fact]
-    public async Task A_follower_that_is_not_there_is_a_connection_broken_off()
+    public async Task The_connection_is_reset_when_the_server_is_down()
     {
-        _follower.Stop();
+        _server.Stop();
 
         await AssertResetAsync(ConnectAndReceiveAsync);
     }
 
-    private async Task<(Socket Leader, Socket Follower)> ConnectAsync() =>
-        (await ConnectLeaderAsync(), await AcceptAsync());
+    private async Task<(Socket Client, Socket Server)> ConnectAsync() =>
+        (await ConnectClientAsync(), await AcceptAsync());
 
-    private async Task<Socket> ConnectLeaderAsync()
+    private async Task<Socket> ConnectClientAsync()
     {
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
         _sockets.Add(socket);
@@ -132,11 +132,11 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
         return socket;
     }
 
-    private async Task<string> ConnectAndReceiveAsync() => await ReceiveAsync(await ConnectLeaderAsync());
+    private async Task<string> ConnectAndReceiveAsync() => await ReceiveAsync(await ConnectClientAsync());
 
     private async Task<Socket> AcceptAsync()
     {
-        var socket = await _follower.AcceptSocketAsync().WaitAsync(Deadline);
+        var socket = await _server.AcceptSocketAsync().WaitAsync(Deadline);
         _sockets.Add(socket);
         return socket;
     }

@@ -2,7 +2,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Integration;
 
-/// <summary>The trace of a write shows its whole way, across processes.</summary>
+/// <summary>Checks that trace context follows a write through replication.</summary>
 [Collection(IntegrationTests.Name)]
 public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
 {
@@ -32,8 +32,8 @@ public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output)
         {
             var replicate = Assert.Single(spans, span => span.Name == $"replicate {follower}");
             Assert.Equal(server.SpanId, replicate.ParentSpanId);
-            var parts = spans.Where(span => span.ServiceName == follower && span.ParentSpanId == replicate.SpanId);
-            Assert.Equal(["append", "simulated lag"], parts.Select(span => span.Name).Order());
+            var children = spans.Where(span => span.ServiceName == follower && span.ParentSpanId == replicate.SpanId);
+            Assert.Equal(["append", "simulated lag"], children.Select(span => span.Name).Order());
         }
     }
 }

@@ -2,70 +2,76 @@ namespace KvStore.Tests.Raft;
 
 public sealed class ClusterClockTests
 {
-    private const long Floor = 1_000_000;
-    private const long Hour = 3_600_000;
+    private const long LogTimeMs = 1_000_000;
+    private const long HourMs = 3_600_000;
 
-    private readonly ClusterClock _clock = new(Floor);
+    private readonly ClusterClock _clock = new(minTimeMs: LogTimeMs);
 
     [Fact]
-    public void Whoever_hears_a_leader_goes_by_its_time_and_not_by_the_own_wall_clock()
+    public void The_wall_clock_is_ignored_once_a_leader_has_sent_the_time()
     {
-        _clock.ObserveWallClock(Floor + Hour, Seconds(1));
-        Assert.Equal(Floor + Hour, _clock.GetTimeMs(Seconds(1)));
+        _clock.ObserveWallClock(LogTimeMs + HourMs, Seconds(1));
+        Assert.Equal(LogTimeMs + HourMs, _clock.GetTimeMs(Seconds(1)));
 
-        _clock.ObserveLeaderTime(Floor + 5_000, Seconds(2));
-        _clock.ObserveWallClock(Floor + Hour, Seconds(3));
+        _clock.ObserveLeaderTime(LogTimeMs + 5_000, Seconds(2));
+        _clock.ObserveWallClock(LogTimeMs + HourMs, Seconds(3));
 
-        Assert.Equal(Floor + 6_000, _clock.GetTimeMs(Seconds(3)));
+        Assert.Equal(LogTimeMs + 6_000, _clock.GetTimeMs(Seconds(3)));
     }
 
     [Fact]
-    public void What_was_longer_on_its_way_sets_no_clock_back()
+    public void A_delayed_message_does_not_set_the_clock_back()
     {
-        _clock.ObserveLeaderTime(Floor + 5_000, Seconds(1));
-        _clock.ObserveLeaderTime(Floor + 5_500, Seconds(2)); // Half a second late.
+        _clock.ObserveLeaderTime(LogTimeMs + 5_000, Seconds(1));
+        _clock.ObserveLeaderTime(LogTimeMs + 5_500, Seconds(2)); // Half a second late.
 
-        Assert.InRange(_clock.GetTimeMs(Seconds(2)), Floor + 5_980, Floor + 6_000);
+        Assert.InRange(_clock.GetTimeMs(Seconds(2)), LogTimeMs + 5_980, LogTimeMs + 6_000);
     }
 
     [Fact]
-    public void The_next_leader_goes_on_with_the_time_that_its_voters_have_heard()
+    public void A_new_leader_continues_the_cluster_time_if_any_node_knows_it()
     {
-        ClockReading[] readings = [new(Floor + 7_000, true), new(Floor + Hour, false), new(Floor + Hour, false)];
+        ClockReading[] readings =
+        [
+            new(LogTimeMs + 7_000, IsClusterTime: true),
+            new(LogTimeMs + HourMs, IsClusterTime: false),
+            new(LogTimeMs + HourMs, IsClusterTime: false),
+        ];
 
         Assert.True(_clock.InitializeAsLeader(readings, Seconds(1)));
-        Assert.Equal(Floor + 7_000, _clock.GetTimeMs(Seconds(1)));
+        Assert.Equal(LogTimeMs + 7_000, _clock.GetTimeMs(Seconds(1)));
     }
 
     [Fact]
-    public void When_nobody_knows_the_time_it_is_where_most_clocks_are_and_never_behind_the_log()
+    public void An_unknown_cluster_time_starts_at_the_median_wall_clock_but_not_before_the_log()
     {
-        Assert.False(_clock.InitializeAsLeader(
-            Walls(Floor + 10, Floor + 20, Floor + Hour, Floor - Hour, Floor + 15), Seconds(1)));
-        Assert.Equal(Floor + 15, _clock.GetTimeMs(Seconds(1)));
+        var mostlyCorrect = WallClocks(offsetsMs: [10, 20, HourMs, -HourMs, 15]);
+        Assert.False(_clock.InitializeAsLeader(mostlyCorrect, Seconds(1)));
+        Assert.Equal(LogTimeMs + 15, _clock.GetTimeMs(Seconds(1)));
 
-        _clock.InitializeAsLeader(Walls(Floor - Hour, Floor - Hour, Floor - Hour, Floor + 5), Seconds(1));
-        Assert.Equal(Floor, _clock.GetTimeMs(Seconds(1)));
-
-        static IEnumerable<ClockReading> Walls(params long[] clocks) =>
-            clocks.Select(ms => new ClockReading(ms, false));
+        var mostlyBehind = WallClocks(offsetsMs: [-HourMs, -HourMs, -HourMs, 5]);
+        _clock.InitializeAsLeader(mostlyBehind, Seconds(1));
+        Assert.Equal(LogTimeMs, _clock.GetTimeMs(Seconds(1)));
     }
 
     [Theory]
-    [InlineData(Hour, 101_000)]
-    [InlineData(-Hour, 99_000)]
+    [InlineData(HourMs, 101_000)]
+    [InlineData(-HourMs, 99_000)]
     [InlineData(300, 100_300)]
-    public void No_lifetime_is_off_by_more_than_a_hundredth_while_it_goes_to_where_most_clocks_are(
-        long awayMs, long after100Seconds)
+    public void The_clock_slews_towards_the_median_wall_clock_by_at_most_one_percent(long skewMs, long elapsedMs)
     {
-        _clock.InitializeAsLeader([new(Floor, false)], Seconds(0));
+        _clock.InitializeAsLeader([new(LogTimeMs, IsClusterTime: false)], Seconds(0));
         for (var second = 1; second <= 100; second++)
         {
-            _clock.SlewTowards([Floor + (second * 1_000) + awayMs, 0, long.MaxValue / 1_000_000], Seconds(second));
+            var medianMs = LogTimeMs + (second * 1_000) + skewMs;
+            _clock.SlewTowards([medianMs, 0, long.MaxValue / 1_000_000], Seconds(second));
         }
 
-        Assert.Equal(Floor + after100Seconds, _clock.GetTimeMs(Seconds(100)));
+        Assert.Equal(LogTimeMs + elapsedMs, _clock.GetTimeMs(Seconds(100)));
     }
+
+    private static IEnumerable<ClockReading> WallClocks(long[] offsetsMs) =>
+        offsetsMs.Select(offsetMs => new ClockReading(LogTimeMs + offsetMs, IsClusterTime: false));
 
     private static TimeSpan Seconds(double seconds) => TimeSpan.FromSeconds(seconds);
 }

@@ -10,12 +10,12 @@ public sealed class QuorumsTests
     [InlineData(5, 3, 2)]
     [InlineData(6, 4, 2)]
     [InlineData(7, 4, 3)]
-    public void Whoever_is_elected_has_met_whoever_commits(int nodes, int election, int commit)
+    public void Every_election_quorum_overlaps_every_other_quorum(int nodeCount, int election, int commit)
     {
-        var quorums = Quorums.ForClusterSize(nodes);
+        var quorums = Quorums.ForClusterSize(nodeCount);
 
         Assert.Equal(new Quorums(election, commit), quorums);
-        Assert.True(quorums.Election + quorums.Commit + 1 > nodes, "An election and a commit must share a node.");
-        Assert.True(quorums.Election * 2 > nodes, "Two elections must share a node.");
+        Assert.True(quorums.Election + quorums.Commit + 1 > nodeCount, "An election and a commit must share a node.");
+        Assert.True(quorums.Election * 2 > nodeCount, "Two elections must share a node.");
     }
 }

@@ -2,20 +2,20 @@ namespace KvStore.Tests.Raft;
 
 public sealed class RaftLogTests
 {
-    private readonly RaftLog _log =
-        new(new HardState(), new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, Batches: []));
+    private readonly RaftLog _log = new(
+        new HardState(), new LogBounds(FirstIndex: 1, LastIndex: 0, AppliedIndex: 0, TimeMs: 0, Batches: []));
 
     public RaftLogTests()
     {
-        // Ten rows of two entries and 100 bytes.
-        for (var first = 1; first < 20; first += 2)
+        // Ten batches, each of two entries and 100 bytes.
+        for (var firstIndex = 1; firstIndex < 20; firstIndex += 2)
         {
-            _log.Append(first, 2, 100, first == 1 ? [new TermStart(1, 1)] : [], []);
+            _log.Append(firstIndex, count: 2, bytes: 100, firstIndex == 1 ? [new TermStart(1, 1)] : [], configs: []);
         }
     }
 
     [Fact]
-    public void A_message_ends_with_the_row_that_fills_it_and_has_one_at_least()
+    public void A_message_holds_as_many_whole_batches_as_fit_but_at_least_one()
     {
         Assert.Equal(6, _log.LastIndexOfMessage(1, maxBytes: 300));
         Assert.Equal(6, _log.LastIndexOfMessage(2, maxBytes: 399));
@@ -32,7 +32,7 @@ public sealed class RaftLogTests
     }
 
     [Fact]
-    public void The_beginning_goes_when_there_is_more_than_enough_of_it_and_nobody_needs_it()
+    public void Compaction_respects_both_the_retained_size_and_the_index_limit()
     {
         Assert.False(_log.Compact(retainedBytes: 1_000, upTo: 20));
 
@@ -46,14 +46,15 @@ public sealed class RaftLogTests
     }
 
     [Fact]
-    public void A_cut_goes_through_a_row_and_the_log_goes_on_from_there()
+    public void Appending_continues_after_a_truncation_within_a_batch()
     {
         _log.Truncate(5);
-        _log.Append(6, 1, 50, [new TermStart(2, 6)], []);
+        _log.Append(firstIndex: 6, count: 1, bytes: 50, [new TermStart(2, 6)], configs: []);
 
         Assert.Equal(new LogPosition(2, 6), _log.LastPosition);
         Assert.Equal(1, _log.Terms.TermAt(5));
         Assert.Equal(6, _log.LastIndexOfMessage(3, maxBytes: 10_000));
-        Assert.Throws<InvariantViolationException>(() => _log.Append(8, 1, 50, [], []));
+        Assert.Throws<InvariantViolationException>(
+            () => _log.Append(firstIndex: 8, count: 1, bytes: 50, terms: [], configs: []));
     }
 }

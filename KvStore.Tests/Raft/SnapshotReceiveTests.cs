@@ -1,93 +1,72 @@
 namespace KvStore.Tests.Raft;
 
-/// <summary>Which parts of snapshots a node hands to its store, which has room for one at a time.</summary>
+/// <summary>Tests which chunks a node passes to its store, which can receive only one snapshot at a time.</summary>
 public sealed class SnapshotReceiveTests
 {
-    private static readonly string[] Nodes = ["a", "b", "c"];
-    private static readonly ClusterConfig Config =
-        new("c", new ClusterSettings(1, 0, 0, "a"), [.. Nodes.Select(id => new Voter(id, $"disk {id}"))]);
-    private static readonly LogPosition End = new(1, 1);
+    private static readonly ClusterConfig Config = TestNodes.CreateConfig(["a", "b", "c"], writeQuorum: 1);
 
-    private readonly RaftNode _node = new(
-        new RaftOptions { NodeId = "a", Nodes = Nodes }, "disk a",
-        new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, Config)] },
-        new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
+    private readonly RaftNode _node = TestNodes.CreateFollower("a", Config);
 
-    public SnapshotReceiveTests()
+    [Fact]
+    public void A_second_snapshot_does_not_start_in_the_step_that_installs_the_first()
     {
-        _node.Tick(TimeSpan.Zero, 0);
-        _node.SetConnected("b", true);
-        _node.SetConnected("c", true);
+        Receive("b", new Probe([new(1, 1)], LastIndex: 30, Number: 1, HasMajority: true, Config));
+        var first = CreateChunk(index: 10, snapshotId: 1, chunkNumber: 0) with { IsLast = true };
+        var second = CreateChunk(index: 20, snapshotId: 2, chunkNumber: 0);
+
+        Receive("b", first);
+        Receive("b", second);
+        Assert.Equal([(1, 0)], GetStoredChunks());
+
+        Receive("b", second);
+        Assert.Equal([(2, 0)], GetStoredChunks());
     }
 
     [Fact]
-    public void The_next_snapshot_does_not_begin_in_the_step_that_puts_one_in_place()
+    public void Chunks_of_two_snapshots_at_the_same_index_are_not_mixed()
     {
-        Hear("b", new Probe([new(1, 1)], LastIndex: 30, Number: 1, HasMajority: true, Config));
-        var whole = Part(index: 10, id: 1, number: 0) with { IsLast = true };
-        var next = Part(index: 20, id: 2, number: 0);
+        Receive("b", CreateFetchedChunk(snapshotId: 1, chunkNumber: 0));
+        Receive("c", CreateFetchedChunk(snapshotId: 2, chunkNumber: 0));
+        Receive("b", CreateFetchedChunk(snapshotId: 1, chunkNumber: 1));
+        Receive("c", CreateFetchedChunk(snapshotId: 2, chunkNumber: 1));
 
-        Hear("b", whole);
-        Hear("b", next);
-        Assert.Equal([whole], Step().Taken);
-
-        Hear("b", next);
-        Assert.Equal([next], Step().Taken);
+        Assert.Equal([(1, 0), (2, 0), (2, 1)], GetStoredChunks());
     }
 
     [Fact]
-    public void Parts_of_two_snapshots_at_one_index_are_not_mixed()
+    public void A_fetch_is_not_repeated_while_snapshot_chunks_keep_arriving()
     {
-        foreach (var (from, id, number) in new[] { ("b", 1, 0), ("c", 2, 0), ("b", 1, 1), ("c", 2, 1) })
+        Assert.True(SendsFetchRequestAt(second: 0));
+        for (var chunkNumber = 0; chunkNumber < 10; chunkNumber++)
         {
-            Hear(from, Part(index: 10, id, number) with { RequesterPosition = End, MatchIndex = 1 });
+            Receive("b", CreateFetchedChunk(snapshotId: 1, chunkNumber));
+            Assert.False(SendsFetchRequestAt(second: chunkNumber + 1));
         }
 
-        Assert.Equal([(1, 0), (2, 0), (2, 1)], Step().Taken.Select(part => ((int)part.SnapshotId, part.ChunkNumber)));
+        Assert.True(SendsFetchRequestAt(second: 11));
     }
 
-    [Fact]
-    public void A_snapshot_is_not_fetched_anew_until_its_parts_stop_coming()
-    {
-        Assert.True(FetchesAt(second: 0));
-        for (var number = 0; number < 10; number++)
-        {
-            Hear("b", Part(index: 10, id: 1, number) with { RequesterPosition = End, MatchIndex = 1 });
-            Assert.False(FetchesAt(second: number + 1));
-        }
+    private static InstallSnapshot CreateChunk(long index, long snapshotId, int chunkNumber) =>
+        new(index, chunkNumber, [new(1, 1)], Config) { SnapshotId = snapshotId };
 
-        Assert.True(FetchesAt(second: 11));
+    private static InstallSnapshot CreateFetchedChunk(long snapshotId, int chunkNumber) =>
+        CreateChunk(index: 10, snapshotId, chunkNumber) with { RequesterPosition = new(1, 1), MatchIndex = 1 };
+
+    // Runs a pre-vote round in which a peer reports a newer log.
+    private bool SendsFetchRequestAt(int second)
+    {
+        _node.Tick(TimeSpan.FromSeconds(second), wallClockMs: 0);
+        var preVote = _node.FinishStep().Sent.Select(sent => sent.Message).OfType<PreVote>().First();
+        Receive("b", new PreVoteResponse(
+            IsGranted: false, HasNewerLog: true, new(1, 10), BelongsToCluster: true, preVote.RequestId, default));
+        return _node.FinishStep().Sent.Exists(sent => sent.Message is FetchRequest);
     }
 
-    private static InstallSnapshot Part(long index, long id, int number) =>
-        new(index, number, [new(1, 1)], Config) { SnapshotId = id };
+    private void Receive(string from, Message message) => _node.Receive(from, term: 1, message);
 
-    private bool FetchesAt(int second)
+    private List<(long SnapshotId, int ChunkNumber)> GetStoredChunks()
     {
-        _node.Tick(TimeSpan.FromSeconds(second), 0);
-        var asked = Step().Sent.OfType<PreVote>().First();
-        Hear(
-            "b",
-            new PreVoteResponse(
-                IsGranted: false, HasNewerLog: true, new(1, 10), BelongsToCluster: true, asked.RequestId, default));
-        return Step().Sent.OfType<FetchRequest>().Any();
-    }
-
-    private void Hear(string from, Message message)
-    {
-        message.ClusterId = "c";
-        message.Term = 1;
-        message.StoreId = $"disk {from}";
-        message.CommitIndex = 1;
-        _node.Step(from, message);
-    }
-
-    private (List<InstallSnapshot> Taken, List<Message> Sent) Step()
-    {
-        var ready = _node.Ready();
-        var taken = ready.LogChanges.OfType<LogChange.InstallChunk>().Select(install => install.Chunk).ToList();
-        var sent = ready.Messages.Select(sent => sent.Message).ToList();
-        _node.Advance(TimeSpan.Zero, durableIndex: 1);
-        return (taken, sent);
+        var changes = _node.FinishStep().LogChanges.OfType<LogChange.InstallChunk>();
+        return [.. changes.Select(change => (change.Chunk.SnapshotId, change.Chunk.ChunkNumber))];
     }
 }

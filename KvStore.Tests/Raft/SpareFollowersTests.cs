@@ -1,115 +1,104 @@
 namespace KvStore.Tests.Raft;
 
 /// <summary>
-/// Entries gather for followers that no write waits for, or that have many to write. One that falls behind is replaced.
+/// The leader batches entries for followers that no quorum needs, and for followers with many entries in flight.
 /// </summary>
 public sealed class SpareFollowersTests
 {
-    private static readonly string[] Nodes = ["a", "b", "c", "d", "e", "f"];
+    private static readonly string[] NodeIds = ["a", "b", "c", "d", "e", "f"];
+    private static readonly ClusterConfig Config = TestNodes.CreateConfig(NodeIds, writeQuorum: 3);
 
-    private readonly Dictionary<string, RaftNode> _nodes = Nodes.ToDictionary(id => id, Make);
-    private readonly HashSet<string> _silent = [];
+    private readonly Dictionary<string, RaftNode> _nodes =
+        NodeIds.ToDictionary(id => id, id => TestNodes.CreateFollower(id, Config));
+
+    private readonly HashSet<string> _isolated = [];
     private TimeSpan _now;
 
     public SpareFollowersTests()
     {
-        foreach (var node in _nodes.Values)
+        while (Leader.Followers?.All(IsUpToDate) != true)
         {
-            node.Tick(_now, 0);
-            Array.ForEach(
-                [.. Nodes.Where(other => other != node.Options.NodeId)], other => node.SetConnected(other, true));
-        }
-
-        while (_nodes["a"].Followers?.All(follower => follower.MatchIndex == _nodes["a"].LastIndex) != true)
-        {
-            Pass(TimeSpan.FromMilliseconds(100));
+            AdvanceTime(TimeSpan.FromMilliseconds(100));
         }
     }
 
+    private RaftNode Leader => _nodes["a"];
+
     [Fact]
-    public void So_many_as_a_write_waits_for_get_it_at_once()
+    public void Only_the_write_quorum_receives_an_entry_immediately()
     {
-        Pass(LeaderState.SpareFollowerInterval * 2);
+        AdvanceTime(LeaderState.SpareFollowerInterval * 2);
         Write();
-        Assert.Equal(5, CountOfThoseWhoHaveAll()); // The first after a while.
-        Pass(TimeSpan.FromMilliseconds(1));
+        Assert.Equal(5, CountUpToDateFollowers()); // The first write after an idle period goes to all followers.
+        AdvanceTime(TimeSpan.FromMilliseconds(1));
 
         Write();
-        Assert.Equal(3, CountOfThoseWhoHaveAll());
+        Assert.Equal(3, CountUpToDateFollowers());
 
-        Assert.InRange(_nodes["a"].NextTimer - _now, TimeSpan.Zero, LeaderState.SpareFollowerInterval);
-        Pass(LeaderState.SpareFollowerInterval);
-        Assert.Equal(5, CountOfThoseWhoHaveAll());
+        Assert.InRange(Leader.NextTimer - _now, TimeSpan.Zero, LeaderState.SpareFollowerInterval);
+        AdvanceTime(LeaderState.SpareFollowerInterval);
+        Assert.Equal(5, CountUpToDateFollowers());
     }
 
     [Fact]
-    public void Others_take_the_place_of_who_falls_behind()
+    public void A_spare_follower_replaces_one_that_falls_behind()
     {
-        _silent.Add("b");
+        _isolated.Add("b");
         Write();
-        Pass(LeaderState.SpareFollowerInterval);
+        AdvanceTime(LeaderState.SpareFollowerInterval);
 
         Write();
 
-        Assert.Equal(["c", "d", "e"], _nodes["a"].Followers!.Where(HasAll).Select(follower => follower.Peer.Id));
+        Assert.Equal(["c", "d", "e"], Leader.Followers!.Where(IsUpToDate).Select(follower => follower.Peer.Id));
     }
 
     [Fact]
-    public void What_gathers_for_a_follower_does_not_wait_for_answers_from_far_away()
+    public void Batched_entries_are_sent_after_the_batching_interval_without_waiting_for_a_response()
     {
-        var leader = _nodes["a"];
-        _silent.Add("b");
-        while (leader.Followers![0].NextIndex > leader.LastIndex)
+        var follower = Leader.Followers![0];
+        _isolated.Add(follower.Peer.Id);
+        while (follower.NextIndex > Leader.LastIndex)
         {
             Write();
-            Assert.InRange(leader.LastIndex, 0, 100);
+            Assert.InRange(Leader.LastIndex, 0, 100);
         }
 
-        Pass(LeaderState.BatchingInterval);
+        AdvanceTime(LeaderState.BatchingInterval);
 
-        Assert.Equal(leader.LastIndex + 1, leader.Followers![0].NextIndex);
+        Assert.Equal(Leader.LastIndex + 1, follower.NextIndex);
     }
 
-    private static RaftNode Make(string id)
-    {
-        var config = new ClusterConfig(
-            "c", new ClusterSettings(3, 0, 0, "a"), [.. Nodes.Select(node => new Voter(node, $"disk {node}"))]);
-        var saved =
-            new HardState(Term: 1, ClusterId: "c", CommitIndex: 1) { Terms = [new(1, 1)], Configs = [new(1, config)] };
-        var options = new RaftOptions { NodeId = id, Nodes = Nodes };
-        return new RaftNode(options, $"disk {id}", saved, new LogBounds(1, 1, 1, 0, [(1, 100)]), new Random(1));
-    }
+    private bool IsUpToDate(Progress follower) => follower.MatchIndex == Leader.LastIndex;
 
-    private bool HasAll(Progress follower) => follower.MatchIndex == _nodes["a"].LastIndex;
-
-    private int CountOfThoseWhoHaveAll() => _nodes["a"].Followers!.Count(HasAll);
+    private int CountUpToDateFollowers() => Leader.Followers!.Count(IsUpToDate);
 
     private void Write()
     {
-        _nodes["a"].Propose(1, 100);
-        Pass(TimeSpan.Zero);
+        Leader.Propose(count: 1, bytes: 100);
+        AdvanceTime(TimeSpan.Zero);
     }
 
-    // Time passes, and then messages go to and fro until nobody has one.
-    private void Pass(TimeSpan time)
+    // Advances the clock, and then steps the nodes until they have no more messages to exchange.
+    private void AdvanceTime(TimeSpan duration)
     {
-        _now += time;
-        for (var isMore = true; isMore;)
+        _now += duration;
+        bool hasDelivered;
+        do
         {
-            isMore = false;
-            foreach (var (id, node) in _nodes)
+            hasDelivered = false;
+            foreach (var (from, node) in _nodes)
             {
                 node.Tick(_now, (long)_now.TotalMilliseconds);
-                var ready = node.Ready();
-                var sent = ready.Messages.Concat(ready.MessagesAfterSync).ToList();
-                node.Advance(TimeSpan.Zero, durableIndex: 1);
-                foreach (var (to, message) in sent.Where(message =>
-                    !_silent.Contains(id) && !_silent.Contains(message.To)))
+                foreach (var (to, message) in node.FinishStep().Sent)
                 {
-                    _nodes[to].Step(id, message);
-                    isMore = true;
+                    if (!_isolated.Contains(from) && !_isolated.Contains(to))
+                    {
+                        _nodes[to].Step(from, message);
+                        hasDelivered = true;
+                    }
                 }
             }
         }
+        while (hasDelivered);
     }
 }

@@ -4,48 +4,48 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Rdb;
 
-/// <summary>Values of other servers.</summary>
+/// <summary>Tests <c>RESTORE</c> with payloads from Redis and Valkey, and with malformed ones.</summary>
 public sealed class PayloadTests
 {
-    public static TheoryData<string> Known =>
+    public static TheoryData<string> SupportedPayloads =>
         [.. SamplePayload.All.Where(payload => payload.Replies.Count > 0).Select(payload => payload.Name)];
 
     [Theory]
-    [MemberData(nameof(Known))]
-    public void A_value_of_another_server_is_what_it_was_there(string name)
+    [MemberData(nameof(SupportedPayloads))]
+    public void A_payload_from_another_server_restores_the_same_value_and_round_trips(string name)
     {
         var payload = SamplePayload.All.Single(payload => payload.Name == name);
-        using var store = new CommandHarness();
+        using var harness = new CommandHarness();
 
-        Assert.Equal("+OK", Restore(store, payload.Key, payload.Bytes));
+        Assert.Equal("+OK", Restore(harness, payload.Key, payload.Bytes));
 
-        Holds(store, payload);
-        Assert.Equal("+OK", Restore(store, payload.Key, store.Execute("DUMP", payload.Key).Text.ToArray()));
-        Holds(store, payload);
+        AssertReplies(harness, payload);
+        Assert.Equal("+OK", Restore(harness, payload.Key, harness.Execute("DUMP", payload.Key).Text.ToArray()));
+        AssertReplies(harness, payload);
     }
 
     [Theory]
-    [InlineData("Redis 8.8: array", "The store has no arrays")]
-    [InlineData("Redis 8.8: vector set", "The store has no values of the module vectorset")]
-    public void What_the_store_lacks_is_named(string name, string fault)
+    [InlineData("Redis 8.8: array", "Unsupported data type: array")]
+    [InlineData("Redis 8.8: vector set", "Unsupported data type: module type vectorset")]
+    public void The_error_for_an_unsupported_type_names_the_type(string name, string error)
     {
-        using var store = new CommandHarness();
+        var payload = SamplePayload.All.Single(payload => payload.Name == name);
+        using var harness = new CommandHarness();
 
-        Assert.Equal(
-            $"-ERR {fault}", Restore(store, "a", SamplePayload.All.Single(payload => payload.Name == name).Bytes));
+        Assert.Equal($"-ERR {error}", Restore(harness, "a", payload.Bytes));
     }
 
     [Fact]
-    public void Whatever_is_changed_in_a_payload_the_reply_costs_little_and_no_other_key_changes()
+    public void A_mutated_payload_is_restored_or_cleanly_rejected_with_bounded_memory()
     {
-        const long BytesMax = 200 << 20;
+        const long MaxAllocatedBytes = 200 << 20;
         foreach (var payload in SamplePayload.All)
         {
-            using var store = new CommandHarness();
+            using var harness = new CommandHarness();
             for (var seed = 0; seed < 300; seed++)
             {
                 var random = new Random(seed);
-                var value = payload.Bytes[1..^10];
+                var value = payload.Bytes[1..^10]; // Without the type byte and the footer.
                 for (var changes = random.Next(1, 4); changes > 0; changes--)
                 {
                     value[random.Next(value.Length)] = random.Next(3) > 0
@@ -54,65 +54,69 @@ public sealed class PayloadTests
                 }
 
                 var before = GC.GetAllocatedBytesForCurrentThread();
-                var reply = Restore(store, "a", RdbPayload.Wrap(payload.Bytes[0], value, version: 9));
+                var reply = Restore(harness, "a", RdbPayload.Wrap(payload.Bytes[0], value, version: 9));
 
-                var spent = GC.GetAllocatedBytesForCurrentThread() - before;
-                Assert.True(spent < BytesMax, $"{payload.Name}, seed {seed}: {spent} bytes");
+                var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
+                Assert.True(allocated < MaxAllocatedBytes, $"{payload.Name}, seed {seed}: {allocated} bytes");
                 Assert.True(
                     reply == "+OK" || reply.StartsWith("-ERR ", StringComparison.Ordinal),
                     $"{payload.Name}, seed {seed}: {reply}");
-                Assert.True(reply == "+OK" || store.Run("EXISTS", "a") == ":0", $"{payload.Name}, seed {seed}");
-                Assert.True(store.Execute("DUMP", "a").Kind != ReplyKind.Error, $"{payload.Name}, seed {seed}");
-                store.Run("DEL", "a");
+                Assert.True(reply == "+OK" || harness.Run("EXISTS", "a") == ":0", $"{payload.Name}, seed {seed}");
+                Assert.True(harness.Execute("DUMP", "a").Kind != ReplyKind.Error, $"{payload.Name}, seed {seed}");
+                harness.Run("DEL", "a");
             }
         }
     }
 
     [Theory]
-    [InlineData(0, "C3018080FFFFFFFF")] // A text of 4 GiB, in one byte.
-    [InlineData(1, "81FFFFFFFFFFFFFFFF")]
-    [InlineData(2, "0200")]
-    [InlineData(2, "0201610161")] // The same member twice.
-    [InlineData(3, "010161FD")] // No number.
-    [InlineData(4, "00")]
-    [InlineData(99, "00")]
-    public void What_no_server_writes_is_refused(byte type, string value)
+    [InlineData(RdbType.String, "C3018080FFFFFFFF")] // One compressed byte that claims to expand to gigabytes.
+    [InlineData(RdbType.List, "81FFFFFFFFFFFFFFFF")] // A huge element count without elements.
+    [InlineData(RdbType.Set, "0200")] // Fewer members than announced.
+    [InlineData(RdbType.Set, "0201610161")] // A duplicate member.
+    [InlineData(RdbType.SortedSet, "010161FD")] // A NaN score.
+    [InlineData(RdbType.Hash, "00")] // An empty collection.
+    [InlineData(99, "00")] // An unknown type.
+    public void A_malformed_payload_is_rejected(byte type, string value)
     {
-        using var store = new CommandHarness();
+        using var harness = new CommandHarness();
 
         Assert.StartsWith(
-            "-ERR ", Restore(store, "a", RdbPayload.Wrap(type, Convert.FromHexString(value), version: 9)));
-        Assert.Equal(":0", store.Run("EXISTS", "a"));
+            "-ERR ", Restore(harness, "a", RdbPayload.Wrap(type, Convert.FromHexString(value), version: 9)));
+        Assert.Equal(":0", harness.Run("EXISTS", "a"));
     }
 
     [Fact]
-    public void A_short_payload_of_long_values_is_refused()
+    public void A_compression_bomb_is_rejected()
     {
-        const int Copies = 3_900; // An x, and 264 more for each: nearly 1 MiB.
-        byte[] packed = [0, (byte)'x', .. Enumerable.Repeat((byte[])[0xE0, 0xFF, 0], Copies).SelectMany(copy => copy)];
-        byte[] text = [0xC3, 0x80, .. BigEndian(packed.Length), 0x80, .. BigEndian(1 + (Copies * 264)), .. packed];
-        using var store = new CommandHarness();
+        // One literal byte followed by back references of 264 bytes each expands to almost 1 MiB.
+        const int BackReferences = 3_900;
+        byte[] lzf = [0, (byte)'x', .. Repeat([0xE0, 0xFF, 0], BackReferences)];
+        byte[] element = [0xC3, 0x80, .. BigEndian(lzf.Length), 0x80, .. BigEndian(1 + (BackReferences * 264)), .. lzf];
+        var oneElement = RdbPayload.Wrap(RdbType.List, [1, .. element], version: 9);
+        var fiftyElements = RdbPayload.Wrap(RdbType.List, [50, .. Repeat(element, 50)], version: 9);
+        using var harness = new CommandHarness();
 
-        Assert.Equal("+OK", Restore(store, "a", RdbPayload.Wrap(1, [1, .. text], version: 9)));
-        Assert.Equal("-ERR The value is too large",
-            Restore(
-                store,
-                "a",
-                RdbPayload.Wrap(1, [50, .. Enumerable.Repeat(text, 50).SelectMany(bytes => bytes)], version: 9)));
+        Assert.Equal("+OK", Restore(harness, "a", oneElement));
+        Assert.Equal("-ERR The value is too large", Restore(harness, "a", fiftyElements));
+
+        static IEnumerable<byte> Repeat(byte[] bytes, int count) => Enumerable.Repeat(bytes, count).SelectMany(b => b);
 
         static IEnumerable<byte> BigEndian(int number) => BitConverter.GetBytes(number).Reverse();
     }
 
-    private static void Holds(CommandHarness store, SamplePayload payload) => Assert.All(payload.Replies, pair =>
-        Assert.Equal(
-            $"{pair.Command} → {pair.Reply}",
-            $"{pair.Command} → {store.Run(RedisClient.SplitArguments(pair.Command))}"));
-
-    private static string Restore(CommandHarness store, string key, byte[] payload) => Encoding.UTF8.GetString(
-        store.Execute(
-            "RESTORE"u8.ToArray(), Encoding.UTF8.GetBytes(key), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()) switch
+    private static void AssertReplies(CommandHarness harness, SamplePayload payload)
+    {
+        foreach (var (command, expected) in payload.Replies)
         {
-            { Kind: ReplyKind.Error } error => [.. "-"u8, .. error.Text.Span],
-            var reply => [.. "+"u8, .. reply.Text.Span],
-        });
+            var actual = harness.Run(RedisClient.SplitArguments(command));
+            Assert.Equal($"{command} → {expected}", $"{command} → {actual}");
+        }
+    }
+
+    private static string Restore(CommandHarness harness, string key, byte[] payload)
+    {
+        var reply = harness.Execute(
+            "RESTORE"u8.ToArray(), Encoding.UTF8.GetBytes(key), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray());
+        return (reply.Kind == ReplyKind.Error ? "-" : "+") + reply.ToText();
+    }
 }

@@ -4,29 +4,33 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Users and what they may do. All that the tables say is held against the newest Redis too.</summary>
+/// <summary>Tests ACL users and their permissions.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class AclTests(FlushableCluster cluster)
 {
-    /// <summary>As in <see cref="CommandTests.ReplyTables"/>.</summary>
+    /// <summary>The scripts, in the format of <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "rules for users", """
+            "ACL rules", """
             ACL WHOAMI → $7 default
             ACL USERS → *1 $7 default
             ACL LIST → *1 $51 user default on nopass sanitize-payload ~* &* +@all
             ACL SETUSER ana → +OK
             ACL SETUSER ana on >pw ~a:* %R~b %W~c &news:* +@read +set -GET +CONFIG|GET → +OK
             ACL SETUSER ana >pw %W~b <pw nopass "(%R~d +get)" (~e +set) → +OK
-            ACL SETUSER ana clearselectors resetkeys resetchannels resetpass -@all +get +get -get +config|get +config → +OK
+            ACL SETUSER ana clearselectors resetkeys resetchannels resetpass -@all +get +get -get +config|get +config
+                → +OK
             ACL SETUSER ana allkeys allchannels allcommands -@dangerous -debug → +OK
             ACL SETUSER ana reset #2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881 → +OK
             ACL SETUSER ana on foo → -ERR Error in ACL SETUSER modifier 'foo': Syntax error
             ACL SETUSER ana +foo → -ERR Error in ACL SETUSER modifier '+foo': Unknown command or category name in ACL
-            ACL SETUSER ana +@foo → -ERR Error in ACL SETUSER modifier '+@foo': Unknown command or category name in ACL
-            ACL SETUSER ana +config|foo → -ERR Error in ACL SETUSER modifier '+config|foo': Unknown command or category name in ACL
-            ACL SETUSER ana -get|x → -ERR Error in ACL SETUSER modifier '-get|x': Unknown command or category name in ACL
+            ACL SETUSER ana +@foo →
+                -ERR Error in ACL SETUSER modifier '+@foo': Unknown command or category name in ACL
+            ACL SETUSER ana +config|foo →
+                -ERR Error in ACL SETUSER modifier '+config|foo': Unknown command or category name in ACL
+            ACL SETUSER ana -get|x →
+                -ERR Error in ACL SETUSER modifier '-get|x': Unknown command or category name in ACL
             ACL SETUSER ana "~a b" → -ERR Error in ACL SETUSER modifier '~a b': Syntax error
             ACL SETUSER ana (+get ~a → -ERR Unmatched parenthesis in acl selector starting at '(+get'.
             ACL SETUSER "a b" on → -ERR Usernames can't contain spaces or null characters
@@ -44,7 +48,7 @@ public sealed class AclTests(FlushableCluster cluster)
             """
         },
         {
-            "what a user may do", """
+            "ACL enforcement", """
             MSET a:1 1 b 2 → +OK
             ZADD a:z 1 m → :1
             ACL SETUSER ana on >pw %R~a:* %W~w:* ~x &news:* +@all -config|get -keys -@scripting +eval → +OK
@@ -86,8 +90,10 @@ public sealed class AclTests(FlushableCluster cluster)
             WATCH b → -NOPERM No permissions to access a key
             EVAL "return 1" 1 a:1 → -NOPERM No permissions to access a key
             EVAL "return redis.call('GET', 'a:1')" 0 → $1 1
-            EVAL "return redis.pcall('GET', 'b').err" 0 → $57 ERR ACL failure in script: No permissions to access a key
-            EVAL "return redis.pcall('PUBLISH', 'c', 1).err" 0 → $61 ERR ACL failure in script: No permissions to access a channel
+            EVAL "return redis.pcall('GET', 'b').err" 0 →
+                $57 ERR ACL failure in script: No permissions to access a key
+            EVAL "return redis.pcall('PUBLISH', 'c', 1).err" 0 →
+                $61 ERR ACL failure in script: No permissions to access a channel
             EVALSHA x 0 → -NOPERM User ana has no permissions to run the 'evalsha' command
             SCRIPT LOAD x → -NOPERM User ana has no permissions to run the 'script|load' command
             KEYS * → -NOPERM User ana has no permissions to run the 'keys' command
@@ -120,60 +126,61 @@ public sealed class AclTests(FlushableCluster cluster)
     [Theory]
     [MemberData(nameof(ReplyTables))]
     public async Task A_command_has_the_reply_of_Redis(string subject, string table) =>
-        await CommandTests.AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
+        await ReplyTable.AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 
     [Fact]
-    public async Task A_client_whose_user_is_gone_or_may_not_hear_its_channel_is_cut_off_on_every_node()
+    public async Task Every_node_disconnects_a_client_that_loses_its_user_or_a_subscribed_channel()
     {
         using var admin = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         foreach (var node in (string[])["leader", "follower1"])
         {
             await admin.ExecuteAsync("ACL SETUSER ana on >pw ~* &* +@all");
             await admin.ExecuteAsync("ACL SETUSER ion on >pw ~* &* +@all");
-            await cluster.Nodes.WaitUntilVisibleEverywhereAsync(); // Or a follower knows those of the round before.
+            // Otherwise a follower could still have the previous round's users.
+            await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
             using var idle = await LogInAsync(node, "ana");
-            using var listener = await LogInAsync(node, "ion");
-            using var waiting = await LogInAsync("leader", "ana");
-            Assert.Equal("*3 $9 subscribe $4 news :1", await listener.ExecuteAsync("SUBSCRIBE news"));
-            await waiting.SendAsync(RedisClient.Encode("BLPOP none 0"));
+            using var subscriber = await LogInAsync(node, "ion");
+            using var blocked = await LogInAsync("leader", "ana");
+            Assert.Equal("*3 $9 subscribe $4 news :1", await subscriber.ExecuteAsync("SUBSCRIBE news"));
+            await blocked.SendAsync(RedisClient.Encode("BLPOP none 0"));
+            await WaitForBlockedClientAsync(admin);
 
             Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER ion resetchannels &other"));
             Assert.Equal(":1", await admin.ExecuteAsync("ACL DELUSER ana"));
-            // She is somebody else.
+            // A new user with the same name.
             Assert.Equal("+OK", await admin.ExecuteAsync("ACL SETUSER ana on >pw ~* &* +@all"));
 
             Assert.Null(await idle.ReadReplyAsync());
-            Assert.Null(await listener.ReadReplyAsync());
-            await waiting.ReadReplyAsync();
-            Assert.Null(await waiting.ReadReplyAsync());
+            Assert.Null(await subscriber.ReadReplyAsync());
+            await blocked.ReadReplyAsync();
+            Assert.Null(await blocked.ReadReplyAsync());
             Assert.Equal(":2", await admin.ExecuteAsync("ACL DELUSER ana ion"));
         }
     }
 
     [Fact]
-    public async Task What_a_user_may_do_changes_for_what_it_has_begun()
+    public async Task A_permission_change_applies_to_queued_and_blocked_commands()
     {
         using var admin = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await admin.ExecuteAsync("ACL SETUSER ana on >pw ~* &* +@all");
-        using var waiting = await LogInAsync("leader", "ana");
+        using var blocked = await LogInAsync("leader", "ana");
         using var client = await LogInAsync("leader", "ana");
         Assert.Equal(("+OK", "+QUEUED"), (await client.ExecuteAsync("MULTI"), await client.ExecuteAsync("GET a")));
         await admin.ExecuteAsync("DEL list");
-        await waiting.SendAsync(RedisClient.Encode("BLPOP list 0"));
-        await Eventually.IsTrueAsync("it waits", async () =>
-            (await admin.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        await blocked.SendAsync(RedisClient.Encode("BLPOP list 0"));
+        await WaitForBlockedClientAsync(admin);
 
         await admin.ExecuteAsync("ACL SETUSER ana resetkeys ~other");
         await admin.ExecuteAsync("RPUSH list 1");
 
-        Assert.Equal("-NOPERM No permissions to access a key", await waiting.ReadReplyAsync());
+        Assert.Equal("-NOPERM No permissions to access a key", await blocked.ReadReplyAsync());
         Assert.Equal("*1 -NOPERM No permissions to access a key", await client.ExecuteAsync("EXEC"));
         Assert.Equal("-NOPERM No permissions to access a key", await client.ExecuteAsync("GET a"));
         Assert.Equal((":1", ":1"), (await admin.ExecuteAsync("DEL list"), await admin.ExecuteAsync("ACL DELUSER ana")));
     }
 
     [Fact]
-    public async Task What_a_client_has_sent_counts_as_sent_by_whom_it_was_then()
+    public async Task Commands_pipelined_before_AUTH_execute_as_the_previous_user()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("ACL SETUSER ana on >pw +@all");
@@ -182,7 +189,7 @@ public sealed class AclTests(FlushableCluster cluster)
             .. Enumerable.Repeat((string[])["MULTI", "INCR count", "EXEC"], 50).SelectMany(words => words),
             "AUTH ana pw"
         ];
-        // Each changes what the next has read.
+        // Each transaction conflicts with the next, which forces re-execution.
         await client.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray());
 
         for (var i = 1; i <= 50; i++)
@@ -200,14 +207,14 @@ public sealed class AclTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task A_password_that_is_no_text_is_refused_since_nobody_could_log_in_with_it_and_its_hash_is_taken()
+    public async Task A_binary_password_is_rejected_as_text_but_accepted_as_a_hash()
     {
         byte[] password = [0xff, 0xfe];
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.SendAsync(
             (byte[])[.. "*4\r\n$3\r\nACL\r\n$7\r\nSETUSER\r\n$3\r\nana\r\n$3\r\n>"u8, .. password, .. "\r\n"u8]);
         Assert.StartsWith(
-            "-ERR Names and rules of users are text in UTF-8", await client.ReadReplyAsync(), StringComparison.Ordinal);
+            "-ERR User names and rules must be valid UTF-8", await client.ReadReplyAsync(), StringComparison.Ordinal);
 
         var hash = Convert.ToHexStringLower(SHA256.HashData(password));
         Assert.Equal("+OK", await client.ExecuteAsync($"ACL SETUSER ana on #{hash} +@all"));
@@ -217,7 +224,7 @@ public sealed class AclTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Who_is_refused_long_names_fills_no_memory_with_them()
+    public async Task The_ACL_log_truncates_long_names()
     {
         using var admin = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await admin.ExecuteAsync("ACL SETUSER ana on >pw +@all");
@@ -228,28 +235,29 @@ public sealed class AclTests(FlushableCluster cluster)
 
         var log = await admin.ExecuteAsync("ACL LOG 2");
         Assert.Contains("kkk", log, StringComparison.Ordinal);
-        Assert.True(log.Length < 10_000, $"{log.Length} letters");
+        Assert.True(log.Length < 10_000, $"The log has {log.Length} characters.");
         Assert.Equal(":1", await admin.ExecuteAsync("ACL DELUSER ana"));
     }
 
     [Fact]
-    public async Task A_new_leader_and_a_wiped_node_know_the_users()
+    public async Task Users_survive_a_failover_and_reach_a_wiped_node()
     {
         await using var nodes =
             await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
         using (var admin = await RedisClient.ConnectAsync(nodes.GetRedisPort("leader")))
-        using (var nobody = await RedisClient.ConnectAsync(nodes.GetRedisPort("follower1")))
+        using (var anonymous = await RedisClient.ConnectAsync(nodes.GetRedisPort("follower1")))
         {
             await admin.ExecuteAsync("ACL SETUSER ana on >pw ~a %R~b +@all");
-            Assert.Equal("+PONG", await nobody.ExecuteAsync("PING"));
+            Assert.Equal("+PONG", await anonymous.ExecuteAsync("PING"));
             await admin.ExecuteAsync("ACL SETUSER default off");
-            Assert.Null(await nobody.ReadReplyAsync()); // Who has shown no password is out, but for whoever says so.
+            // Clients without a password are disconnected, except the one that made the change.
+            Assert.Null(await anonymous.ReadReplyAsync());
             Assert.Equal("$-1", await admin.ExecuteAsync("GET a"));
         }
 
         await nodes.StopNodeAsync("leader");
-        var acting = (await nodes.WaitForLeaderAsync())!;
-        using (var client = await RedisClient.ConnectAsync(nodes.GetRedisPort(acting.Id)))
+        var newLeader = await nodes.WaitForLeaderAsync();
+        using (var client = await RedisClient.ConnectAsync(nodes.GetRedisPort(newLeader.Id)))
         {
             Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
             Assert.Equal("+OK", await client.ExecuteAsync("AUTH ana pw"));
@@ -288,6 +296,10 @@ public sealed class AclTests(FlushableCluster cluster)
 
         Assert.Equal(":1", await admin.ExecuteAsync("ACL DELUSER shop"));
     }
+
+    private static Task WaitForBlockedClientAsync(RedisClient admin) => Eventually.IsTrueAsync(
+        "the client is blocked",
+        async () => (await admin.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
 
     private async Task<RedisClient> LogInAsync(string node, string user)
     {

@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>The bits of strings, and what two strings have in common.</summary>
+/// <summary>The bitmap commands, <c>LCS</c>, and the commands that take a database number.</summary>
 public sealed class BitmapTests
 {
-    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "single bits", """
+            "SETBIT and GETBIT", """
             SETBIT a 1 1 → :0
             SETBIT a 7 1 → :0
             SETBIT a 1 1 → :1
@@ -27,7 +27,7 @@ public sealed class BitmapTests
             """
         },
         {
-            "counted and found", """
+            "BITCOUNT and BITPOS", """
             SET a foobar → +OK
             BITCOUNT a → :26
             BITCOUNT a 0 0 → :4
@@ -61,7 +61,7 @@ public sealed class BitmapTests
             """
         },
         {
-            "strings combined", """
+            "BITOP", """
             MSET a abc b ab c X → +OK
             BITOP AND to a b → :3
             BITCOUNT to → :6
@@ -81,26 +81,28 @@ public sealed class BitmapTests
             """
         },
         {
-            "fields", """
+            "BITFIELD", """
             BITFIELD a → *0
             BITFIELD a SET i8 0 -100 GET i8 0 GET u8 0 GET i4 #1 → *4 :0 :-100 :156 :-4
             BITFIELD a INCRBY u2 100 1 OVERFLOW SAT INCRBY u2 102 1 → *2 :1 :1
             BITFIELD a INCRBY u2 100 3 OVERFLOW SAT INCRBY u2 102 9 → *2 :0 :3
             BITFIELD a OVERFLOW FAIL INCRBY u2 102 1 GET u2 102 → *2 $-1 :3
             BITFIELD b OVERFLOW SAT INCRBY i8 0 -200 INCRBY i8 0 300 SET u8 0 -1 GET u8 0 → *4 :-128 :127 :127 :255
-            BITFIELD c SET i64 0 -9223372036854775808 INCRBY i64 0 -1 GET u63 1 → *3 :0 :9223372036854775807 :9223372036854775807
+            BITFIELD c SET i64 0 -9223372036854775808 INCRBY i64 0 -1 GET u63 1
+                → *3 :0 :9223372036854775807 :9223372036854775807
             BITFIELD c OVERFLOW SAT INCRBY i64 0 1 → *1 :9223372036854775807
             BITFIELD_RO c GET u1 0 GET i64 3 → *2 :0 :-8
             BITFIELD_RO c SET u8 0 1 → -ERR BITFIELD_RO only supports the GET subcommand
             BITFIELD c GET → -ERR syntax error
-            BITFIELD c GET u64 0 → -ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.
+            BITFIELD c GET u64 0
+                → -ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.
             BITFIELD c GET u8 x → -ERR bit offset is not an integer or out of range
             BITFIELD c OVERFLOW x → -ERR Invalid OVERFLOW type specified
             BITFIELD c SET u8 0 x → -ERR value is not an integer or out of range
             """
         },
         {
-            "common text", """
+            "LCS", """
             MSET a ohmytext b mynewtext → +OK
             LCS a b → $6 mytext
             LCS a b LEN → :6
@@ -116,7 +118,7 @@ public sealed class BitmapTests
             """
         },
         {
-            "one database", """
+            "database numbers", """
             SET a 1 → +OK
             COPY a b DB 0 → :1
             COPY a b DB 0 REPLACE → :1
@@ -132,11 +134,11 @@ public sealed class BitmapTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
     [Fact]
-    public void A_bit_that_is_as_it_should_be_is_not_written()
+    public void Setting_a_bit_to_its_current_value_writes_nothing()
     {
         using var store = new CommandHarness();
         Assert.Equal(":0", store.Run("SETBIT", "a", "7", "0"));
@@ -147,15 +149,16 @@ public sealed class BitmapTests
     }
 
     [Fact]
-    public void A_bit_beyond_the_longest_value_is_refused()
+    public void Setting_a_bit_beyond_the_value_size_limit_is_rejected()
     {
+        const int MaxBits = 8 << 20;
         using var store = new CommandHarness();
 
-        Assert.Equal(":0", store.Run("SETBIT", "a", $"{(8 << 20) - 1}", "1"));
+        Assert.Equal(":0", store.Run("SETBIT", "a", $"{MaxBits - 1}", "1"));
         Assert.Equal(":1048576", store.Run("STRLEN", "a"));
-        Assert.StartsWith("-ERR string exceeds", store.Run("SETBIT", "a", $"{8 << 20}", "1"));
-        Assert.StartsWith("-ERR string exceeds", store.Run("BITFIELD", "a", "SET", "u8", $"{(8 << 20) - 7}", "1"));
-        Assert.StartsWith("-ERR LCS compares", store.Run("LCS", "a", "a"));
+        Assert.StartsWith("-ERR string exceeds", store.Run("SETBIT", "a", $"{MaxBits}", "1"));
+        Assert.StartsWith("-ERR string exceeds", store.Run("BITFIELD", "a", "SET", "u8", $"{MaxBits - 7}", "1"));
+        Assert.StartsWith("-ERR LCS inputs are too long", store.Run("LCS", "a", "a"));
         Assert.Equal(":8388607", store.Run("BITPOS", "a", "1"));
     }
 }

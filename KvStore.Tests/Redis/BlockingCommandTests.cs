@@ -1,47 +1,47 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Who waits for an element of a list gets it, in turn, and nothing is lost on the way.</summary>
+/// <summary>Tests that blocked clients are served in order, and that no element is lost.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifetime
 {
     private readonly List<RedisClient> _clients = [];
-    private RedisClient _other = null!;
+    private RedisClient _writer = null!;
 
     public async Task InitializeAsync()
     {
-        _other = await ConnectAsync();
-        await _other.ExecuteAsync("FLUSHALL");
+        _writer = await ConnectAsync();
+        await _writer.ExecuteAsync("FLUSHALL");
     }
 
     public Task DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
-        return WaitingAreAsync(0); // They take nothing from the next test.
+        return WaitForBlockedCountAsync(0); // Otherwise they could pop the next test's elements.
     }
 
     [Fact]
-    public async Task Who_came_first_is_served_first_and_a_writer_of_several_elements_serves_as_many()
+    public async Task One_push_serves_several_blocked_clients_in_arrival_order()
     {
-        var first = await WaitAsync("BLPOP a b 0");
-        var second = await WaitAsync("BRPOP b 0");
-        var third = await WaitAsync("BLMPOP 0 1 b LEFT COUNT 9");
+        var first = await BlockAsync("BLPOP a b 0");
+        var second = await BlockAsync("BRPOP b 0");
+        var third = await BlockAsync("BLMPOP 0 1 b LEFT COUNT 9");
 
-        Assert.Equal(":4", await _other.ExecuteAsync("RPUSH b 1 2 3 4"));
+        Assert.Equal(":4", await _writer.ExecuteAsync("RPUSH b 1 2 3 4"));
 
         Assert.Equal("*2 $1 b $1 1", await first.ReadReplyAsync());
         Assert.Equal("*2 $1 b $1 4", await second.ReadReplyAsync());
         Assert.Equal("*2 $1 b *2 $1 2 $1 3", await third.ReadReplyAsync());
-        Assert.Equal(":0", await _other.ExecuteAsync("EXISTS b"));
+        Assert.Equal(":0", await _writer.ExecuteAsync("EXISTS b"));
     }
 
     [Fact]
-    public async Task What_one_moves_serves_the_next()
+    public async Task An_element_moved_by_one_blocked_client_serves_the_next()
     {
-        var last = await WaitAsync("BLPOP c 0");
-        var second = await WaitAsync("BRPOPLPUSH b c 0");
-        var first = await WaitAsync("BLMOVE a b LEFT LEFT 0");
+        var last = await BlockAsync("BLPOP c 0");
+        var second = await BlockAsync("BRPOPLPUSH b c 0");
+        var first = await BlockAsync("BLMOVE a b LEFT LEFT 0");
 
-        await _other.ExecuteAsync("RPUSH a 1");
+        await _writer.ExecuteAsync("RPUSH a 1");
 
         Assert.Equal("$1 1", await first.ReadReplyAsync());
         Assert.Equal("$1 1", await second.ReadReplyAsync());
@@ -49,38 +49,38 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     }
 
     [Fact]
-    public async Task Members_of_sorted_sets_are_waited_for_too()
+    public async Task A_blocked_client_is_served_only_by_the_data_type_that_it_waits_for()
     {
-        var list = await WaitAsync("BLPOP a 0");
-        var least = await WaitAsync("BZPOPMIN z a 0");
-        var most = await WaitAsync("BZMPOP 0 1 a MAX");
+        var list = await BlockAsync("BLPOP a 0");
+        var min = await BlockAsync("BZPOPMIN z a 0");
+        var max = await BlockAsync("BZMPOP 0 1 a MAX");
 
-        await _other.ExecuteAsync("ZADD a 1 x 2 y");
-        await _other.ExecuteAsync("DEL a");
-        await _other.ExecuteAsync("RPUSH a 3");
+        await _writer.ExecuteAsync("ZADD a 1 x 2 y");
+        await _writer.ExecuteAsync("DEL a");
+        await _writer.ExecuteAsync("RPUSH a 3");
 
-        Assert.Equal("*3 $1 a $1 x $1 1", await least.ReadReplyAsync());
-        Assert.Equal("*2 $1 a *1 *2 $1 y $1 2", await most.ReadReplyAsync());
+        Assert.Equal("*3 $1 a $1 x $1 1", await min.ReadReplyAsync());
+        Assert.Equal("*2 $1 a *1 *2 $1 y $1 2", await max.ReadReplyAsync());
         Assert.Equal("*2 $1 a $1 3", await list.ReadReplyAsync());
     }
 
     [Fact]
-    public async Task What_is_no_list_when_a_transaction_ends_wakes_nobody()
+    public async Task A_list_that_does_not_outlive_its_transaction_wakes_no_client()
     {
-        var client = await WaitAsync("BLPOP l 0");
+        var client = await BlockAsync("BLPOP l 0");
 
         string[] commands =
             ["MULTI", "RPUSH l a", "DEL l", "SET l text", "EXEC", "DEL l", "RPUSH other b", "RENAME other l"];
         foreach (var command in commands)
         {
-            await _other.ExecuteAsync(command);
+            await _writer.ExecuteAsync(command);
         }
 
         Assert.Equal("*2 $1 l $1 b", await client.ReadReplyAsync());
     }
 
     [Fact]
-    public async Task What_is_sent_behind_it_is_answered_behind_it()
+    public async Task Commands_pipelined_behind_a_blocked_one_wait_for_it()
     {
         var client = await ConnectAsync();
         string[] commands = ["SET n 1", "PING", "BLPOP l 0", "INCR n", "BLPOP l 0", "PING"];
@@ -88,9 +88,9 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
 
         Assert.Equal("+OK", await client.ReadReplyAsync());
         Assert.Equal("+PONG", await client.ReadReplyAsync());
-        await WaitingAreAsync(1);
-        Assert.Equal("$1 1", await _other.ExecuteAsync("GET n"));
-        await _other.ExecuteAsync("RPUSH l a b");
+        await WaitForBlockedCountAsync(1);
+        Assert.Equal("$1 1", await _writer.ExecuteAsync("GET n"));
+        await _writer.ExecuteAsync("RPUSH l a b");
         foreach (var reply in (string[])["*2 $1 l $1 a", ":2", "*2 $1 l $1 b", "+PONG"])
         {
             Assert.Equal(reply, await client.ReadReplyAsync());
@@ -98,23 +98,23 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     }
 
     [Fact]
-    public async Task Who_is_gone_takes_nothing_and_nothing_behind_it_is_done()
+    public async Task A_disconnected_client_pops_nothing_and_its_later_commands_are_dropped()
     {
         var client = await ConnectAsync();
         await client.SendAsync(
             ((string[])["BLPOP l 0", "SET n 1", "BLPOP l 0"]).SelectMany(RedisClient.Encode).ToArray());
-        await WaitingAreAsync(1);
+        await WaitForBlockedCountAsync(1);
 
         client.Dispose();
-        await WaitingAreAsync(0);
+        await WaitForBlockedCountAsync(0);
 
-        Assert.Equal(":1", await _other.ExecuteAsync("RPUSH l a"));
-        Assert.Equal(":1", await _other.ExecuteAsync("LLEN l"));
-        Assert.Equal(":0", await _other.ExecuteAsync("EXISTS n"));
+        Assert.Equal(":1", await _writer.ExecuteAsync("RPUSH l a"));
+        Assert.Equal(":1", await _writer.ExecuteAsync("LLEN l"));
+        Assert.Equal(":0", await _writer.ExecuteAsync("EXISTS n"));
     }
 
     [Fact]
-    public async Task Others_can_end_a_wait()
+    public async Task CLIENT_UNBLOCK_unblocks_another_client()
     {
         var client = await ConnectAsync();
         var id = (await client.ExecuteAsync("CLIENT ID"))[1..];
@@ -122,45 +122,49 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
         foreach (var (reason, reply) in new[] { ("", "*-1"), (" TIMEOUT", "*-1"), (" ERROR", Error) })
         {
             await client.SendAsync(RedisClient.Encode("BLPOP l 0"));
-            await WaitingAreAsync(1);
+            await WaitForBlockedCountAsync(1);
 
-            Assert.Equal(":1", await _other.ExecuteAsync($"CLIENT UNBLOCK {id}{reason}"));
+            Assert.Equal(":1", await _writer.ExecuteAsync($"CLIENT UNBLOCK {id}{reason}"));
             Assert.Equal(reply, await client.ReadReplyAsync());
         }
 
-        Assert.Equal(":0", await _other.ExecuteAsync($"CLIENT UNBLOCK {id}"));
+        Assert.Equal(":0", await _writer.ExecuteAsync($"CLIENT UNBLOCK {id}"));
     }
 
     [Fact]
-    public async Task Every_element_comes_to_one_of_many_who_wait_while_others_write()
+    public async Task Each_element_goes_to_exactly_one_of_many_blocked_clients()
     {
         const int Elements = 1_000;
         var workers = Enumerable.Range(0, 8).Select(async _ =>
         {
             var client = await ConnectAsync();
-            var taken = new List<string>();
-            while ((await client.ExecuteAsync("BLPOP jobs 0")).Split(' ')[^1] is var element and not "end")
+            var popped = new List<string>();
+            while (true)
             {
-                taken.Add(element);
-            }
+                var element = (await client.ExecuteAsync("BLPOP jobs 0")).Split(' ')[^1];
+                if (element == "end")
+                {
+                    return popped;
+                }
 
-            return taken;
+                popped.Add(element);
+            }
         }).ToList();
 
         for (var i = 0; i < Elements; i++)
         {
-            await _other.SendAsync(RedisClient.Encode($"RPUSH jobs {i}"));
+            await _writer.SendAsync(RedisClient.Encode($"RPUSH jobs {i}"));
         }
 
-        await _other.SendAsync(
+        await _writer.SendAsync(
             RedisClient.Encode($"RPUSH jobs{string.Concat(Enumerable.Repeat(" end", workers.Count))}"));
-        var all = (await Task.WhenAll(workers)).SelectMany(taken => taken).Select(int.Parse).Order();
+        var all = (await Task.WhenAll(workers)).SelectMany(popped => popped).Select(int.Parse).Order();
 
         Assert.Equal(Enumerable.Range(0, Elements), all);
     }
 
     [Fact]
-    public async Task A_follower_sends_who_would_wait_to_the_leader()
+    public async Task A_follower_rejects_blocking_commands_as_writes()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
 
@@ -178,20 +182,20 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
         return client;
     }
 
-    // Sends a command that waits, and returns when it does.
-    private async Task<RedisClient> WaitAsync(string command)
+    // Sends a blocking command on a new connection, and returns once the client is blocked.
+    private async Task<RedisClient> BlockAsync(string command)
     {
         var client = await ConnectAsync();
         await client.SendAsync(RedisClient.Encode(command));
-        await WaitingAreAsync(_clients.Count - 1);
+        await WaitForBlockedCountAsync(_clients.Count - 1);
         return client;
     }
 
-    private async Task WaitingAreAsync(int count)
+    private async Task WaitForBlockedCountAsync(int count)
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await Eventually.IsTrueAsync(
-            $"{count} clients wait",
+            $"{count} clients are blocked",
             async () => (await client.ExecuteAsync("INFO clients"))
                 .Contains($"blocked_clients:{count}\r\n", StringComparison.Ordinal));
     }

@@ -1,67 +1,67 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Who waits for the entries of a stream gets them.</summary>
+/// <summary><c>XREAD</c> and <c>XREADGROUP</c> with the <c>BLOCK</c> option.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLifetime
 {
-    private RedisClient _client = null!;
-    private RedisClient _other = null!;
+    private RedisClient _reader = null!;
+    private RedisClient _writer = null!;
 
     public async Task InitializeAsync()
     {
-        _client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        _other = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await _other.ExecuteAsync("FLUSHALL");
+        _reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        _writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await _writer.ExecuteAsync("FLUSHALL");
     }
 
     public Task DisposeAsync()
     {
-        _client.Dispose();
-        _other.Dispose();
+        _reader.Dispose();
+        _writer.Dispose();
         return Task.CompletedTask;
     }
 
     [Fact]
-    public async Task Everybody_who_waits_gets_what_comes_next_and_nothing_older()
+    public async Task Every_blocked_reader_receives_the_next_entry_and_no_older_one()
     {
-        using var third = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await _other.ExecuteAsync("XADD s 1 a 1");
-        await _client.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS none s $ $"));
-        await third.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS s 1"));
-        await WaitingAreAsync(2);
+        using var secondReader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await _writer.ExecuteAsync("XADD s 1 a 1");
+        await _reader.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS none s $ $"));
+        await secondReader.SendAsync(RedisClient.Encode("XREAD BLOCK 0 STREAMS s 1"));
+        await WaitForBlockedClientsAsync(2);
 
-        await _other.ExecuteAsync("XADD s 2 a 2");
+        await _writer.ExecuteAsync("XADD s 2 a 2");
 
-        Assert.Equal("*1 *2 $1 s *1 *2 $3 2-0 *2 $1 a $1 2", await _client.ReadReplyAsync());
-        Assert.Equal("*1 *2 $1 s *1 *2 $3 2-0 *2 $1 a $1 2", await third.ReadReplyAsync());
+        Assert.Equal("*1 *2 $1 s *1 *2 $3 2-0 *2 $1 a $1 2", await _reader.ReadReplyAsync());
+        Assert.Equal("*1 *2 $1 s *1 *2 $3 2-0 *2 $1 a $1 2", await secondReader.ReadReplyAsync());
     }
 
     [Fact]
-    public async Task A_consumer_waits_and_has_what_it_was_given()
+    public async Task An_entry_delivered_to_a_blocked_consumer_becomes_pending()
     {
-        await _other.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
-        await _client.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"));
-        await WaitingAreAsync(1);
+        await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
+        await _reader.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"));
+        await WaitForBlockedClientsAsync(1);
 
-        await _other.ExecuteAsync("XADD s 1 a 1");
+        await _writer.ExecuteAsync("XADD s 1 a 1");
 
-        Assert.Equal("*1 *2 $1 s *1 *2 $3 1-0 *2 $1 a $1 1", await _client.ReadReplyAsync());
-        Assert.Equal("*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1", await _other.ExecuteAsync("XPENDING s g"));
-        Assert.Equal(":1", await _other.ExecuteAsync("XACK s g 1"));
+        Assert.Equal("*1 *2 $1 s *1 *2 $3 1-0 *2 $1 a $1 1", await _reader.ReadReplyAsync());
+        Assert.Equal("*4 :1 $3 1-0 $3 1-0 *1 *2 $1 c $1 1", await _writer.ExecuteAsync("XPENDING s g"));
+        Assert.Equal(":1", await _writer.ExecuteAsync("XACK s g 1"));
     }
 
     [Fact]
-    public async Task A_consumer_who_waits_hears_that_the_stream_is_gone()
+    public async Task Deleting_the_stream_unblocks_a_consumer_with_an_error()
     {
-        await _other.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
-        await _client.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"));
-        await WaitingAreAsync(1);
+        await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
+        await _reader.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"));
+        await WaitForBlockedClientsAsync(1);
 
-        await _other.ExecuteAsync("DEL s");
+        await _writer.ExecuteAsync("DEL s");
 
         Assert.Equal(
             "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",
-            await _client.ReadReplyAsync());
+            await _reader.ReadReplyAsync());
     }
 
     [Theory]
@@ -70,16 +70,16 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
     [InlineData("XREADGROUP GROUP g c STREAMS s >", "*1 *2 $1 s *1 *2 $3 1-0 *2 $1 a $1 1")]
     [InlineData("XREAD BLOCK x STREAMS s 0", "-ERR timeout is not an integer or out of range")]
     [InlineData("XREAD BLOCK -1 STREAMS s 0", "-ERR timeout is negative")]
-    public async Task Who_need_not_or_does_not_wait_has_an_answer(string command, string reply)
+    public async Task A_read_returns_on_timeout_on_available_entries_or_on_an_error(string command, string reply)
     {
-        await _other.ExecuteAsync("XADD s 1 a 1");
-        await _other.ExecuteAsync("XGROUP CREATE s g 0");
+        await _writer.ExecuteAsync("XADD s 1 a 1");
+        await _writer.ExecuteAsync("XGROUP CREATE s g 0");
 
-        Assert.Equal(reply, await _client.ExecuteAsync(command));
+        Assert.Equal(reply, await _reader.ExecuteAsync(command));
     }
 
-    private async Task WaitingAreAsync(int count) => await Eventually.IsTrueAsync(
-        $"{count} wait",
-        async () => (await _other.ExecuteAsync("INFO clients"))
-            .Contains($"blocked_clients:{count}\r", StringComparison.Ordinal));
+    private async Task WaitForBlockedClientsAsync(int count) => await Eventually.IsTrueAsync(
+        $"blocked_clients is {count}",
+        async () => (await _writer.ExecuteAsync("INFO clients"))
+            .Contains($"blocked_readers:{count}\r", StringComparison.Ordinal));
 }

@@ -9,40 +9,40 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Redis;
 
 /// <summary>
-/// Redis' .NET client on six processes, with the connection string that the AppHost gives to other projects.
+/// Tests StackExchange.Redis against six node processes, with the connection string that the AppHost provides.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
 {
     [Fact]
-    public async Task A_client_writes_on_when_the_leader_is_killed()
+    public async Task A_client_resumes_writing_after_the_leader_is_killed()
     {
         var options = ConfigurationOptions.Parse(await Cluster.GetRedisConnectionStringAsync());
-        options.ConfigCheckSeconds = 3600; // By itself it would look for a new leader once a minute.
+        options.ConfigCheckSeconds = 3600; // Rules out discovery by the periodic topology check.
         using var client = await ConnectionMultiplexer.ConnectAsync(options);
         var database = client.GetDatabase();
         Assert.True(await database.StringSetAsync("city", "Iaşi"));
         var channel = RedisChannel.Literal("cities");
         var subscriber = client.GetSubscriber();
         var messages = await subscriber.SubscribeAsync(channel);
-        var dead = Cluster.Leader;
+        var oldLeader = Cluster.Leader;
 
-        await Cluster.KillAsync(dead);
+        await Cluster.KillAsync(oldLeader);
         await Eventually.WaitForAsync(
             () => TryAsync(() => database.StringSetAsync("city", "Soroca", when: When.Exists)),
-            seen => seen is "True", seen => seen, "a write on the new leader");
-        await Eventually.IsTrueAsync("messages are heard again", async () =>
+            result => result is "True", result => result, "a write on the new leader");
+        await Eventually.IsTrueAsync("messages are delivered again", async () =>
         {
             await TryAsync(() => subscriber.PublishAsync(channel, "Soroca"));
             return messages.TryRead(out _);
         });
 
-        await Cluster.StartAsync(dead);
+        await Cluster.StartAsync(oldLeader);
         Assert.Equal("Soroca", (await Cluster.WaitForConvergenceAsync()).Store["city"]);
         await Cluster.RestorePreferredLeaderAsync();
         await Eventually.WaitForAsync(
             () => TryAsync(async () => ((RedisValue[])(await database.ExecuteAsync("PUBSUB", "NUMSUB", "cities"))!)[1]),
-            count => count == "1", count => count, "one subscription, so that each message is heard once");
+            count => count == "1", count => count, "one subscription, so that each message is delivered once");
     }
 
     [Fact]
@@ -61,7 +61,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     }
 
     [Fact]
-    public async Task A_project_with_the_client_of_Aspire_is_healthy()
+    public async Task The_health_check_of_the_Aspire_Redis_client_passes()
     {
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.GetRedisConnectionStringAsync();
@@ -75,15 +75,15 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         Assert.Single(health.Entries);
     }
 
-    private static async Task<string> TryAsync<T>(Func<Task<T>> act)
+    private static async Task<string> TryAsync<T>(Func<Task<T>> action)
     {
         try
         {
-            return $"{await act()}";
+            return $"{await action()}";
         }
         catch (Exception e) when (e is RedisException or RedisTimeoutException or RedisCommandException)
         {
-            return e.Message; // While nobody leads.
+            return e.Message; // Expected while there is no leader.
         }
     }
 }

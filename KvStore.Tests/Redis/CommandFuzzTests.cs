@@ -1,103 +1,53 @@
+using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 
 namespace KvStore.Tests.Redis;
 
 /// <summary>
-/// Nothing that a client sends has no reply: of commands that make sense, words are replaced by others.
+/// Replaces random arguments in the reply tables' commands. A handler must reply to any input, and never throw.
 /// </summary>
 public sealed class CommandFuzzTests
 {
-    private static readonly string[] Words =
+    private static readonly string[] Replacements =
     [
-        "",
-        "0",
-        "1",
-        "-1",
-        "2",
-        "63",
-        "64",
-        "100",
-        "-9223372036854775808",
-        "9223372036854775807",
-        "18446744073709551615",
-        "0.5",
-        "1e999",
-        "nan",
-        "a",
-        "b",
-        "s",
-        "l",
-        "g",
-        "c",
-        "x y",
-        "#",
-        "#1",
-        "*",
-        "-",
-        "+",
-        "$",
-        ">",
-        "~",
-        "=",
-        "(",
-        "(1",
-        "[a",
-        "0-0",
-        "1-*",
-        "1-1",
-        "18446744073709551615-18446744073709551615",
-        "i1",
-        "i64",
-        "u63",
-        "\u0001",
-        "\U0010FFFF",
-        "AND",
-        "NOT",
-        "BIT",
-        "COUNT",
-        "LIMIT",
-        "STREAMS",
-        "GROUP",
-        "NOACK",
-        "STORE",
-        "GET",
-        "BY",
-        "*->",
-        "SET",
-        "OVERFLOW",
-        "FAIL",
-        "LEN",
-        "IDX",
-        "MAXLEN",
-        "MINID",
-        "JUSTID",
-        "FORCE",
+        "", "0", "1", "-1", "2", "63", "64", "100", "-9223372036854775808", "9223372036854775807",
+        "18446744073709551615", "0.5", "1e999", "nan", "a", "b", "s", "l", "g", "c", "x y", "#", "#1", "*", "-", "+",
+        "$", ">", "~", "=", "(", "(1", "[a", "0-0", "1-*", "1-1", "18446744073709551615-18446744073709551615", "i1",
+        "i64", "u63", "\u0001", "\U0010FFFF", "AND", "NOT", "BIT", "COUNT", "LIMIT", "STREAMS", "GROUP", "NOACK",
+        "STORE", "GET", "BY", "*->", "SET", "OVERFLOW", "FAIL", "LEN", "IDX", "MAXLEN", "MINID", "JUSTID", "FORCE",
     ];
 
     public static IEnumerable<object[]> ReplyTables =>
-        [.. CommandTests.ReplyTables, .. BitmapTests.ReplyTables, .. SortTests.ReplyTables, .. StreamTests.ReplyTables];
+    [
+        .. CommandTests.ReplyTables,
+        .. BitmapTests.ReplyTables,
+        .. SortTests.ReplyTables,
+        .. StreamTests.ReplyTables,
+    ];
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void Whatever_a_word_is_replaced_by_there_is_a_reply(string subject, string table)
+    public void A_command_with_a_random_argument_never_throws(string subject, string table)
     {
         for (var seed = 0; seed < 40; seed++)
         {
             var random = new Random(seed);
             using var store = new CommandHarness(seed);
-            foreach (var (command, _) in CommandTests.ParseTable(table))
+            foreach (var (command, _) in ReplyTable.Parse(table))
             {
-                var words = RedisClient.SplitArguments(command);
+                // A third of the commands run unchanged, so that the others find data to work on.
+                var arguments = RedisClient.SplitArguments(command);
                 if (random.Next(3) > 0)
                 {
-                    words[random.Next(Math.Min(1, words.Length - 1), words.Length)] = random.GetItems(Words, 1)[0];
+                    var index = random.Next(Math.Min(1, arguments.Length - 1), arguments.Length);
+                    arguments[index] = random.GetItems(Replacements, 1)[0];
                 }
 
-                if (Command.Find(System.Text.Encoding.UTF8.GetBytes(words[0])) is DataCommand)
+                if (BuiltInCommands.Table.Find(Encoding.UTF8.GetBytes(arguments[0])) is DataCommand)
                 {
-                    var fault = Record.Exception(() => store.Run(words));
-                    Assert.True(fault is null, $"{subject}, seed {seed}: {string.Join(' ', words)}: {fault}");
+                    var exception = Record.Exception(() => store.Run(arguments));
+                    Assert.True(
+                        exception is null, $"{subject}, seed {seed}: {string.Join(' ', arguments)}: {exception}");
                 }
             }
         }

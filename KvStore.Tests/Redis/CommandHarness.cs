@@ -1,25 +1,26 @@
 using System.Buffers;
 using Google.Protobuf;
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
-using Command = KvStore.Node.Redis.Metadata.Command;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>
-/// Redis commands on a store of their own, as a leader's loop carries them out, and without a cluster.
-/// </summary>
+/// <summary>Executes Redis commands on an in-memory store the way a leader does, but without a cluster.</summary>
+/// <remarks>
+/// At random, writes are logged in the packed form and applied to the state machine, so tests read from unapplied log
+/// entries, from the state machine, and from a mix of both.
+/// </remarks>
 internal sealed class CommandHarness : IDisposable
 {
     private readonly NodeStore _store;
     private readonly Random _random;
 
-    /// <param name="seed">Decides what is in memory.</param>
-    /// <param name="format">What all nodes can read.</param>
+    /// <summary>Creates an empty store.</summary>
+    /// <param name="seed">Determines when writes are packed and applied.</param>
+    /// <param name="format">The newest format version that every node of the simulated cluster supports.</param>
     public CommandHarness(int seed = 1, int format = FormatVersions.Latest)
     {
         _random = new Random(seed);
@@ -27,91 +28,80 @@ internal sealed class CommandHarness : IDisposable
         _store.Commit(new HardState(Format: format));
     }
 
-    /// <summary>The cluster's time.</summary>
+    /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
     public long NowMs { get; set; } = 1_000_000_000;
 
-    /// <summary>What was changed last.</summary>
+    /// <summary>The rows that the last command wrote or deleted.</summary>
     public IReadOnlyCollection<Entry> Changes { get; private set; } = [];
 
-    /// <summary>How many rows of collections the last command has gone through.</summary>
+    /// <summary>The cost of the last command; see <see cref="Transaction.Steps"/>.</summary>
     public long Steps { get; private set; }
 
-    /// <summary>
-    /// Looks whether commands have the replies that a table has for them, one after another on an empty store.
-    /// </summary>
+    /// <summary>Runs a <see cref="ReplyTable"/> with several seeds, and asserts every reply.</summary>
     public static void AssertReplies(string subject, string table)
     {
         for (var seed = 1; seed <= 3; seed++)
         {
             using var store = new CommandHarness(seed);
-            foreach (var (command, reply) in CommandTests.ParseTable(table))
+            foreach (var (command, expected) in ReplyTable.Parse(table))
             {
-                Assert.Equal(
-                    $"{subject}: {command} → {reply}",
-                    $"{subject}: {command} → {store.Run(RedisClient.SplitArguments(command))}");
+                var actual = store.Run(RedisClient.SplitArguments(command));
+                Assert.Equal($"{subject}: {command} → {expected}", $"{subject}: {command} → {actual}");
             }
         }
     }
 
-    /// <summary>Carries out a command.</summary>
-    /// <returns>The reply as it is sent, with spaces for the ends of lines.</returns>
-    public string Run(params string[] words)
+    /// <summary>Executes a command and returns its RESP2 reply with a space in place of every CRLF.</summary>
+    public string Run(params string[] arguments)
     {
         var output = new ArrayBufferWriter<byte>();
-        Execute(words).WriteTo(output, isResp3: false);
+        Execute(arguments).WriteTo(output, isResp3: false);
         return Encoding.UTF8.GetString(output.WrittenSpan).TrimEnd().ReplaceLineEndings(" ");
     }
 
-    /// <inheritdoc cref="Run"/>
-    public Reply Execute(params string[] words) => Execute([.. words.Select(Encoding.UTF8.GetBytes)]);
+    /// <summary>Executes a command and returns its reply.</summary>
+    public Reply Execute(params string[] arguments) => Execute([.. arguments.Select(Encoding.UTF8.GetBytes)]);
 
-    /// <inheritdoc cref="Run"/>
-    public Reply Execute(params byte[][] words)
-    {
-        var request = Read(words);
-        return Execute(static request => ((DataCommand)Command.Of(request, client: null)).Run, request);
-    }
+    /// <summary>Executes a command with binary arguments and returns its reply.</summary>
+    public Reply Execute(params byte[][] arguments) => RunAndLog(
+        static (txn, request) => ((DataCommand)UnrestrictedCaller.Resolve(request)).Handler(txn, request),
+        CreateRequest(arguments));
 
-    /// <summary>Carries out several commands as a client does with <c>MULTI</c>.</summary>
-    /// <returns>The reply to <c>EXEC</c>.</returns>
-    public Reply ExecuteTransaction(IEnumerable<string[]> requests)
+    /// <summary>Executes commands as one <c>MULTI</c> transaction and returns the reply to <c>EXEC</c>.</summary>
+    public Reply ExecuteTransaction(IEnumerable<string[]> commands)
     {
         var multi = new MultiState();
-        var fault = "";
-        foreach (var words in requests)
+        var lastError = "";
+        foreach (var arguments in commands)
         {
             try
             {
-                multi.Enqueue(Read([.. words.Select(Encoding.UTF8.GetBytes)]), client: null);
+                var request = CreateRequest([.. arguments.Select(Encoding.UTF8.GetBytes)]);
+                multi.Enqueue(request, UnrestrictedCaller.Instance);
             }
             catch (CommandException e)
             {
-                fault = e.Message;
+                lastError = e.Message;
             }
         }
 
         return multi.HasErrors
-            ? Reply.Error($"EXECABORT {fault}")
-            : Execute(_ => (keys, _) => multi.Run(keys), default);
+            ? Reply.Error($"EXECABORT {lastError}")
+            : RunAndLog((txn, _) => multi.Execute(txn), request: default);
     }
 
-    /// <summary>Deletes what has ended, as the leader does now and then.</summary>
-    /// <returns>Whether there is more.</returns>
+    /// <summary>Deletes one batch of expired keys and fields, as the leader does periodically.</summary>
+    /// <returns>Whether more expired data remains.</returns>
     public bool SweepExpired()
     {
         ApplyAll();
-        var keys = new Transaction(_store.LogTail);
-        keys.Begin(NowMs);
-        var isMore = ActiveExpiration.DeleteExpired(keys, _store.FindExpired(NowMs, maxCount: 1_000));
-        if (keys.Writes.Count > 0)
-        {
-            Log(keys);
-        }
-
-        return isMore;
+        var txn = BeginTransaction();
+        var hasMoreExpired = ActiveExpiration.DeleteExpired(txn, _store.FindExpired(NowMs, maxCount: 1_000));
+        AppendToLog(txn);
+        return hasMoreExpired;
     }
 
-    /// <summary>Every row there is: keys, and the elements of collections.</summary>
+    /// <summary>Counts all stored rows: those of keys and those of collection elements.</summary>
     public int CountRows()
     {
         ApplyAll();
@@ -121,54 +111,66 @@ internal sealed class CommandHarness : IDisposable
 
     public void Dispose() => _store.Dispose();
 
-    private static Arguments Read(byte[][] words)
+    // Requests go through the RESP parser so that its limits apply.
+    private static Arguments CreateRequest(byte[][] arguments)
     {
-        var input = new ReadOnlySequence<byte>(RequestReaderTests.Encode(words));
+        var input = new ReadOnlySequence<byte>(RequestReaderTests.Encode(arguments));
         Assert.True(new RequestReader().TryRead(ref input, out var request));
         return request;
     }
 
-    private Reply Execute(Func<Arguments, DataHandler> find, Arguments request)
+    private Transaction BeginTransaction()
     {
-        var keys = new Transaction(_store.LogTail);
-        keys.Begin(NowMs);
+        var txn = new Transaction(_store.LogTail) { Caller = UnrestrictedCaller.Instance };
+        txn.Begin(NowMs);
+        return txn;
+    }
+
+    private Reply RunAndLog(DataHandler handler, Arguments request)
+    {
+        var txn = BeginTransaction();
         Reply reply;
         try
         {
-            reply = DataCommand.RunWithinLimits(find(request), keys, request);
+            reply = DataCommand.RunWithinLimits(handler, txn, request);
         }
         catch (CommandException e)
         {
             reply = e.Reply;
         }
 
-        Changes = [.. keys.Writes];
-        Steps = keys.Steps;
-        if (Changes.Count > 0)
-        {
-            Log(keys);
-        }
-
+        Changes = [.. txn.Writes];
+        Steps = txn.Steps;
+        AppendToLog(txn);
         return reply;
     }
 
-    private void Log(Transaction keys)
+    private void AppendToLog(Transaction txn)
     {
-        var entry =
-            new Entry { Index = _store.LastIndex + 1, Term = 1, DroppedCollectionIds = { keys.DroppedCollectionIds } };
+        if (txn.Writes.Count == 0)
+        {
+            return;
+        }
+
+        var entry = new Entry
+        {
+            Index = _store.LastIndex + 1,
+            Term = 1,
+            DroppedCollectionIds = { txn.DroppedCollectionIds },
+        };
         if (_random.Next(3) == 0)
         {
-            entry.PackedRows = RowBlock.Pack(keys.Writes); // As if they were many.
+            entry.PackedRows = RowBlock.Pack(txn.Writes); // A real leader packs only large writes.
         }
         else
         {
-            entry.Mutations.AddRange(keys.Writes);
+            entry.Mutations.AddRange(txn.Writes);
         }
 
-        foreach (var part in entry.Mutations)
+        foreach (var mutation in entry.Mutations)
         {
-            part.Index = entry.Index;
-            part.Term = entry.Term;
+            mutation.Index = entry.Index;
+            mutation.Term = entry.Term;
         }
 
         _store.Add(entry);
@@ -177,7 +179,7 @@ internal sealed class CommandHarness : IDisposable
         _store.MakeVisible(entry.Index);
         if (_random.Next(10) == 0)
         {
-            ApplyAll(); // What is read stands in memory, in the state, or in both.
+            ApplyAll();
         }
     }
 

@@ -1,16 +1,10 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>
-/// Every command, with the reply of Redis: the table is held against a real one too, where there is
-/// <c>redis-server</c>.
-/// </summary>
+/// <summary>Runs the reply tables of the core commands against the leader of a cluster.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class CommandTests(FlushableCluster cluster)
 {
-    private const string NoPassword =
-        "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
-
-    /// <summary>By subject: a command, <c> → </c>, and its reply. Each subject begins without keys.</summary>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
@@ -77,12 +71,12 @@ public sealed class CommandTests(FlushableCluster cluster)
         { "sets", SetTests.Replies },
         { "sorted sets: scores", SortedSetTests.Scores },
         { "sorted sets: ranges", SortedSetTests.Ranges },
-        { "sorted sets: ranges of names", SortedSetTests.Names },
-        { "sorted sets: taking and picking", SortedSetTests.Picks },
-        { "sorted sets: combinations", SortedSetTests.Combinations },
-        { "places", GeoTests.Replies },
+        { "sorted sets: lexicographic ranges", SortedSetTests.LexRanges },
+        { "sorted sets: pops and sampling", SortedSetTests.PopsAndSampling },
+        { "sorted sets: union, intersection and difference", SortedSetTests.SetAlgebra },
+        { "geospatial indexes", GeoTests.Replies },
         {
-            "conditions of SET", """
+            "SET options", """
             SET a 1 XX → $-1
             SET a 1 NX → +OK
             SET a 2 NX → $-1
@@ -266,7 +260,7 @@ public sealed class CommandTests(FlushableCluster cluster)
             """
         },
         {
-            "commands that wait", """
+            "blocking commands", """
             RPUSH l a b c d e → :5
             BLPOP none l 0 → *2 $1 l $1 a
             BRPOP l 0 → *2 $1 l $1 e
@@ -290,7 +284,7 @@ public sealed class CommandTests(FlushableCluster cluster)
             """
         },
         {
-            "all keys", """
+            "keyspace", """
             DBSIZE → :0
             RANDOMKEY → $-1
             SCAN 0 → *2 $1 0 *0
@@ -380,7 +374,7 @@ public sealed class CommandTests(FlushableCluster cluster)
             """
         },
         {
-            "the connection", $"""
+            "connection", """
             PING → +PONG
             PING hello → $5 hello
             PING a b → -ERR wrong number of arguments for 'ping' command
@@ -398,10 +392,11 @@ public sealed class CommandTests(FlushableCluster cluster)
             CONFIG GET none → *0
             COMMAND INFO none → *1 $-1
             CLUSTER INFO → -ERR This instance has cluster support disabled
-            FOO → -ERR unknown command 'FOO', with args beginning with:
+            FOO → -ERR unknown command 'FOO'
             FOO a "b c" → -ERR unknown command 'FOO', with args beginning with: 'a' 'b c'
             GET → -ERR wrong number of arguments for 'get' command
-            AUTH x → -{NoPassword}
+            AUTH x → -ERR AUTH <password> called without any password configured for the default user. Are you sure
+                your configuration is correct?
             AUTH default x → +OK
             AUTH other x → -WRONGPASS invalid username-password pair or user is disabled.
             WAIT x 0 → -ERR value is not an integer or out of range
@@ -413,44 +408,13 @@ public sealed class CommandTests(FlushableCluster cluster)
             HELLO 3 AUTH default → -ERR Syntax error in HELLO option 'AUTH'
             RESET → +RESET
             QUIT → +OK
-            GET a → the end
+            GET a → (closed)
             """
         },
     };
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public async Task A_command_has_the_reply_of_Redis(string subject, string table) =>
-        await AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
-
-    /// <summary>The commands of a table, with their replies.</summary>
-    internal static IEnumerable<(string Command, string Reply)> ParseTable(string table) =>
-        table.Split('\n').Select(line =>
-            line.Split(" → ") is [var command, var reply]
-                ? (command, reply)
-                : throw new InvalidOperationException($"'{line}' is no pair."));
-
-    /// <summary>Looks whether the server at a port gives the replies of a table.</summary>
-    internal static async Task AssertRepliesAsync(int port, string subject, string table)
-    {
-        using var client = await RedisClient.ConnectAsync(port);
-        Assert.Equal("+OK", await client.ExecuteAsync("FLUSHALL"));
-        var age = Stopwatch.StartNew();
-        foreach (var (command, reply) in ParseTable(table))
-        {
-            var got = (await client.ExecuteAsync(command)).TrimEnd();
-            var isOlder =
-                command.Split(' ')[0] is "TTL" or "HTTL" && IsOlder(got.Split(' '), reply.Split(' '), age.Elapsed);
-            Assert.Equal($"{command} → {reply}", $"{command} → {(isOlder ? reply : got)}");
-        }
-    }
-
-    // A table has the lifetimes as if no time passed.
-    private static bool IsOlder(string[] got, string[] expected, TimeSpan age) =>
-        got.Length == expected.Length && got.Zip(expected).All(word => word.First == word.Second
-            || (SecondsOf(word.Second) - SecondsOf(word.First) is > 0 and var less
-                && less <= Math.Round(age.TotalSeconds + 0.1)));
-
-    private static long? SecondsOf(string word) =>
-        word is [':', not '-', ..] ? long.Parse(word[1..], CultureInfo.InvariantCulture) : null;
+    public async Task Replies_match_those_of_Redis(string subject, string table) =>
+        await ReplyTable.AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 }

@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>What holds for a connection, whichever commands come.</summary>
+/// <summary>Tests the behavior of a connection that is independent of individual commands.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class ConnectionTests(FlushableCluster cluster)
 {
     [Fact]
-    public async Task Commands_in_one_packet_are_carried_out_and_answered_in_their_order()
+    public async Task Pipelined_commands_execute_and_reply_in_order()
     {
-        const int Rounds = 1_500; // More than may be open at once.
+        const int Rounds = 1_500; // More than can be in flight at once.
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("DEL n text");
 
@@ -29,19 +29,19 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Others_see_all_of_a_transaction_or_nothing()
+    public async Task A_transaction_becomes_visible_atomically()
     {
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await writer.ExecuteAsync("MSET x 0 y 0");
         await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
-        var isOver = false;
+        var isDone = false;
         var readers = ((string[])["leader", "follower1", "follower2"]).Select(async node =>
         {
             using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
-            while (!Volatile.Read(ref isOver))
+            while (!Volatile.Read(ref isDone))
             {
-                var seen = (await reader.ExecuteAsync("MGET x y")).Split(' ');
-                Assert.Equal(seen[2], seen[4]);
+                var tokens = (await reader.ExecuteAsync("MGET x y")).Split(' ');
+                Assert.Equal(tokens[2], tokens[4]);
             }
         }).ToList();
 
@@ -56,12 +56,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
                     await writer.ReadReplyAsync()));
         }
 
-        Volatile.Write(ref isOver, true);
+        Volatile.Write(ref isDone, true);
         await Task.WhenAll(readers);
     }
 
     [Fact]
-    public async Task A_follower_reads_and_says_who_writes()
+    public async Task A_follower_serves_reads_and_names_the_leader_for_writes()
     {
         using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
@@ -70,7 +70,8 @@ public sealed class ConnectionTests(FlushableCluster cluster)
 
         Assert.Equal("$5 Iaşi", await follower.ExecuteAsync("GET city"));
         Assert.Equal(
-            $"-READONLY You can't write against a read only replica. The leader is 127.0.0.1:{cluster.GetRedisPort("leader")}.",
+            "-READONLY You can't write against a read only replica. "
+            + $"The leader is 127.0.0.1:{cluster.GetRedisPort("leader")}.",
             await follower.ExecuteAsync("SET city Orhei"));
         await follower.SendAsync(
             ((string[])["SET city Orhei", "GET city", "MULTI", "GET city", "EXEC"])
@@ -85,7 +86,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Nodes_say_who_leads_as_Redis_does()
+    public async Task INFO_and_ROLE_report_the_leader_as_the_master()
     {
         using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
@@ -143,7 +144,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task The_third_version_of_the_protocol_has_maps_and_nulls()
+    public async Task RESP3_has_maps_and_nulls()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.SendAsync(
@@ -165,7 +166,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     [Fact]
     public async Task A_scan_of_many_keys_finds_each_once_and_a_flush_deletes_them_all()
     {
-        const int Keys = 9_000; // More than one step of a flush.
+        const int Keys = 9_000; // More than one batch of FLUSHALL.
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("FLUSHALL");
         await client.ExecuteAsync($"MSET {string.Join(' ', Enumerable.Range(0, Keys).Select(i => $"key:{i} {i}"))}");
@@ -189,7 +190,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     [Fact]
     public async Task A_client_may_send_all_its_requests_before_it_reads_a_reply()
     {
-        const int Requests = 12_000; // More than the system holds on the way, both of them and of their replies.
+        const int Requests = 12_000; // The requests and the replies each exceed the socket buffers.
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var key = new string('k', 1_000);
         var value = new string('v', 5_000);
@@ -205,7 +206,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Nobody_gets_more_than_a_node_can_hold()
+    public async Task Reply_size_and_read_volume_are_limited()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         const int Reads = 65;
@@ -226,7 +227,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             await client.ExecuteAsync("EXEC"),
             StringComparison.Ordinal);
 
-        // Nor may anybody have the leader read for seconds.
+        // A command with a short reply must not keep the leader reading for seconds either.
         var many = string.Concat(Enumerable.Repeat(" a", 99_000));
         Assert.StartsWith(
             "-ERR the keys hold more than 134217728 bytes",
@@ -240,14 +241,14 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             ("EXEC", "*1 +OK")
         ])
         {
-            Assert.Equal(reply, await client.ExecuteAsync(command)); // Nothing is watched.
+            Assert.Equal(reply, await client.ExecuteAsync(command)); // The failed WATCH left no key watched.
         }
 
         Assert.Equal("$-1", await client.ExecuteAsync("GET b"));
     }
 
     [Fact]
-    public async Task A_transaction_of_short_commands_writes_no_more_than_nodes_can_send()
+    public async Task A_transaction_of_short_commands_cannot_exceed_the_write_size_limit()
     {
         const int Copies = 33;
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
@@ -263,9 +264,9 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Who_sends_much_at_once_waits_and_is_not_refused()
+    public async Task A_client_that_pipelines_large_writes_gets_backpressure_instead_of_errors()
     {
-        const int Writes = 100; // More than a leader takes before it has committed some.
+        const int Writes = 100; // More than the leader accepts uncommitted.
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var write = RedisClient.Encode($"SET a {new string('x', 1 << 20)}");
 
@@ -297,7 +298,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Limits_of_keys_and_values_are_those_of_the_other_listener()
+    public async Task Keys_and_values_have_the_same_limits_as_over_HTTP()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var longest = new string('x', 1 << 20);
@@ -313,7 +314,8 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         foreach (var command in (string[])["GET \"\"", "GET \0", $"SET {new string('k', 1025)} 1"])
         {
             Assert.Equal(
-                "-ERR a key is text in UTF-8 without U+0000, of 1 to 1024 bytes", await client.ExecuteAsync(command));
+                "-ERR invalid key: keys must be 1 to 1024 bytes of UTF-8 without U+0000",
+                await client.ExecuteAsync(command));
         }
     }
 }

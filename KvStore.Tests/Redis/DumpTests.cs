@@ -1,27 +1,27 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Values as bytes, and what is made of them.</summary>
+/// <summary><c>DUMP</c> and <c>RESTORE</c>.</summary>
 public sealed class DumpTests
 {
-    // A dump is no text, so it stays in a script.
-    private const string Copy =
+    // A payload is binary, so a script passes it from DUMP to RESTORE without it appearing in the test.
+    private const string CopyScript =
         "return redis.call('RESTORE', KEYS[2], ARGV[1], redis.call('DUMP', KEYS[1]), unpack(ARGV, 2))";
 
-    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "restored values", $"""
+            "DUMP and RESTORE", $"""
             DUMP none → $-1
             SET a 1 EX 100 → +OK
-            EVAL "{Copy}" 2 a b 0 → +OK
+            EVAL "{CopyScript}" 2 a b 0 → +OK
             GET b → $1 1
             TTL b → :-1
-            EVAL "{Copy}" 2 a c 50000 IDLETIME 10 → +OK
+            EVAL "{CopyScript}" 2 a c 50000 IDLETIME 10 → +OK
             TTL c → :50
-            EVAL "{Copy}" 2 a c 33000000000000 ABSTTL REPLACE FREQ 10 → +OK
+            EVAL "{CopyScript}" 2 a c 33000000000000 ABSTTL REPLACE FREQ 10 → +OK
             PEXPIRETIME c → :33000000000000
-            EVAL "{Copy}" 2 a c 1 ABSTTL REPLACE → +OK
+            EVAL "{CopyScript}" 2 a c 1 ABSTTL REPLACE → +OK
             EXISTS c → :0
             RESTORE a 0 x → -BUSYKEY Target key name already exists.
             RESTORE c 0 x → -ERR DUMP payload version or checksum are wrong
@@ -37,7 +37,7 @@ public sealed class DumpTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
     [Theory]
@@ -49,36 +49,39 @@ public sealed class DumpTests
     [InlineData("ZADD {0} 1 a 2 b inf c", "ZRANGE {0} 0 -1 WITHSCORES", "ZINCRBY {0} 5 a")]
     [InlineData("XADD {0} 5-1 a 1", "XINFO STREAM {0} FULL", "XADD {0} 5-2 a 1")]
     [InlineData("XGROUP CREATE {0} readers 0 MKSTREAM ENTRIESREAD 0", "XINFO GROUPS {0}", "XGROUP DESTROY {0} readers")]
-    public void A_restored_value_is_the_same_and_changes_alone(string write, string read, string change)
+    public void A_restored_value_is_an_equal_and_independent_copy(string create, string read, string modify)
     {
         using var store = new CommandHarness();
         store.Run("RPUSH", "b", "replaced");
-        Run(write, "a");
-        var value = Run(read, "a");
+        Run(create, "a");
+        var original = Run(read, "a");
 
-        Assert.Equal("+OK", store.Run("EVAL", Copy, "2", "a", "b", "0", "REPLACE"));
+        Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "b", "0", "REPLACE"));
 
-        Assert.Equal(value, Run(read, "b"));
-        Run(change, "b");
-        Assert.Equal(value, Run(read, "a"));
-        Assert.NotEqual(value, Run(read, "b"));
+        Assert.Equal(original, Run(read, "b"));
+        Run(modify, "b");
+        Assert.Equal(original, Run(read, "a"));
+        Assert.NotEqual(original, Run(read, "b"));
         store.Run("DEL", "a", "b");
-        Assert.Equal(2, store.CountRows()); // Those of the script.
+        Assert.Equal(2, store.CountRows()); // Only the rows of the script cache remain.
 
-        string Run(string command, string key) =>
-            store.Run(RedisClient.SplitArguments(command.Replace("{0}", key, StringComparison.Ordinal)));
+        string Run(string template, string key) =>
+            store.Run(RedisClient.SplitArguments(template.Replace("{0}", key, StringComparison.Ordinal)));
     }
 
     [Fact]
-    public void A_value_that_would_not_fit_into_a_reply_is_not_dumped()
+    public void Dump_rejects_a_value_that_exceeds_the_reply_size_limit()
     {
         using var store = new CommandHarness();
-        var longest = new string('x', 1 << 20);
-        store.Run("SET", "a", longest);
-        Enumerable.Range(0, 60).ToList().ForEach(_ => store.Run("RPUSH", "b", longest));
+        var largestValue = new string('x', 1 << 20);
+        store.Run("SET", "a", largestValue);
+        for (var i = 0; i < 60; i++)
+        {
+            store.Run("RPUSH", "b", largestValue);
+        }
 
-        Assert.Equal("+OK", store.Run("EVAL", Copy, "2", "a", "c", "0"));
+        Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "c", "0"));
         Assert.Equal(":1048576", store.Run("STRLEN", "c"));
-        Assert.StartsWith("-ERR the value would come to more", store.Run("DUMP", "b"));
+        Assert.StartsWith("-ERR the DUMP payload would exceed", store.Run("DUMP", "b"));
     }
 }

@@ -1,13 +1,12 @@
 using KvStore.Resp;
-using static KvStore.Tests.Redis.HashTests;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>A field of a hash ends when it is to, and nothing is left of it.</summary>
+/// <summary>Hash fields expire on time and leave no rows behind.</summary>
 public sealed class FieldExpiryTests
 {
     [Fact]
-    public void A_field_that_has_ended_is_shown_nowhere()
+    public void An_expired_field_is_invisible_to_every_command()
     {
         using var store = new CommandHarness();
         store.Run("HSET", "h", "a", "1", "b", "2");
@@ -32,7 +31,7 @@ public sealed class FieldExpiryTests
     }
 
     [Fact]
-    public void A_hash_whose_fields_have_all_ended_is_deleted_with_all_its_rows()
+    public void A_hash_whose_fields_have_all_expired_is_deleted_with_all_its_rows()
     {
         using var store = new CommandHarness();
         store.Run("HSETEX", "h", "PX", "1000", "FIELDS", "2", "a", "1", "b", "2");
@@ -40,7 +39,7 @@ public sealed class FieldExpiryTests
         store.NowMs += 1000;
         store.SweepExpired();
         Assert.Equal("*2 $1 c $1 3", store.Run("HGETALL", "h"));
-        Assert.Equal(3, store.CountRows()); // The key, the field, and when that ends.
+        Assert.Equal(3, store.CountRows()); // The metadata, the field, and the field's expiry index row.
 
         store.NowMs += 1000;
         store.SweepExpired();
@@ -50,24 +49,26 @@ public sealed class FieldExpiryTests
     }
 
     [Fact]
-    public void Many_fields_that_end_at_once_are_deleted_in_parts()
+    public void Many_fields_that_expire_together_are_deleted_in_batches()
     {
         using var store = new CommandHarness();
-        foreach (var part in Enumerable.Range(0, 9_000).Chunk(1_000))
+        foreach (var chunk in Enumerable.Range(0, 9_000).Chunk(1_000))
         {
-            store.Run(["HSETEX", "h", "PX", "1000", "FIELDS", "1000", .. part.SelectMany(i => new[] { $"f{i}", "v" })]);
+            var fieldsAndValues = chunk.SelectMany(i => new[] { $"f{i}", "v" });
+            store.Run(["HSETEX", "h", "PX", "1000", "FIELDS", "1000", .. fieldsAndValues]);
         }
 
-        store.Run("HSET", "h", "stays", "1");
+        store.Run("HSET", "h", "persistent", "1");
         store.NowMs += 1000;
 
-        var parts = 1;
-        for (; store.SweepExpired(); parts++)
+        var sweeps = 1;
+        while (store.SweepExpired())
         {
+            sweeps++;
             Assert.Equal(":1", store.Run("HLEN", "h"));
         }
 
-        Assert.Equal(3, parts);
+        Assert.Equal(3, sweeps);
         Assert.Equal(2, store.CountRows());
     }
 
@@ -75,22 +76,14 @@ public sealed class FieldExpiryTests
     [InlineData("DEL", "h")]
     [InlineData("SET", "h", "v")]
     [InlineData("RENAME", "other", "h")]
-    public void Whatever_takes_its_place_takes_the_ends_away(params string[] command)
+    public void Deleting_or_replacing_a_hash_deletes_its_expiry_index(params string[] command)
     {
-        foreach (var fields in new[] { 3, 500 })
+        foreach (var fieldCount in new[] { 3, 500 })
         {
             using var store = new CommandHarness();
             store.Run("SET", "other", "v");
-            store.Run(
-                [
-                    "HSETEX",
-                    "h",
-                    "EX",
-                    "10",
-                    "FIELDS",
-                    $"{fields}",
-                    .. Enumerable.Range(0, fields).SelectMany(i => new[] { $"{i}", "v" })
-                ]);
+            var fieldsAndValues = Enumerable.Range(0, fieldCount).SelectMany(i => new[] { $"{i}", "v" });
+            store.Run(["HSETEX", "h", "EX", "10", "FIELDS", $"{fieldCount}", .. fieldsAndValues]);
 
             store.Run(command);
 
@@ -99,11 +92,11 @@ public sealed class FieldExpiryTests
     }
 
     [Fact]
-    public void What_is_written_in_place_of_an_ended_field_stays()
+    public void A_value_that_overwrites_an_expired_field_survives_the_sweep()
     {
         using var store = new CommandHarness();
         store.Run("HSETEX", "h", "PX", "1000", "FIELDS", "1", "f", "old");
-        store.Run("HSET", "h", "stays", "1");
+        store.Run("HSET", "h", "persistent", "1");
         store.NowMs += 1000;
 
         store.ExecuteTransaction([["COPY", "h", "g"], ["HSET", "g", "f", "new"]]);
@@ -113,7 +106,7 @@ public sealed class FieldExpiryTests
     }
 
     [Fact]
-    public void A_hash_that_comes_after_all_its_fields_have_ended_takes_the_place_of_what_was_there()
+    public void Restoring_a_hash_whose_fields_have_all_expired_deletes_the_existing_key()
     {
         using var store = new CommandHarness();
         store.Run("HSETEX", "h", "PX", "1000", "FIELDS", "1", "f", "old");
@@ -122,27 +115,25 @@ public sealed class FieldExpiryTests
         store.SweepExpired();
         store.Run("HSET", "g", "a", "1", "b", "2");
 
-        Assert.Equal(
-            ReplyKind.Status,
-            store.Execute(
-                "RESTORE"u8.ToArray(), "g"u8.ToArray(), "0"u8.ToArray(), payload, "REPLACE"u8.ToArray()).Kind);
+        var reply = store.Execute([.. "RESTORE"u8], [.. "g"u8], [.. "0"u8], payload, [.. "REPLACE"u8]);
 
+        Assert.Equal(ReplyKind.Status, reply.Kind);
         Assert.Equal(":0", store.Run("EXISTS", "g"));
         Assert.Equal(0, store.CountRows());
     }
 
     [Fact]
-    public void Whatever_is_done_to_fields_each_has_its_own_end()
+    public void Random_operations_match_an_in_memory_model()
     {
         for (var seed = 1; seed <= 30; seed++)
         {
             using var store = new CommandHarness(seed);
             var random = new Random(seed);
-            var expected = new SortedDictionary<string, long>(StringComparer.Ordinal); // When each ends.
+            var expected = new SortedDictionary<string, long>(StringComparer.Ordinal); // The expiry of each field.
             for (var i = 0; i < 200; i++)
             {
                 var field = $"f{random.Next(8)}";
-                var endsAtMs = store.NowMs + random.Next(1, 500);
+                var expiresAtMs = store.NowMs + random.Next(1, 500);
                 switch (random.Next(8))
                 {
                     case 0:
@@ -155,15 +146,15 @@ public sealed class FieldExpiryTests
                         break;
                     case 2:
                         store.Run("HPERSIST", "h", "FIELDS", "1", field);
-                        Change(long.MaxValue);
+                        UpdateIfExists(long.MaxValue);
                         break;
                     case 3:
-                        store.Run("HPEXPIREAT", "h", $"{endsAtMs}", "FIELDS", "1", field);
-                        Change(endsAtMs);
+                        store.Run("HPEXPIREAT", "h", $"{expiresAtMs}", "FIELDS", "1", field);
+                        UpdateIfExists(expiresAtMs);
                         break;
                     case 4:
-                        store.Run("HSETEX", "h", "PXAT", $"{endsAtMs}", "FIELDS", "1", field, "v");
-                        expected[field] = endsAtMs;
+                        store.Run("HSETEX", "h", "PXAT", $"{expiresAtMs}", "FIELDS", "1", field, "v");
+                        expected[field] = expiresAtMs;
                         break;
                     case 5:
                         store.Run("COPY", "h", "i");
@@ -177,18 +168,22 @@ public sealed class FieldExpiryTests
                         break;
                 }
 
-                expected.Where(end => end.Value <= store.NowMs).ToList().ForEach(end => expected.Remove(end.Key));
-                var found = store.Execute("HKEYS", "h").Items!.Select(TextOf);
+                foreach (var expired in expected.Keys.Where(name => expected[name] <= store.NowMs).ToList())
+                {
+                    expected.Remove(expired);
+                }
+
+                var actual = store.Execute("HKEYS", "h").AsStrings();
                 Assert.Equal(
                     $"seed {seed}, step {i}: {string.Join(' ', expected.Keys)}",
-                    $"seed {seed}, step {i}: {string.Join(' ', found)}");
+                    $"seed {seed}, step {i}: {string.Join(' ', actual)}");
                 Assert.Equal($":{expected.Count}", store.Run("HLEN", "h"));
 
-                void Change(long toMs)
+                void UpdateIfExists(long newExpiresAtMs)
                 {
                     if (expected.ContainsKey(field))
                     {
-                        expected[field] = toMs;
+                        expected[field] = newExpiresAtMs;
                     }
                 }
             }

@@ -2,11 +2,11 @@ using KvStore.Tests.Api;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>A cluster that tests share which may delete all its keys.</summary>
+/// <summary>A shared cluster with <c>FLUSHALL</c> enabled, for tests that need an empty keyspace.</summary>
 [CollectionDefinition(Name)]
 public sealed class FlushableCluster : ICollectionFixture<FlushableCluster>, IAsyncLifetime
 {
-    public const string Name = "a cluster that is flushed";
+    public const string Name = "flushable cluster";
 
     public TestCluster Nodes { get; } = new() { Settings = new() { ["ALLOW_FLUSH"] = "true" } };
 

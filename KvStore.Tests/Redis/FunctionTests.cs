@@ -2,13 +2,16 @@ using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Functions, with the replies of Redis. In the table ⏎ stands for the end of a line.</summary>
+/// <summary>
+/// <c>FUNCTION</c> and <c>FCALL</c> reply as Redis does. In the <see cref="ReplyTable"/>, ⏎ stands for a line feed.
+/// </summary>
 public sealed class FunctionTests
 {
     private const string Shop =
         "#!lua name=shop⏎redis.register_function('price', function(keys, args) return {#keys, args[1]} end) "
-            + "redis.register_function{function_name='look', callback=function(keys) return redis.call('GET', keys[1]) end, "
-            + "description='Looks', flags={'no-writes'}}";
+            + "redis.register_function{function_name='peek', "
+            + "callback=function(keys) return redis.call('GET', keys[1]) end, "
+            + "description='Reads a key', flags={'no-writes'}}";
 
     private const string Replies = $$"""
         FUNCTION LOAD "{{Shop}}" → $4 shop
@@ -18,25 +21,29 @@ public sealed class FunctionTests
         SET a 5 → +OK
         FCALL price 2 a b 7 → *2 :2 $1 7
         FCALL PRICE 0 → *1 :0
-        FCALL_RO look 1 a → $1 5
+        FCALL_RO peek 1 a → $1 5
         FCALL_RO price 0 → -ERR Can not execute a script with write flag using *_ro command.
         FCALL none 0 → -ERR Function not found
-        FCALL look 2 a → -ERR Number of keys can't be greater than number of args
-        FCALL look -1 → -ERR Number of keys can't be negative
-        FCALL look x → -ERR Bad number of keys provided
-        FUNCTION STATS → *4 $14 running_script $-1 $7 engines *2 $3 LUA *4 $15 libraries_count :1 $15 functions_count :2
+        FCALL peek 2 a → -ERR Number of keys can't be greater than number of args
+        FCALL peek -1 → -ERR Number of keys can't be negative
+        FCALL peek x → -ERR Bad number of keys provided
+        FUNCTION STATS → *4 $14 running_script $-1 $7 engines
+            *2 $3 LUA *4 $15 libraries_count :1 $15 functions_count :2
         FUNCTION LOAD "return 1" → -ERR Missing library metadata
         FUNCTION LOAD "#!js name=x⏎" → -ERR Engine 'js' not found
         FUNCTION LOAD "#!lua name=x engine=1⏎" → -ERR Invalid metadata value given: engine=1
         FUNCTION LOAD "#!lua name=x⏎return 1" → -ERR No functions registered
-        FUNCTION LOAD "#!lua name=x⏎redis.register_function('price', function() end)" → -ERR Function price already exists
+        FUNCTION LOAD "#!lua name=x⏎redis.register_function('price', function() end)"
+            → -ERR Function price already exists
         FUNCTION LIST LIBRARYNAME x* → *0
         FUNCTION LIST ALL → -ERR Unknown argument ALL
         FUNCTION DELETE x → -ERR Library not found
         FUNCTION DELETE shop → +OK
         FCALL price 0 → -ERR Function not found
         FUNCTION LOAD "#!lua name=x⏎redis.register_function('one', function() return 1 end)" → $1 x
-        FUNCTION LIST WITHCODE → *1 *8 $12 library_name $1 x $6 engine $3 LUA $9 functions *1 *6 $4 name $3 one $11 description $-1 $5 flags *0 $12 library_code $68 #!lua name=x⏎redis.register_function('one', function() return 1 end)
+        FUNCTION LIST WITHCODE → *1 *8 $12 library_name $1 x $6 engine $3 LUA $9 functions
+            *1 *6 $4 name $3 one $11 description $-1 $5 flags *0
+            $12 library_code $68 #!lua name=x⏎redis.register_function('one', function() return 1 end)
         FLUSHALL → +OK
         FCALL one 0 → :1
         FUNCTION FLUSH NOW → -ERR FUNCTION FLUSH only supports SYNC|ASYNC option
@@ -46,13 +53,16 @@ public sealed class FunctionTests
         FUNCTION RESTORE x → -ERR DUMP payload version or checksum are wrong
         """;
 
-    public static IEnumerable<(string Command, string Reply)> Table => CommandTests.ParseTable(Replies).Select(row =>
-        (row.Command.Replace('⏎', '\n'), row.Reply.Replace('⏎', '\n')));
+    /// <summary>The commands and replies, which KvStore.SystemTests also runs against a real Redis.</summary>
+    public static IEnumerable<(string Command, string Reply)> Table =>
+        ReplyTable.Parse(Replies).Select(row => (row.Command.Replace('⏎', '\n'), row.Reply.Replace('⏎', '\n')));
 
     [Fact]
     public void Replies_match_Redis()
     {
         using var store = new CommandHarness();
+
+        // The harness runs only data commands, so it skips FLUSHALL.
         foreach (var (command, reply) in Table.Where(row => row.Command != "FLUSHALL"))
         {
             Assert.Equal(
@@ -70,8 +80,8 @@ public sealed class FunctionTests
     [InlineData("redis.register_function{function_name='f', callback=function() end, x=1}", "unknown argument")]
     [InlineData("for i = 1, 2 do redis.register_function('f', function() end) end", "already exists in the library")]
     [InlineData("for i = 1, 2000 do redis.register_function('f' .. i, function() end) end", "at most")]
-    [InlineData("redis.call('SET', 'a', 1)", "in its functions alone")]
-    [InlineData("while true do end", "takes longer")]
+    [InlineData("redis.call('SET', 'a', 1)", "while the library is loading")]
+    [InlineData("while true do end", "time limit")]
     [InlineData("x = 1", "readonly")]
     public void An_invalid_library_is_rejected_and_changes_nothing(string code, string expectedError)
     {
@@ -93,7 +103,8 @@ public sealed class FunctionTests
             "LOAD",
             "#!lua name=x\nlocal n = 0 server.register_function('count', function() n = n + 1 return n end)");
 
-        Assert.Equal((":1", ":1"), (store.Run("FCALL", "count", "0"), store.Run("FCALL", "count", "0")));
+        Assert.Equal(":1", store.Run("FCALL", "count", "0"));
+        Assert.Equal(":1", store.Run("FCALL", "count", "0"));
     }
 
     [Fact]
@@ -111,13 +122,12 @@ public sealed class FunctionTests
         Assert.Equal(":1", store.Run("FCALL", "one", "0"));
         store.Run("FUNCTION", "LOAD", "#!lua name=c\nredis.register_function('three', function() return 3 end)");
         Assert.Equal("OK", Restore("FLUSH"));
-        Assert.Equal(
-            (":2", "-ERR Function not found"), (store.Run("FCALL", "two", "0"), store.Run("FCALL", "three", "0")));
+        Assert.Equal(":2", store.Run("FCALL", "two", "0"));
+        Assert.Equal("-ERR Function not found", store.Run("FCALL", "three", "0"));
 
-        string Restore(string policy) =>
-            Encoding.UTF8.GetString(
-                store.Execute(
-                    "FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump, Encoding.ASCII.GetBytes(policy)).Text.Span);
+        string Restore(string policy) => store
+            .Execute("FUNCTION"u8.ToArray(), "RESTORE"u8.ToArray(), dump, Encoding.ASCII.GetBytes(policy))
+            .ToText();
     }
 
     [Fact]

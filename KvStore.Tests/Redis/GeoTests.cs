@@ -2,10 +2,10 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Places are where they are on Redis's earth.</summary>
+/// <summary>The geospatial commands.</summary>
 public sealed class GeoTests
 {
-    /// <summary>Commands with their replies, for <see cref="CommandTests"/>.</summary>
+    /// <summary>A <see cref="ReplyTable"/> that <see cref="CommandTests"/> runs.</summary>
     public const string Replies = """
         GEOADD g 13.361389 38.115556 Palermo 15.087269 37.502669 Catania → :2
         GEOADD g NX CH 13 38 Palermo 12.758489 38.788135 edge1 → :1
@@ -25,8 +25,10 @@ public sealed class GeoTests
         GEODIST g Palermo Catania cm → -ERR unsupported unit provided. please use M, KM, FT, MI
         GEODIST g Palermo none → $-1
         GEOSEARCH g FROMLONLAT 15 37 BYRADIUS 200 km ASC → *2 $7 Catania $7 Palermo
-        GEOSEARCH g FROMLONLAT 15 37 BYRADIUS 200 km DESC WITHDIST → *2 *2 $7 Palermo $8 190.4424 *2 $7 Catania $7 56.4413
-        GEOSEARCH g FROMLONLAT 15 37 BYBOX 400 400 km COUNT 1 WITHDIST WITHHASH → *1 *3 $7 Catania $7 56.4413 :3479447370796909
+        GEOSEARCH g FROMLONLAT 15 37 BYRADIUS 200 km DESC WITHDIST
+            → *2 *2 $7 Palermo $8 190.4424 *2 $7 Catania $7 56.4413
+        GEOSEARCH g FROMLONLAT 15 37 BYBOX 400 400 km COUNT 1 WITHDIST WITHHASH
+            → *1 *3 $7 Catania $7 56.4413 :3479447370796909
         GEOSEARCH g FROMMEMBER Catania BYBOX 400 400 km COUNT 2 → *2 $7 Catania $7 Palermo
         GEORADIUS g 15 37 200 km WITHDIST COUNT 1 → *1 *2 $7 Catania $7 56.4413
         GEORADIUSBYMEMBER g Catania 200 km ASC → *2 $7 Catania $7 Palermo
@@ -34,7 +36,8 @@ public sealed class GeoTests
         ZSCORE r Palermo → $16 3479099956230698
         GEORADIUSBYMEMBER g Catania 200 km COUNT 1 STOREDIST r → :1
         ZRANGE r 0 -1 WITHSCORES → *2 $7 Catania $1 0
-        GEORADIUS g 15 37 200 km STORE r WITHDIST → -ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options
+        GEORADIUS g 15 37 200 km STORE r WITHDIST
+            → -ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options
         GEORADIUS_RO g 15 37 200 km STORE r → -ERR syntax error
         GEOSEARCH g FROMMEMBER Catania BYRADIUS 0 m → *1 $7 Catania
         GEOSEARCH g FROMMEMBER none BYRADIUS 1 m → -ERR could not decode requested zset member
@@ -44,7 +47,8 @@ public sealed class GeoTests
         GEOSEARCH g FROMMEMBER Catania BYRADIUS -1 m → -ERR radius cannot be negative
         GEOSEARCH g FROMMEMBER Catania BYRADIUS x m → -ERR need numeric radius
         GEOSEARCH g FROMMEMBER Catania BYRADIUS 1 x → -ERR unsupported unit provided. please use M, KM, FT, MI
-        GEOSEARCH g FROMMEMBER Catania ASC ASC ASC → -ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH
+        GEOSEARCH g FROMMEMBER Catania ASC ASC ASC
+            → -ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH
         GEOSEARCH g BYRADIUS 1 m ASC ASC → -ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for GEOSEARCH
         GEOSEARCH g FROMMEMBER Catania FROMLONLAT 1 1 BYRADIUS 1 m → -ERR syntax error
         GEOSEARCH g FROMMEMBER Catania BYRADIUS 1 m BYBOX 1 1 m → -ERR syntax error
@@ -57,34 +61,36 @@ public sealed class GeoTests
         """;
 
     [Fact]
-    public void A_search_finds_what_is_in_its_area_wherever_that_is()
+    public void A_search_anywhere_on_the_map_finds_the_same_members_as_a_linear_scan()
     {
         var random = new Random(1);
         using var store = new CommandHarness();
         var points = Enumerable.Range(0, 1_000)
-            .Select(_ => new GeoPoint((random.NextDouble() * 360) - 180, (random.NextDouble() * 170) - 85)).ToList();
-        store.Run(
-            [
-                "GEOADD",
-                "g",
-                .. points.SelectMany((point, i) => new[] { Text(point.Longitude), Text(point.Latitude), $"{i}" })
-            ]);
-        var stored = points.ConvertAll(point => GeoPoint.FromScore(point.Score));
+            .Select(_ => new GeoPoint((random.NextDouble() * 360) - 180, (random.NextDouble() * 170) - 85))
+            .ToList();
+        var members = points.SelectMany((point, i) =>
+            new[] { Format(point.Longitude), Format(point.Latitude), $"{i}" });
+        store.Run(["GEOADD", "g", .. members]);
+
+        // A stored point is rounded to the center of its geohash cell.
+        var storedPoints = points.ConvertAll(point => GeoPoint.FromScore(point.Score));
         for (var i = 0; i < 300; i++)
         {
             var center = points[i];
-            var size = Math.Pow(10, 3 + (random.NextDouble() * 4.5));
-            var isRound = i % 2 == 0;
-            var area = new GeoArea(center, size, isRound ? size : size / 3, isRound);
-            string[] shape = isRound ? ["BYRADIUS", Text(size / 2), "m"] : ["BYBOX", Text(size), Text(size / 3), "m"];
+            var width = Math.Pow(10, 3 + (random.NextDouble() * 4.5));
+            var isCircle = i % 2 == 0;
+            var area = new GeoArea(center, width, isCircle ? width : width / 3, isCircle);
+            string[] shape = isCircle
+                ? ["BYRADIUS", Format(width / 2), "m"]
+                : ["BYBOX", Format(width), Format(width / 3), "m"];
 
-            var found = store.Execute(
-                ["GEOSEARCH", "g", "FROMLONLAT", Text(center.Longitude), Text(center.Latitude), .. shape]);
+            var reply = store.Execute(
+                ["GEOSEARCH", "g", "FROMLONLAT", Format(center.Longitude), Format(center.Latitude), .. shape]);
 
-            var expected = Enumerable.Range(0, points.Count).Where(j => area.Contains(stored[j])).Select(j => $"{j}");
-            Assert.Equal(expected.Order(), found.Items!.Select(HashTests.TextOf).Order());
+            var expected = Enumerable.Range(0, points.Count).Where(j => area.Contains(storedPoints[j]));
+            Assert.Equal(expected.Select(j => $"{j}").Order(), reply.AsStrings().Order());
         }
     }
 
-    private static string Text(double number) => number.ToString(CultureInfo.InvariantCulture);
+    private static string Format(double number) => number.ToString(CultureInfo.InvariantCulture);
 }

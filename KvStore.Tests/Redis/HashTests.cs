@@ -1,8 +1,6 @@
-using KvStore.Resp;
-
 namespace KvStore.Tests.Redis;
 
-/// <summary>Hashes do what Redis's do.</summary>
+/// <summary>The hash commands, and how a hash is stored.</summary>
 public sealed class HashTests
 {
     [Fact]
@@ -24,7 +22,7 @@ public sealed class HashTests
     }
 
     [Fact]
-    public void A_change_costs_what_it_changes()
+    public void Updating_a_field_logs_only_that_field_and_the_metadata()
     {
         using var store = new CommandHarness();
         for (var i = 0; i < 1_000; i++)
@@ -34,7 +32,7 @@ public sealed class HashTests
 
         store.Run("HSET", "h", "f500", "w");
 
-        Assert.Equal(2, store.Changes.Count); // The field, and what stands under the key.
+        Assert.Equal(2, store.Changes.Count);
     }
 
     [Theory]
@@ -42,13 +40,13 @@ public sealed class HashTests
     [InlineData("SET", "h", "v")]
     [InlineData("RENAME", "other", "h")]
     [InlineData("COPY", "other", "h", "REPLACE")]
-    public void Whatever_takes_its_place_takes_its_fields_away(params string[] command)
+    public void Deleting_or_replacing_a_hash_deletes_its_fields(params string[] command)
     {
-        foreach (var fields in new[] { 3, 500 })
+        foreach (var fieldCount in new[] { 3, 500 })
         {
             using var store = new CommandHarness();
             store.Run("SET", "other", "v");
-            store.Run(["HSET", "h", .. Enumerable.Range(0, fields).SelectMany(i => new[] { $"f{i}", "v" })]);
+            store.Run(["HSET", "h", .. Enumerable.Range(0, fieldCount).SelectMany(i => new[] { $"f{i}", "v" })]);
 
             store.Run(command);
 
@@ -60,12 +58,12 @@ public sealed class HashTests
     }
 
     [Fact]
-    public void A_hash_that_has_ended_is_none_and_another_one_begins_empty()
+    public void A_hash_recreated_after_expiry_starts_empty_and_without_a_TTL()
     {
         using var store = new CommandHarness();
         store.Run("HSET", "h", "a", "1");
         store.Run("PEXPIRE", "h", "1000");
-        store.Run("HSET", "h", "b", "2"); // It keeps its end.
+        store.Run("HSET", "h", "b", "2"); // The key keeps its TTL.
         store.NowMs += 1000;
 
         Assert.Equal("*0", store.Run("HGETALL", "h"));
@@ -76,7 +74,7 @@ public sealed class HashTests
     }
 
     [Fact]
-    public void It_moves_and_copies_with_its_fields()
+    public void Rename_and_copy_include_the_fields()
     {
         using var store = new CommandHarness();
         store.Run("HSET", "h", "a", "1", "b", "2");
@@ -92,7 +90,7 @@ public sealed class HashTests
     }
 
     [Fact]
-    public void Other_kinds_of_values_are_refused()
+    public void Commands_for_another_data_type_fail_with_WRONGTYPE()
     {
         using var store = new CommandHarness();
         store.Run("SET", "s", "v");
@@ -106,23 +104,21 @@ public sealed class HashTests
     }
 
     [Fact]
-    public void A_scan_finds_every_field_once_whatever_it_is_told_to_count()
+    public void A_paged_scan_returns_every_field_exactly_once()
     {
         using var store = new CommandHarness();
         var fields = Enumerable.Range(0, 100).Select(i => $"f{i:00}").ToList();
         fields.ForEach(field => store.Run("HSET", "h", field, "v"));
-        var found = new List<string>();
+        var scanned = new List<string>();
         var cursor = "0";
         do
         {
             var reply = store.Execute("HSCAN", "h", cursor, "COUNT", "7");
-            cursor = TextOf(reply.Items![0]);
-            found.AddRange(reply.Items[1].Items!.Where((_, i) => i % 2 == 0).Select(TextOf));
+            cursor = reply.Items![0].ToText();
+            scanned.AddRange(reply.Items[1].AsStrings().Where((_, i) => i % 2 == 0));
         }
         while (cursor != "0");
 
-        Assert.Equal(fields, found);
+        Assert.Equal(fields, scanned);
     }
-
-    internal static string TextOf(Reply reply) => System.Text.Encoding.UTF8.GetString(reply.Text.Span);
 }

@@ -2,14 +2,14 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>How many different elements there were, more or less.</summary>
+/// <summary>The HyperLogLog commands, the accuracy of their estimates, and the stored formats.</summary>
 public sealed class HyperLogLogTests
 {
-    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "estimates", """
+            "HyperLogLog", """
             PFCOUNT none → :0
             PFADD a → :1
             PFADD a → :0
@@ -40,71 +40,75 @@ public sealed class HyperLogLogTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
     [Fact]
-    public void An_estimate_is_near_at_any_number_of_elements_also_when_stored()
+    public void The_estimate_is_accurate_at_every_cardinality_and_survives_serialization()
     {
-        var all = new HyperLogLog();
-        var stored = Array.Empty<byte>();
+        var sketch = new HyperLogLog();
         var added = 0;
-        foreach (var count in (int[])[10, 100, 1_000, 5_000, 20_000, 50_000, 100_000, 1_000_000])
+        foreach (var cardinality in (int[])[10, 100, 1_000, 5_000, 20_000, 50_000, 100_000, 1_000_000])
         {
-            for (; added < count; added++)
+            for (; added < cardinality; added++)
             {
-                all.Add(BitConverter.GetBytes(added));
+                sketch.Add(BitConverter.GetBytes(added));
             }
 
-            stored = all.ToBytes();
-            all = new HyperLogLog();
-            Assert.True(all.TryMerge(stored));
-            Assert.InRange(all.Estimate(), count * 0.97, count * 1.03); // Nearly four times the standard error.
-            Assert.InRange(stored.Length, 1, 18 + Math.Min(3 * count, 12_288));
+            var stored = sketch.ToBytes();
+            sketch = new HyperLogLog();
+            Assert.True(sketch.TryMerge(stored));
+
+            // 3% is nearly four times the standard error.
+            Assert.InRange(sketch.Estimate(), cardinality * 0.97, cardinality * 1.03);
+            Assert.InRange(stored.Length, 1, 18 + Math.Min(3 * cardinality, 12_288));
         }
     }
 
     [Fact]
-    public void A_part_of_one_is_refused()
+    public void A_truncated_value_is_rejected()
     {
-        var one = new HyperLogLog();
-        one.Add("a"u8);
-        var stored = one.ToBytes();
+        // A prefix of this length is a valid empty value in the format of release 1.0.
+        const int EmptyLegacyLength = 5;
+        var sketch = new HyperLogLog();
+        sketch.Add("a"u8);
+        var stored = sketch.ToBytes();
 
-        Assert.All(Enumerable.Range(0, stored.Length).Except([5]), // An empty one of version 1.0 has so many bytes.
+        Assert.All(
+            Enumerable.Range(0, stored.Length).Except([EmptyLegacyLength]),
             length => Assert.False(new HyperLogLog().TryMerge(stored.AsSpan(0, length))));
     }
 
     [Fact]
-    public void One_of_version_1_0_goes_on_with_what_it_knows()
+    public void A_value_written_by_release_1_0_still_recognizes_its_elements()
     {
-        // It had the numbers from 0 to 9. Behind each register stands what it holds.
-        byte[] stored = Convert.FromHexString("48594C4C0101BB010660010A0D021973021993011CC9032D590337B60138A2023EE502");
-        var all = new HyperLogLog();
+        // The elements "0" to "9", stored as register numbers, each followed by the register's value.
+        var stored = Convert.FromHexString("48594C4C0101BB010660010A0D021973021993011CC9032D590337B60138A2023EE502");
+        var sketch = new HyperLogLog();
 
-        Assert.True(all.TryMerge(stored));
-        Assert.Equal(10, all.Estimate());
-        Assert.False(all.Add("7"u8));
-        Assert.True(all.TryMerge(all.ToBytes()));
-        Assert.False(all.Add("7"u8));
-        Assert.True(all.Add("x"u8));
-        Assert.Equal(11, all.Estimate());
+        Assert.True(sketch.TryMerge(stored));
+        Assert.Equal(10, sketch.Estimate());
+        Assert.False(sketch.Add("7"u8));
+        Assert.True(sketch.TryMerge(sketch.ToBytes()));
+        Assert.False(sketch.Add("7"u8));
+        Assert.True(sketch.Add("x"u8));
+        Assert.Equal(11, sketch.Estimate());
     }
 
     [Fact]
-    public void One_that_nodes_of_version_1_0_must_read_is_stored_as_theirs()
+    public void A_value_that_release_1_0_must_read_is_stored_in_the_legacy_format()
     {
-        var all = new HyperLogLog(useLegacyFormat: true);
-        for (var count = 1; count <= 100_000; count++)
+        var sketch = new HyperLogLog(useLegacyFormat: true);
+        for (var cardinality = 1; cardinality <= 100_000; cardinality++)
         {
-            all.Add(BitConverter.GetBytes(count));
-            if (count is 10 or 100_000)
+            sketch.Add(BitConverter.GetBytes(cardinality));
+            if (cardinality is 10 or 100_000)
             {
-                var stored = all.ToBytes();
-                var again = new HyperLogLog();
+                var stored = sketch.ToBytes();
+                var loaded = new HyperLogLog();
                 Assert.True(LegacyHyperLogLog.Matches(stored));
-                Assert.True(again.TryMerge(stored));
-                Assert.Equal(all.Estimate(), again.Estimate());
+                Assert.True(loaded.TryMerge(stored));
+                Assert.Equal(sketch.Estimate(), loaded.Estimate());
             }
         }
     }

@@ -1,21 +1,21 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Lists do what Redis's do, and a change costs what it changes.</summary>
+/// <summary>How a list is stored, and how many rows its commands read and write.</summary>
 public sealed class ListTests
 {
     [Fact]
-    public void A_push_or_a_pop_changes_one_element_and_the_last_one_takes_the_key_along()
+    public void A_push_or_pop_logs_one_element_and_the_last_pop_deletes_the_key()
     {
         using var store = new CommandHarness();
         store.Run(["RPUSH", "l", .. Enumerable.Range(0, 1_000).Select(i => $"{i}")]);
 
         Assert.Equal(":1001", store.Run("LPUSH", "l", "first"));
-        Assert.Equal(2, store.Changes.Count); // The element, and what stands under the key.
+        Assert.Equal(2, store.Changes.Count); // The element, and the metadata.
         Assert.Equal(0, store.Steps);
         Assert.Equal("$3 999", store.Run("RPOP", "l"));
         Assert.Equal(2, store.Changes.Count);
         Assert.Equal("$1 4", store.Run("LINDEX", "l", "5"));
-        Assert.Equal(0, store.Steps); // Nothing is searched.
+        Assert.Equal(0, store.Steps); // The index maps directly to a row, without a scan.
         Assert.Equal("+OK", store.Run("LTRIM", "l", "-1", "-1"));
         Assert.Equal("$3 998", store.Run("LPOP", "l"));
         Assert.Equal("+none", store.Run("TYPE", "l"));
@@ -23,88 +23,89 @@ public sealed class ListTests
     }
 
     [Fact]
-    public void Insertions_in_one_spot_find_room_for_ever()
+    public void Repeated_insertions_at_one_pivot_never_run_out_of_positions()
     {
-        foreach (var (pivot, where) in new[] { ("b", "BEFORE"), ("b", "AFTER"), ("y", "BEFORE"), ("y", "AFTER") })
+        foreach (var (pivot, side) in new[] { ("b", "BEFORE"), ("b", "AFTER"), ("y", "BEFORE"), ("y", "AFTER") })
         {
             using var store = new CommandHarness();
             var expected = new List<string> { "a", "b", "c", "x", "y", "z" };
             store.Run(["RPUSH", "l", .. expected]);
             for (var i = 0; i < 100; i++)
             {
-                store.Run("LINSERT", "l", where, pivot, $"{i}");
-                expected.Insert(expected.IndexOf(pivot) + (where == "AFTER" ? 1 : 0), $"{i}");
+                store.Run("LINSERT", "l", side, pivot, $"{i}");
+                expected.Insert(expected.IndexOf(pivot) + (side == "AFTER" ? 1 : 0), $"{i}");
             }
 
-            Assert.Equal(Encode(expected), store.Run("LRANGE", "l", "0", "-1"));
+            Assert.Equal(ToArrayReply(expected), store.Run("LRANGE", "l", "0", "-1"));
             Assert.Equal(expected.Count + 1, store.CountRows());
         }
     }
 
     [Fact]
-    public void Whatever_is_done_to_it_a_list_is_what_a_plain_one_would_be()
+    public void Random_operations_match_an_in_memory_model()
     {
         using var store = new CommandHarness();
         var random = new Random(7);
-        var plain = new List<string>();
-        for (var round = 0; round < 3_000; round++)
+        var model = new List<string>();
+        for (var step = 0; step < 3_000; step++)
         {
             var value = $"{random.Next(9)}";
-            var other = $"{random.Next(9)}";
-            var index = random.Next(plain.Count + 1);
+            var otherValue = $"{random.Next(9)}";
+            var index = random.Next(model.Count + 1);
             switch (random.Next(12))
             {
                 case < 3:
-                    store.Run("RPUSH", "l", value, other);
-                    plain.AddRange([value, other]);
+                    store.Run("RPUSH", "l", value, otherValue);
+                    model.AddRange([value, otherValue]);
                     break;
                 case 3:
                     store.Run("LPUSH", "l", value);
-                    plain.Insert(0, value);
+                    model.Insert(0, value);
                     break;
-                case 4 or 5 when plain.Count > 0:
-                    Assert.Equal($"$1 {plain[0]}", store.Run("LPOP", "l"));
-                    plain.RemoveAt(0);
+                case 4 or 5 when model.Count > 0:
+                    Assert.Equal($"$1 {model[0]}", store.Run("LPOP", "l"));
+                    model.RemoveAt(0);
                     break;
-                case 6 when plain.Count > 0:
-                    Assert.Equal($"$1 {plain[^1]}", store.Run("RPOPLPUSH", "l", "l"));
-                    plain.Insert(0, plain[^1]);
-                    plain.RemoveAt(plain.Count - 1);
+                case 6 when model.Count > 0:
+                    Assert.Equal($"$1 {model[^1]}", store.Run("RPOPLPUSH", "l", "l"));
+                    model.Insert(0, model[^1]);
+                    model.RemoveAt(model.Count - 1);
                     break;
-                case 7 when plain.Contains(other):
-                    Assert.Equal($":{plain.Count + 1}", store.Run("LINSERT", "l", "BEFORE", other, value));
-                    plain.Insert(plain.IndexOf(other), value);
+                case 7 when model.Contains(otherValue):
+                    Assert.Equal($":{model.Count + 1}", store.Run("LINSERT", "l", "BEFORE", otherValue, value));
+                    model.Insert(model.IndexOf(otherValue), value);
                     break;
                 case 8:
-                    Assert.Equal(plain.Remove(value) ? ":1" : ":0", store.Run("LREM", "l", "1", value));
+                    Assert.Equal(model.Remove(value) ? ":1" : ":0", store.Run("LREM", "l", "1", value));
                     break;
-                case 9 when index < plain.Count:
-                    store.Run("LSET", "l", Text(index - plain.Count), value);
-                    plain[index] = value;
+                case 9 when index < model.Count:
+                    store.Run("LSET", "l", Format(index - model.Count), value);
+                    model[index] = value;
                     break;
                 case 10 when random.Next(10) == 0:
-                    var kept = random.Next(plain.Count + 1);
-                    store.Run("LTRIM", "l", Text(index), Text(index + kept - 1));
-                    plain = [.. plain.Skip(index).Take(kept)];
+                    var kept = random.Next(model.Count + 1);
+                    store.Run("LTRIM", "l", Format(index), Format(index + kept - 1));
+                    model = [.. model.Skip(index).Take(kept)];
                     break;
-                case 11 when plain.Count > 0:
+                case 11 when model.Count > 0:
                     var count = random.Next(1, 5);
-                    Assert.Equal(
-                        Encode(plain.AsEnumerable().Reverse().Take(count)), store.Run("RPOP", "l", Text(count)));
-                    plain = [.. plain.SkipLast(count)];
+                    var popped = Enumerable.Reverse(model).Take(count);
+                    Assert.Equal(ToArrayReply(popped), store.Run("RPOP", "l", Format(count)));
+                    model = [.. model.SkipLast(count)];
                     break;
             }
 
-            Assert.Equal(index < plain.Count ? $"$1 {plain[index]}" : "$-1", store.Run("LINDEX", "l", Text(index)));
-            Assert.Equal(Encode(plain.Skip(index).Take(5)), store.Run("LRANGE", "l", Text(index), Text(index + 4)));
+            Assert.Equal(index < model.Count ? $"$1 {model[index]}" : "$-1", store.Run("LINDEX", "l", Format(index)));
+            Assert.Equal(
+                ToArrayReply(model.Skip(index).Take(5)), store.Run("LRANGE", "l", Format(index), Format(index + 4)));
         }
 
-        Assert.Equal(Encode(plain), store.Run("LRANGE", "l", "0", "-1"));
-        Assert.Equal(plain.Count + (plain.Count > 0 ? 1 : 0), store.CountRows());
+        Assert.Equal(ToArrayReply(model), store.Run("LRANGE", "l", "0", "-1"));
+        Assert.Equal(model.Count + (model.Count > 0 ? 1 : 0), store.CountRows());
     }
 
     [Fact]
-    public void A_list_keeps_its_end_whatever_becomes_of_its_elements()
+    public void Trimming_and_rotating_a_list_keep_its_TTL()
     {
         using var store = new CommandHarness();
         store.Run(["RPUSH", "l", .. Enumerable.Range(0, 300).Select(i => $"{i}")]);
@@ -118,7 +119,7 @@ public sealed class ListTests
     }
 
     [Fact]
-    public void A_pop_whose_reply_would_be_too_long_takes_nothing()
+    public void A_pop_whose_reply_exceeds_the_size_limit_removes_nothing()
     {
         using var store = new CommandHarness();
         var value = new string('x', 1 << 20);
@@ -135,8 +136,8 @@ public sealed class ListTests
         Assert.Equal(":65", store.Run("LLEN", "l"));
     }
 
-    private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
+    private static string Format(int number) => number.ToString(CultureInfo.InvariantCulture);
 
-    private static string Encode(IEnumerable<string> values) =>
+    private static string ToArrayReply(IEnumerable<string> values) =>
         $"*{values.Count()}{string.Concat(values.Select(value => $" ${value.Length} {value}"))}";
 }

@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Commands while nodes of version 1.0 are in the cluster.</summary>
+/// <summary>Tests commands while the cluster still has nodes of release 1.0.</summary>
 public sealed class MixedVersionTests
 {
     [Theory]
@@ -10,7 +10,7 @@ public sealed class MixedVersionTests
     [InlineData("XCFGSET s IDMP-MAXSIZE 5")]
     [InlineData("FUNCTION FLUSH")]
     [InlineData("EVAL \"redis.call('SET', 'k', 'v') redis.pcall('HEXPIRE', 'h', 10, 'FIELDS', 1, 'a')\" 0")]
-    public void What_these_could_not_read_is_not_written(string command)
+    public void A_write_that_older_nodes_cannot_read_is_rejected(string command)
     {
         using var store = new CommandHarness(format: 0);
         Assert.Equal(":1", store.Run("HSET", "h", "a", "1"));

@@ -6,16 +6,16 @@ using Microsoft.Extensions.DependencyInjection;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>What dashboards, and people who look for the cause of something, ask a server.</summary>
+/// <summary>Tests <c>INFO</c>, <c>MONITOR</c> and the slow log.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class MonitoringTests(FlushableCluster cluster)
 {
     [Fact]
-    public async Task The_numbers_of_INFO_are_those_of_what_was_done()
+    public async Task INFO_counts_the_commands_that_were_executed()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         foreach (var command in (string[])[
-            "FLUSHALL", "CONFIG RESETSTAT", "SET a 1", "SET b 1 EX 1000", "GET a", "GET a", "GET none", "INCR a x",
+            "FLUSHALL", "CONFIG RESETSTAT", "SET a 1", "SET b 1 EX 1000000", "GET a", "GET a", "GET none", "INCR a x",
             "LPUSH a 1"])
         {
             await client.ExecuteAsync(command);
@@ -26,7 +26,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             .Where(line => line.Contains(':', StringComparison.Ordinal))
             .Select(line => line.Split(':', 2)).ToDictionary(line => line[0], line => line[1]);
 
-        Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000|99[0-9]{4})$", info["db0"]);
+        Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000000|99[0-9]{7})$", info["db0"]);
         Assert.Equal(("2", "1"), (info["keyspace_hits"], info["keyspace_misses"]));
         Assert.StartsWith("calls=3,usec=", info["cmdstat_get"], StringComparison.Ordinal);
         Assert.Equal(
@@ -47,25 +47,25 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public void Who_reads_INFO_is_not_charged_for_all_keys_that_there_are()
+    public void INFO_does_not_charge_the_caller_for_counting_every_key()
     {
         const int Keys = 30_000;
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var keys = new Transaction(store.LogTail);
+        var txn = new Transaction(store.LogTail);
         for (var i = 0; i < Keys; i++)
         {
-            keys.Put(Encoding.UTF8.GetBytes($"{i}"), "v"u8.ToArray());
+            txn.Put(Encoding.UTF8.GetBytes($"{i}"), "v"u8.ToArray());
         }
 
-        keys.Steps = 0;
+        txn.Steps = 0;
         var info = new InfoReport(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
 
-        Assert.Contains($"keys={Keys},", info.DescribeKeys(keys), StringComparison.Ordinal);
-        Assert.InRange(keys.Steps, 1, Keys / 2);
+        Assert.Contains($"keys={Keys},", info.GetKeyspaceLine(txn), StringComparison.Ordinal);
+        Assert.InRange(txn.Steps, 1, Keys / 2);
     }
 
     [Fact]
-    public void A_script_can_wait_until_the_time_moves_on()
+    public void TIME_advances_while_a_script_runs()
     {
         using var store = new CommandHarness();
 
@@ -73,12 +73,12 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             ":1",
             store.Run(
                 "EVAL",
-                "local began = redis.call('TIME')[2] while redis.call('TIME')[2] == began do end return 1",
+                "local start = redis.call('TIME')[2] while redis.call('TIME')[2] == start do end return 1",
                 "0"));
     }
 
     [Fact]
-    public async Task Who_monitors_sees_what_others_do_and_no_passwords()
+    public async Task MONITOR_reports_other_clients_commands_except_those_with_passwords()
     {
         using var monitor = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
@@ -93,7 +93,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task What_takes_long_is_in_the_slow_log()
+    public async Task The_slow_log_records_commands_above_the_threshold()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("CONFIG SET slowlog-log-slower-than 0");

@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>What Redis has had since 7.4 does the same here.</summary>
+/// <summary>The commands and options that were added in Redis 7.4 and later, and assorted edge cases.</summary>
 public sealed class NewerCommandTests
 {
-    /// <summary>As in <see cref="CommandTests.ReplyTables"/>.</summary>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "ends of fields", """
+            "field expiry", """
             HSET h a 1 b 2 c 3 d 4 → :4
             HEXPIRE none 10 FIELDS 2 a b → *2 :-2 :-2
             HEXPIRE h 10 FIELDS 3 a b x → *3 :1 :1 :-2
@@ -36,7 +36,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "ends of fields that are changed", """
+            "field TTLs after writes, COPY and RENAME", """
             HSET h a 1 b 2 c 3 d 4 → :4
             HEXPIRE h 100 FIELDS 4 a b c d → *4 :1 :1 :1 :1
             HSET h a 5 → :0
@@ -55,7 +55,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "fields with their ends", """
+            "HSETEX, HGETEX and HGETDEL", """
             HSETEX h FIELDS 2 a 1 b 2 → :1
             HSETEX h EX 10 FIELDS 2 a 1 b 2 → :1
             HSETEX h KEEPTTL FIELDS 1 a 3 → :1
@@ -87,7 +87,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "what is wrong with ends of fields", """
+            "field expiry errors", """
             HSET h a 1 b 2 → :2
             SET s 1 → +OK
             HEXPIRE s 10 FIELDS 1 a → -WRONGTYPE Operation against a key holding the wrong kind of value
@@ -105,17 +105,19 @@ public sealed class NewerCommandTests
             HTTL h FIELDS 2 a → -ERR The `numfields` parameter must match the number of arguments
             HTTL h FOO 1 a → -ERR Mandatory argument FIELDS is missing or not at the right position
             HSETEX h FNX FXX FIELDS 1 a 1 → -ERR Only one of FXX or FNX arguments can be specified
-            HSETEX h EX 1 KEEPTTL FIELDS 1 a 1 → -ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified
+            HSETEX h EX 1 KEEPTTL FIELDS 1 a 1
+                → -ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified
             HSETEX h EX 9223372036854775807 FIELDS 1 a 1 → -ERR invalid expire time in 'hsetex' command
             HSETEX h FIELDS 2 a 1 → -ERR wrong number of arguments
             HSETEX h FIELDS 0 a 1 → -ERR invalid number of fields
             HSETEX h FOO FIELDS 1 a 1 → -ERR unknown argument: FOO
-            HGETEX h PERSIST EX 1 FIELDS 1 a → -ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified
+            HGETEX h PERSIST EX 1 FIELDS 1 a
+                → -ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified
             HGETEX h KEEPTTL FIELDS 1 a → -ERR unknown argument: KEEPTTL
             """
         },
         {
-            "right values", """
+            "edge cases", """
             RPUSH l 3 1 2 → :3
             SORT l BY nosort DESC → *3 $1 2 $1 1 $1 3
             XADD x 1-0 a b → $3 1-0
@@ -129,22 +131,27 @@ public sealed class NewerCommandTests
             ZADD f -inf m → :1
             ZINTER 2 e f WEIGHTS 1 0 WITHSCORES → *2 $1 m $1 0
             ZADD d 1e-5 a 1.5e-7 b 1e19 c 1.5e22 d 123456789.125 e 1e18 f → :6
-            ZRANGE d 0 -1 WITHSCORES → *12 $1 b $6 1.5e-7 $1 a $7 0.00001 $1 e $13 123456789.125 $1 f $19 1000000000000000000 $1 c $5 1e+19 $1 d $7 1.5e+22
+            ZRANGE d 0 -1 WITHSCORES → *12 $1 b $6 1.5e-7 $1 a $7 0.00001 $1 e $13 123456789.125 $1 f
+                $19 1000000000000000000 $1 c $5 1e+19 $1 d $7 1.5e+22
             RPUSH i inf -inf 1 → :3
             SORT i → *3 $4 -inf $1 1 $3 inf
             EVAL "return 0/0" 0 → :-9223372036854775808
             EVAL "return {1e300, -1/0, 2^53}" 0 → *3 :-9223372036854775808 :-9223372036854775808 :9007199254740992
             EVAL "return {tostring(0/0), tonumber('inf') == 1/0, #{1, nil, 3}}" 0 → *3 $4 -nan :1 :3
             EVAL "return {tostring(tonumber('nan')), tostring(tonumber('-nan'))}" 0 → *2 $3 nan $4 -nan
-            EVAL "return {type(rawget({}, nil)), rawget({5}, 1), (pcall(string.format, '%s', {}))}" 0 → *3 $3 nil :5 $-1
-            EVAL "return {tonumber('+1f', 16), tonumber('0x1f', 16), tostring(tonumber('-1', 2))}" 0 → *3 :31 :31 $18 1.844674407371e+19
+            EVAL "return {type(rawget({}, nil)), rawget({5}, 1), (pcall(string.format, '%s', {}))}" 0
+                → *3 $3 nil :5 $-1
+            EVAL "return {tonumber('+1f', 16), tonumber('0x1f', 16), tostring(tonumber('-1', 2))}" 0
+                → *3 :31 :31 $18 1.844674407371e+19
             EVAL "for i = 1, 150 do redis.call('XADD', 'many', '*', 'a', 'b') end" 0 → $-1
             XTRIM many MAXLEN ~ 140 KEEPREF → :0
             XTRIM many MAXLEN ~ 140 LIMIT 2 ACKED → :0
             XTRIM many MAXLEN ~ 140 ACKED → :10
             XGROUP CREATE many g $ → +OK
-            EVAL "return type(redis.pcall('XCLAIM', 'many', 'g', 'c', 0, '1-1', 'IDLE', 'x', 'TIME', 1).err)" 0 → $6 string
-            EVAL "return {#string.match('ab', 'c*', 9), #string.sub('abc', 255, -1/0), (string.find('ab', '', 9))}" 0 → *3 :0 :0 :3
+            EVAL "return type(redis.pcall('XCLAIM', 'many', 'g', 'c', 0, '1-1', 'IDLE', 'x', 'TIME', 1).err)" 0
+                → $6 string
+            EVAL "return {#string.match('ab', 'c*', 9), #string.sub('abc', 255, -1/0), (string.find('ab', '', 9))}" 0
+                → *3 :0 :0 :3
             EVAL "return {table.maxn({}), table.maxn({[7] = 1})}" 0 → *2 :0 :7
             EVAL "return redis.call('BLPOP', 'none', 0)" 0 → $-1
             GETEX none EX 0 → $-1
@@ -158,7 +165,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "conditions on values", """
+            "value conditions and digests", """
             SET a 1 → +OK
             SET a 2 IFEQ 1 → +OK
             SET a 3 IFEQ 1 → $-1
@@ -200,7 +207,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "several values with conditions", """
+            "MSETEX", """
             MSETEX 2 a 1 b 2 EX 10 → :1
             MGET a b → *2 $1 1 $1 2
             TTL a → :10
@@ -222,7 +229,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "counters with bounds", """
+            "INCREX", """
             INCREX n → *2 :1 :1
             INCREX n BYINT 5 → *2 :6 :5
             INCREX n BYINT 5 UBOUND 10 → *2 :6 :0
@@ -258,15 +265,17 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "entries that groups have yet to acknowledge", """
+            "XDELEX and XACKDEL", """
             XADD s 1-0 a 1 → $3 1-0
             XADD s 2-0 a 2 → $3 2-0
             XADD s 3-0 a 3 → $3 3-0
             XADD s 4-0 a 4 → $3 4-0
             XGROUP CREATE s g 0 → +OK
             XGROUP CREATE s h 0 → +OK
-            XREADGROUP GROUP g c COUNT 3 STREAMS s > → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 2 *2 $3 3-0 *2 $1 a $1 3
-            XREADGROUP GROUP h c COUNT 3 STREAMS s > → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 2 *2 $3 3-0 *2 $1 a $1 3
+            XREADGROUP GROUP g c COUNT 3 STREAMS s >
+                → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 2 *2 $3 3-0 *2 $1 a $1 3
+            XREADGROUP GROUP h c COUNT 3 STREAMS s >
+                → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 2 *2 $3 3-0 *2 $1 a $1 3
             XDELEX s IDS 2 1-0 9-0 → *2 :1 :-1
             XPENDING s g → *4 :3 $3 1-0 $3 3-0 *1 *2 $1 c $1 3
             XDELEX s DELREF IDS 1 1-0 → *1 :-1
@@ -287,12 +296,13 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "trims that wait for groups", """
+            "trimming with a delete policy", """
             XADD s 1-0 a 1 → $3 1-0
             XADD s 2-0 a 1 → $3 2-0
             XADD s 3-0 a 1 → $3 3-0
             XGROUP CREATE s g 0 → +OK
-            XREADGROUP GROUP g c COUNT 9 STREAMS s > → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 1 *2 $3 3-0 *2 $1 a $1 1
+            XREADGROUP GROUP g c COUNT 9 STREAMS s >
+                → *1 *2 $1 s *3 *2 $3 1-0 *2 $1 a $1 1 *2 $3 2-0 *2 $1 a $1 1 *2 $3 3-0 *2 $1 a $1 1
             XACK s g 2-0 → :1
             XTRIM s MAXLEN 1 ACKED → :1
             XRANGE s - + → *2 *2 $3 1-0 *2 $1 a $1 1 *2 $3 3-0 *2 $1 a $1 1
@@ -307,7 +317,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "entries that are given back", """
+            "XNACK", """
             XADD s 1-0 a 1 → $3 1-0
             XADD s 2-0 a 2 → $3 2-0
             XADD s 3-0 a 3 → $3 3-0
@@ -324,7 +334,8 @@ public sealed class NewerCommandTests
             XNACK s g FAIL IDS 1 3-0 → :0
             XNACK s g FAIL FORCE IDS 1 3-0 → :1
             XPENDING s g 3 3 1 → *1 *4 $3 3-0 $0  :-1 :0
-            XREADGROUP GROUP g d CLAIM 100000 STREAMS none > → -NOGROUP No such key 'none' or consumer group 'g' in XREADGROUP with GROUP option
+            XREADGROUP GROUP g d CLAIM 100000 STREAMS none >
+                → -NOGROUP No such key 'none' or consumer group 'g' in XREADGROUP with GROUP option
             XREADGROUP GROUP g d CLAIM -1 STREAMS s > → -ERR min-idle-time must be a positive integer
             XNACK s g FOO IDS 1 1-0 → -ERR mode must be SILENT, FAIL, or FATAL
             XNACK s g FAIL IDS 0 1-0 → -ERR numids must be a positive integer
@@ -334,7 +345,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "entries that are sent again", """
+            "idempotent XADD", """
             XADD s IDMP p 1 5-0 a 1 → -ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs
             XADD s IDMP p 1 IDMPAUTO p * a 1 → -ERR syntax error, IDMP/IDMPAUTO specified multiple times
             XADD s IDMP "" 1 * a 1 → -ERR syntax error, IDMP requires a non-empty producer ID
@@ -366,7 +377,7 @@ public sealed class NewerCommandTests
             """
         },
         {
-            "new options", """
+            "newer options of older commands", """
             SET a abc → +OK
             SET b abd → +OK
             SET c a → +OK
@@ -403,6 +414,6 @@ public sealed class NewerCommandTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 }

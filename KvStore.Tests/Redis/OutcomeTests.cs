@@ -5,24 +5,24 @@ using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>What Redis clients are told when a write is no plain success, and when nodes come and go.</summary>
+/// <summary>Tests the replies that Redis clients get when a write fails or the leader changes.</summary>
 public sealed class OutcomeTests
 {
     [Fact]
-    public async Task A_node_alone_reads_refuses_writes_and_wants_its_password()
+    public async Task A_node_without_a_quorum_requires_its_password_serves_reads_and_rejects_writes()
     {
         using var folder = new TemporaryFolder();
         var port = FreePort.Next();
         await using var node =
-            await StartAloneAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
+            await StartWithoutQuorumAsync(folder, port, new KeyValuePair<string, string>("REDIS_PASSWORD", "secret"));
         using var client = await RedisClient.ConnectAsync(port);
 
         Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
-        using (var greedy = await RedisClient.ConnectAsync(port))
+        using (var unauthenticated = await RedisClient.ConnectAsync(port))
         {
             Assert.Equal(
                 "-ERR Protocol error: unauthenticated bulk length",
-                await greedy.ExecuteAsync($"SET a {new string('x', 20_000)}"));
+                await unauthenticated.ExecuteAsync($"SET a {new string('x', 20_000)}"));
         }
 
         Assert.StartsWith(
@@ -30,9 +30,10 @@ public sealed class OutcomeTests
         Assert.StartsWith("-WRONGPASS", await client.ExecuteAsync("AUTH wrong"), StringComparison.Ordinal);
         Assert.StartsWith("%7", await client.ExecuteAsync("HELLO 3 AUTH default secret"), StringComparison.Ordinal);
         Assert.Equal("_", await client.ExecuteAsync("GET a"));
-        Assert.StartsWith("-LOADING Nobody leads", await client.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
         Assert.StartsWith(
-            "-ERR FLUSHALL deletes every key on every node",
+            "-LOADING The cluster has no leader", await client.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR FLUSHALL and FLUSHDB are disabled",
             await client.ExecuteAsync("FLUSHALL"),
             StringComparison.Ordinal);
         Assert.Equal("+RESET", await client.ExecuteAsync("RESET"));
@@ -41,45 +42,38 @@ public sealed class OutcomeTests
     }
 
     [Fact]
-    public async Task A_port_that_is_taken_is_named_and_the_node_does_not_start()
+    public async Task A_node_fails_to_start_and_names_the_port_if_it_is_in_use()
     {
         using var folder = new TemporaryFolder();
-        using var taken = new TcpListener(IPAddress.Loopback, 0);
-        taken.Start();
-        var port = ((IPEndPoint)taken.LocalEndpoint).Port;
+        using var occupant = new TcpListener(IPAddress.Loopback, 0);
+        occupant.Start();
+        var port = ((IPEndPoint)occupant.LocalEndpoint).Port;
 
-        var refusal = await Assert.ThrowsAsync<IOException>(() => StartAloneAsync(folder, port));
+        var exception = await Assert.ThrowsAsync<IOException>(() => StartWithoutQuorumAsync(folder, port));
 
         Assert.StartsWith(
-            $"REDIS_PORT is {port}, and the node cannot listen there.", refusal.Message, StringComparison.Ordinal);
+            $"Cannot listen on REDIS_PORT {port}.", exception.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task A_write_without_its_quorum_is_unknown()
+    public async Task A_write_that_misses_its_quorum_has_an_unknown_outcome()
     {
-        var guarded = new SecuredCluster();
-        await guarded.InitializeAsync();
-        try
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Settings = new() { ["WRITE_TIMEOUT_MS"] = "3000" } });
+        foreach (var follower in (string[])["follower1", "follower2", "follower3"])
         {
-            foreach (var follower in (string[])["follower1", "follower2", "follower3"])
-            {
-                await guarded.PauseAsync(follower);
-            }
-
-            using var client = await RedisClient.ConnectAsync(guarded.Cluster.GetRedisPort("leader"));
-
-            Assert.StartsWith("-UNKNOWN 2 of 3 followers have confirmed the write, which may stay or vanish.",
-                await client.ExecuteAsync("INCR n"), StringComparison.Ordinal);
-            Assert.Equal(":2", await client.ExecuteAsync("WAIT 3 1"));
+            await cluster.PauseReplicationAsync(follower);
         }
-        finally
-        {
-            await guarded.DisposeAsync();
-        }
+
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        Assert.StartsWith("-UNKNOWN 2 of 3 followers have acknowledged the write, which may or may not take effect.",
+            await client.ExecuteAsync("INCR n"), StringComparison.Ordinal);
+        Assert.Equal(":2", await client.ExecuteAsync("WAIT 3 1"));
     }
 
     [Fact]
-    public async Task Every_node_ends_its_connections_when_another_leads_and_open_writes_are_answered_first()
+    public async Task A_leader_change_closes_connections_after_in_flight_writes_have_replied()
     {
         await using var cluster = await TestCluster.StartAsync(
             new TestCluster { Settings = new() { ["MIN_DELAY_MS"] = "500", ["MAX_DELAY_MS"] = "500" } });
@@ -90,76 +84,83 @@ public sealed class OutcomeTests
         Assert.Equal("+OK", await leader.ExecuteAsync("SET a 1"));
         Assert.StartsWith("-READONLY", await follower.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
 
-        using var waiting = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await waiting.SendAsync(RedisClient.Encode("BLPOP l 0"));
+        using var blocked = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await blocked.SendAsync(RedisClient.Encode("BLPOP l 0"));
         await Eventually.IsTrueAsync(
-            "it waits",
+            "the client is blocked",
             async () =>
                 (await leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
+        var lastIndex = await cluster.GetLastIndexAsync();
         await leader.SendAsync(RedisClient.Encode("INCR a"));
-        await Eventually.IsTrueAsync("the write is under way", async () => await cluster.GetLastIndexAsync() > 2);
+        await Eventually.IsTrueAsync(
+            "the write is in the log", async () => await cluster.GetLastIndexAsync() > lastIndex);
         await cluster.StopNodeAsync("leader");
 
         Assert.Equal(":2", await leader.ReadReplyAsync());
         Assert.Null(await leader.ReadReplyAsync());
-        Assert.Matches("^-(READONLY|LOADING|TRYAGAIN)", await waiting.ReadReplyAsync());
-        Assert.Null(await waiting.ReadReplyAsync());
+        Assert.Matches("^-(READONLY|LOADING|TRYAGAIN)", await blocked.ReadReplyAsync());
+        Assert.Null(await blocked.ReadReplyAsync());
         Assert.Null(await follower.ReadReplyAsync());
-        var acting = (await cluster.WaitForLeaderAsync())!;
-        using var next = await RedisClient.ConnectAsync(cluster.GetRedisPort(acting.Id));
+        var newLeader = await cluster.WaitForLeaderAsync();
+        using var next = await RedisClient.ConnectAsync(cluster.GetRedisPort(newLeader.Id));
         Assert.Equal(":3", await next.ExecuteAsync("INCR a"));
         await next.ExecuteAsync("PUBLISH a 3");
-        // To who only listens, all nodes are equal.
+
+        // A pub/sub-only connection survives the leader change, because any node can serve it.
         Assert.Equal("*3 $7 message $1 a $1 3", await subscriber.ReadReplyAsync());
 
         await cluster.StartNodeAsync("leader");
         Assert.Null(await next.ReadReplyAsync());
     }
 
-    // Else StackExchange.Redis knows two leaders and reaches neither, and hands every other write to the dead one.
+    // Otherwise StackExchange.Redis knows two masters, is connected to neither, and sends every other write to the dead
+    // one.
     [Fact]
-    public async Task A_new_leader_keeps_the_clients_whom_it_has_told_that_it_leads()
+    public async Task A_new_leader_keeps_the_connections_that_already_know_its_role()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster());
         var leader = cluster.Leader;
-        var told = 0;
+        var informedCount = 0;
 
-        // Whether somebody is told before the node ends its connections is up to the moment.
-        for (var round = 0; told == 0; round++)
+        // A client learns the new role before the node closes its connections only if it wins a race, so this takes
+        // rounds.
+        for (var round = 0; informedCount == 0; round++)
         {
             var next = cluster.Followers[round % 2];
-            await Eventually.IsTrueAsync("it knows who leads", async () =>
-                (await next.Client.FetchAsync("/replication")).Json is var says
-                && says.HasProperty("leader")
-                && says.GetString("leader") == leader.Id);
+            await Eventually.IsTrueAsync("the follower knows the leader", async () =>
+            {
+                var status = (await next.Client.FetchAsync("/replication")).Json;
+                return status.HasProperty("leader") && status.GetString("leader") == leader.Id;
+            });
             var clients = await Task.WhenAll(
                 Enumerable.Range(0, 5).Select(_ => RedisClient.ConnectAsync(cluster.GetRedisPort(next.Id))));
-            Assert.All(await Task.WhenAll(clients.Select(client => client.ExecuteAsync("PING"))), Pong);
-            var silent = clients[0];
-            var curious = clients[1..];
-            var learning = Task.WhenAll(
-                curious.Select((client, i) => LearnsAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
+            Assert.All(await Task.WhenAll(clients.Select(client => client.ExecuteAsync("PING"))), AssertPong);
+            var idle = clients[0];
+            var pollers = clients[1..];
+            var polling = Task.WhenAll(
+                pollers.Select((client, i) => PollUntilLeaderAsync(client, i % 2 == 0 ? "INFO replication" : "ROLE")));
 
             (await leader.Client.PostAdminAsync($"/admin/handover/{next.Id}")).AssertJson(HttpStatusCode.OK);
 
-            Assert.Null(await silent.ReadReplyAsync());
+            Assert.Null(await idle.ReadReplyAsync());
+            var sawLeaderRole = await polling;
             var replies = await Task.WhenAll(
-                curious.Zip(await learning).Where(it => it.Second).Select(it => it.First.ExecuteAsync("PING")));
-            Assert.All(replies, Pong);
+                pollers.Where((_, i) => sawLeaderRole[i]).Select(client => client.ExecuteAsync("PING")));
+            Assert.All(replies, AssertPong);
             Array.ForEach(clients, client => client.Dispose());
             leader = next;
-            told = replies.Length;
-            Assert.True(told > 0 || round < 20, "Nobody is ever told.");
+            informedCount = replies.Length;
+            Assert.True(informedCount > 0 || round < 20, "No client saw the new role before its connection closed.");
         }
 
-        static void Pong(string reply) => Assert.Equal("+PONG", reply);
+        static void AssertPong(string reply) => Assert.Equal("+PONG", reply);
 
-        static async Task<bool> LearnsAsync(RedisClient client, string question)
+        static async Task<bool> PollUntilLeaderAsync(RedisClient client, string command)
         {
             string reply;
             do
             {
-                reply = await client.ExecuteAsync(question);
+                reply = await client.ExecuteAsync(command);
             }
             while (reply.Contains("slave_read_only", StringComparison.Ordinal)
                 || reply.StartsWith("*5 $5 slave", StringComparison.Ordinal));
@@ -168,7 +169,7 @@ public sealed class OutcomeTests
         }
     }
 
-    private static Task<TestNode> StartAloneAsync(
+    private static Task<TestNode> StartWithoutQuorumAsync(
         TemporaryFolder folder, int redisPort, params IEnumerable<KeyValuePair<string, string>> settings)
     {
         var url = $"http://127.0.0.1:{FreePort.Next()}";

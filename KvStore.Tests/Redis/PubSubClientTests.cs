@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Messages beside writes, and for a client that knows all nodes.</summary>
+/// <summary>Tests pub/sub together with writes, and through StackExchange.Redis.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class PubSubClientTests(FlushableCluster cluster)
 {
@@ -10,21 +10,21 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
         ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     [Fact]
-    public async Task Who_hears_of_a_write_finds_it()
+    public async Task A_write_is_visible_before_the_message_that_follows_it_is_delivered()
     {
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await subscriber.ExecuteAsync("SUBSCRIBE told");
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
         for (var i = 100; i < 200; i++)
         {
             string[] commands = i % 2 == 0
-                ? [$"SET told {i}", $"PUBLISH told {i}"]
-                : ["MULTI", $"PUBLISH told {i}", $"SET told {i}", "EXEC"];
+                ? [$"SET news {i}", $"PUBLISH news {i}"]
+                : ["MULTI", $"PUBLISH news {i}", $"SET news {i}", "EXEC"];
             await writer.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray());
 
-            Assert.Equal($"*3 $7 message $4 told $3 {i}", await subscriber.ReadReplyAsync());
-            Assert.Equal($"$3 {i}", await reader.ExecuteAsync("GET told"));
+            Assert.Equal($"*3 $7 message $4 news $3 {i}", await subscriber.ReadReplyAsync());
+            Assert.Equal($"$3 {i}", await reader.ExecuteAsync("GET news"));
             foreach (var reply in (string[])(i % 2 == 0 ? ["+OK", ":1"] : ["+OK", "+QUEUED", "+QUEUED", "*2 :1 +OK"]))
             {
                 Assert.Equal(reply, await writer.ReadReplyAsync());
@@ -33,7 +33,7 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task A_transaction_that_is_not_carried_out_tells_nobody()
+    public async Task An_aborted_transaction_publishes_nothing()
     {
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
@@ -51,11 +51,11 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Every_node_tells_which_keys_change_and_which_values_end()
+    public async Task Every_node_sends_keyspace_notifications_for_changes_and_expirations()
     {
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        using var curious = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await curious.ExecuteAsync("PSUBSCRIBE *");
+        using var wildcardSubscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await wildcardSubscriber.ExecuteAsync("PSUBSCRIBE *");
         var subscribers = new List<RedisClient>();
         foreach (var node in Nodes)
         {
@@ -76,28 +76,29 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
                 ("2", "expired")
             ])
             {
-                Assert.EndsWith($" __keyspace@0__:noticed:{key} ${name.Length} {name}", await ReadOwnAsync(subscriber));
-                Assert.EndsWith($" __keyevent@0__:{name} $9 noticed:{key}", await ReadOwnAsync(subscriber));
+                Assert.EndsWith(
+                    $" __keyspace@0__:noticed:{key} ${name.Length} {name}", await ReadNotificationAsync(subscriber));
+                Assert.EndsWith($" __keyevent@0__:{name} $9 noticed:{key}", await ReadNotificationAsync(subscriber));
             }
 
             subscriber.Dispose();
         }
 
         await writer.ExecuteAsync("PUBLISH last 1");
-        Assert.Equal("*4 $8 pmessage $1 * $4 last $1 1", await curious.ReadReplyAsync());
+        Assert.Equal("*4 $8 pmessage $1 * $4 last $1 1", await wildcardSubscriber.ReadReplyAsync());
 
-        // A node may hear late of what tests before this one have written.
-        static async Task<string?> ReadOwnAsync(RedisClient subscriber)
+        // Skips notifications for the writes of earlier tests, which a follower may receive late.
+        static async Task<string?> ReadNotificationAsync(RedisClient subscriber)
         {
             var message = await subscriber.ReadReplyAsync();
             return message?.Contains("noticed:", StringComparison.Ordinal) == false
-                ? await ReadOwnAsync(subscriber)
+                ? await ReadNotificationAsync(subscriber)
                 : message;
         }
     }
 
     [Fact]
-    public async Task The_client_of_NET_finds_the_leader_as_it_does_with_Redis_Sentinel()
+    public async Task StackExchange_Redis_finds_the_leader_through_the_Sentinel_protocol()
     {
         using var client = await ConnectionMultiplexer.ConnectAsync(
             $"127.0.0.1:{cluster.GetRedisPort("follower1")},serviceName=mymaster");
@@ -108,16 +109,16 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     [Theory]
     [InlineData("resp2")]
     [InlineData("resp3")]
-    public async Task The_client_of_NET_hears_what_another_node_has_published(string protocol)
+    public async Task StackExchange_Redis_receives_messages_published_on_another_node(string protocol)
     {
-        var all = string.Join(',', Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node)}"));
-        using var client = await ConnectionMultiplexer.ConnectAsync($"{all},protocol={protocol}");
-        using var other = await ConnectionMultiplexer.ConnectAsync(
+        var endpoints = string.Join(',', Nodes.Select(node => $"127.0.0.1:{cluster.GetRedisPort(node)}"));
+        using var client = await ConnectionMultiplexer.ConnectAsync($"{endpoints},protocol={protocol}");
+        using var publisher = await ConnectionMultiplexer.ConnectAsync(
             $"127.0.0.1:{cluster.GetRedisPort("follower4")},protocol={protocol}");
         var messages = await client.GetSubscriber().SubscribeAsync(RedisChannel.Literal("orders"));
         var matching = await client.GetSubscriber().SubscribeAsync(RedisChannel.Pattern("ord*"));
 
-        await other.GetSubscriber().PublishAsync(RedisChannel.Literal("orders"), "tea");
+        await publisher.GetSubscriber().PublishAsync(RedisChannel.Literal("orders"), "tea");
 
         Assert.Equal("tea", (await messages.ReadAsync()).Message);
         Assert.Equal("tea", (await matching.ReadAsync()).Message);

@@ -1,10 +1,10 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>What is published, and who hears it. No node leads: messages need none.</summary>
+/// <summary>Tests message delivery. The cluster has no leader, because pub/sub does not need one.</summary>
 public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<LeaderlessNodes>
 {
     [Fact]
-    public async Task Subscribers_of_every_node_hear_what_a_client_publishes_in_its_order()
+    public async Task Subscribers_on_every_node_receive_a_publishers_messages_in_order()
     {
         const int Messages = 5_000;
         using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
@@ -20,7 +20,7 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
 
         for (var i = 1; i <= Messages; i++)
         {
-            Assert.Equal(":2", await publisher.ReadReplyAsync()); // This node's.
+            Assert.Equal(":2", await publisher.ReadReplyAsync()); // Counts only local receivers.
             foreach (var subscriber in subscribers)
             {
                 Assert.Equal($"*3 $7 message $4 news ${i.ToString().Length} {i}", await subscriber.ReadReplyAsync());
@@ -29,23 +29,23 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
 
         subscribers.ForEach(subscriber => subscriber.Dispose());
         await Eventually.IsTrueAsync(
-            "they are gone", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
+            "the subscribers are removed", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
     }
 
     [Fact]
-    public async Task A_subscriber_is_answered_as_by_Redis()
+    public async Task Subscribed_mode_has_the_replies_of_Redis()
     {
         using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        const string Refusal =
+        const string AllowedCommands =
             "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
-        (string Command, string[] Replies)[] talk =
+        (string Command, string[] Replies)[] exchanges =
         [
             ("SUBSCRIBE a b a", ["*3 $9 subscribe $1 a :1", "*3 $9 subscribe $1 b :2", "*3 $9 subscribe $1 a :2"]),
             ("PING", ["*2 $4 pong $0 "]),
             ("PING x", ["*2 $4 pong $1 x"]),
-            ("GET a", [$"-ERR Can't execute 'get': {Refusal}"]),
-            ("PUBLISH a 1", [$"-ERR Can't execute 'publish': {Refusal}"]),
-            ("HELLO 3", [$"-ERR Can't execute 'hello': {Refusal}"]),
+            ("GET a", [$"-ERR Can't execute 'get': {AllowedCommands}"]),
+            ("PUBLISH a 1", [$"-ERR Can't execute 'publish': {AllowedCommands}"]),
+            ("HELLO 3", [$"-ERR Can't execute 'hello': {AllowedCommands}"]),
             ("PSUBSCRIBE a*", ["*3 $10 psubscribe $2 a* :3"]),
             ("SSUBSCRIBE s", ["*3 $10 ssubscribe $1 s :1"]),
             ("UNSUBSCRIBE a zz", ["*3 $11 unsubscribe $1 a :2", "*3 $11 unsubscribe $2 zz :2"]),
@@ -60,25 +60,25 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
             ("MULTI", ["+OK"]),
             ("SUBSCRIBE a", ["-ERR Command not allowed inside a transaction"]),
             ("DISCARD", ["+OK"]),
-            ($"SUBSCRIBE {new string('a', 1025)}", ["-ERR a client subscribes to names of at most 1024 bytes"]),
-            ($"SPUBLISH {new string('a', 1025)} m", ["-ERR a client subscribes to names of at most 1024 bytes"]),
+            ($"SUBSCRIBE {new string('a', 1025)}", ["-ERR a channel name can have at most 1024 bytes"]),
+            ($"SPUBLISH {new string('a', 1025)} m", ["-ERR a channel name can have at most 1024 bytes"]),
             ($"PSUBSCRIBE{string.Concat(Enumerable.Repeat(" a", 1001))}",
-                ["-ERR a client subscribes to at most 200000 channels and 1000 patterns"]),
+                ["-ERR a client can subscribe to at most 200000 channels and 1000 patterns"]),
             ("SUBSCRIBE a", ["*3 $9 subscribe $1 a :1"]),
-            ("QUIT", ["+OK", "the end"]),
+            ("QUIT", ["+OK", RedisClient.Closed]),
         ];
-        foreach (var (command, replies) in talk)
+        foreach (var (command, replies) in exchanges)
         {
             await client.SendAsync(RedisClient.Encode(command));
             foreach (var reply in replies)
             {
-                Assert.Equal((command, reply), (command, await client.ReadReplyAsync() ?? "the end"));
+                Assert.Equal((command, reply), (command, await client.ReadReplyAsync() ?? RedisClient.Closed));
             }
         }
     }
 
     [Fact]
-    public async Task In_the_third_version_of_the_protocol_messages_come_between_replies()
+    public async Task In_RESP3_messages_are_pushed_between_replies()
     {
         using var client = await RedisClient.ConnectAsync(nodes.Ports[0]);
         await client.ExecuteAsync("HELLO 3");
@@ -95,12 +95,12 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
     }
 
     [Fact]
-    public async Task Patterns_and_shards_have_messages_of_their_own()
+    public async Task Patterns_and_shard_channels_have_their_own_message_types()
     {
         using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var here = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var there = await RedisClient.ConnectAsync(nodes.Ports[1]);
-        foreach (var subscriber in (RedisClient[])[here, there])
+        using var local = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var remote = await RedisClient.ConnectAsync(nodes.Ports[1]);
+        foreach (var subscriber in (RedisClient[])[local, remote])
         {
             await subscriber.ExecuteAsync("SUBSCRIBE city:1");
             await subscriber.ExecuteAsync("PSUBSCRIBE city:[12]");
@@ -112,7 +112,7 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
         Assert.Equal(":0", await publisher.ExecuteAsync("PUBLISH city:3 Cahul"));
         Assert.Equal(":1", await publisher.ExecuteAsync("SPUBLISH city:1 Bender"));
 
-        foreach (var subscriber in (RedisClient[])[here, there])
+        foreach (var subscriber in (RedisClient[])[local, remote])
         {
             Assert.Equal("*3 $7 message $6 city:1 $5 Orhei", await subscriber.ReadReplyAsync());
             Assert.Equal("*4 $8 pmessage $9 city:[12] $6 city:1 $5 Orhei", await subscriber.ReadReplyAsync());
@@ -135,19 +135,19 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
     }
 
     [Fact]
-    public async Task Who_does_not_read_is_cut_off_and_holds_up_nobody()
+    public async Task A_subscriber_that_does_not_read_is_disconnected_without_delaying_others()
     {
-        const int MessagesMax = 300; // Of a MiB; a third of them may wait for somebody.
+        const int MaxMessages = 300; // 1 MiB each; at most a third of them fit in the buffers.
         using var publisher = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        using var silent = await RedisClient.ConnectAsync(nodes.Ports[0]);
+        using var stalled = await RedisClient.ConnectAsync(nodes.Ports[0]);
         using var reader = await RedisClient.ConnectAsync(nodes.Ports[0]);
-        await silent.ExecuteAsync("SUBSCRIBE flood");
+        await stalled.ExecuteAsync("SUBSCRIBE flood");
         await reader.ExecuteAsync("SUBSCRIBE flood");
         var text = new string('x', 1 << 20);
 
         for (var i = 0; await publisher.ExecuteAsync("PUBSUB NUMSUB flood") == "*2 $5 flood :2"; i++)
         {
-            Assert.InRange(i, 0, MessagesMax);
+            Assert.InRange(i, 0, MaxMessages);
             Assert.Matches("^:[12]$", await publisher.ExecuteAsync($"PUBLISH flood {text}"));
             Assert.Equal($"*3 $7 message $5 flood ${text.Length} {text}", await reader.ReadReplyAsync());
         }

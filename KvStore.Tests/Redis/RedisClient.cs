@@ -4,23 +4,32 @@ using System.Net.Sockets;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>A client that shows replies as they come: RESP, with spaces in place of line ends.</summary>
+/// <summary>
+/// A minimal Redis client for tests. It returns each reply as raw RESP with a space in place of every CRLF, for example
+/// <c>*2 $1 a :7</c>.
+/// </summary>
 internal sealed class RedisClient : IDisposable
 {
+    /// <summary>What <see cref="ExecuteAsync"/> returns if the connection closes before the reply arrives.</summary>
+    public const string Closed = "(closed)";
+
     private readonly TcpClient _client = new();
-    private readonly CancellationTokenSource _deadline = new(TimeSpan.FromSeconds(90)); // For all that a test asks.
-    private SslStream? _secure;
+
+    // One deadline covers the client's whole lifetime, so a missing reply fails the test instead of hanging it.
+    private readonly CancellationTokenSource _deadline = new(TimeSpan.FromSeconds(90));
+    private SslStream? _tlsStream;
 
     private RedisClient()
     {
     }
 
-    private BufferedStream Stream => field ??= new BufferedStream(Connection);
+    private BufferedStream Input => field ??= new BufferedStream(Connection);
 
-    // Asked for once: after a reset GetStream throws an InvalidOperationException, where the stream itself throws an
-    // IOException.
-    private Stream Connection => (Stream?)_secure ?? (field ??= _client.GetStream());
+    // The stream is cached because, after a TCP reset, GetStream throws InvalidOperationException whereas the stream
+    // itself throws the IOException that callers expect.
+    private Stream Connection => (Stream?)_tlsStream ?? (field ??= _client.GetStream());
 
+    /// <summary>Connects to a server, by default on the loopback address and without TLS.</summary>
     public static async Task<RedisClient> ConnectAsync(
         int port, SslClientAuthenticationOptions? tls = null, IPAddress? address = null)
     {
@@ -28,23 +37,45 @@ internal sealed class RedisClient : IDisposable
         await client._client.ConnectAsync(address ?? IPAddress.Loopback, port);
         if (tls is not null)
         {
-            client._secure = new SslStream(client.Connection);
-            await client._secure.AuthenticateAsClientAsync(tls, client._deadline.Token);
+            client._tlsStream = new SslStream(client.Connection);
+            await client._tlsStream.AuthenticateAsClientAsync(tls, client._deadline.Token);
         }
 
         return client;
     }
 
-    /// <summary>Sends a command, whose words are separated by spaces; quotes hold words together.</summary>
+    /// <summary>Splits a command line at spaces. Text between double quotes is a single argument.</summary>
+    public static string[] SplitArguments(string command)
+    {
+        var arguments = new List<string>();
+        foreach (var (index, segment) in command.Split('"').Index())
+        {
+            var isQuoted = index % 2 == 1;
+            arguments.AddRange(isQuoted ? [segment] : segment.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+        }
+
+        return [.. arguments];
+    }
+
+    /// <summary>Encodes a command line as a RESP array of bulk strings.</summary>
+    public static byte[] Encode(string command)
+    {
+        var arguments = SplitArguments(command);
+        var bulkStrings = arguments.Select(argument => $"${Encoding.UTF8.GetByteCount(argument)}\r\n{argument}\r\n");
+        return Encoding.UTF8.GetBytes($"*{arguments.Length}\r\n{string.Concat(bulkStrings)}");
+    }
+
+    /// <summary>Sends a command line and returns the reply, or <see cref="Closed"/>.</summary>
     public async Task<string> ExecuteAsync(string command)
     {
         await SendAsync(Encode(command));
-        return await ReadReplyAsync() ?? "the end";
+        return await ReadReplyAsync() ?? Closed;
     }
 
+    /// <summary>Sends raw bytes without waiting for a reply.</summary>
     public async Task SendAsync(ReadOnlyMemory<byte> bytes) => await Connection.WriteAsync(bytes, _deadline.Token);
 
-    /// <summary>The next reply; null when the connection has ended.</summary>
+    /// <summary>Reads the next reply or push message. Returns null if the connection has closed.</summary>
     public async Task<string?> ReadReplyAsync()
     {
         if (await ReadLineAsync() is not { Length: > 0 } line)
@@ -53,15 +84,16 @@ internal sealed class RedisClient : IDisposable
         }
 
         _ = long.TryParse(line[1..], NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var number);
-        var count = (int)number;
+        var length = (int)number;
         switch (line[0])
         {
-            case '$' or '=' when count >= 0:
-                var text = new byte[count + 2];
-                await Stream.ReadExactlyAsync(text, _deadline.Token);
-                return $"{line} {Encoding.UTF8.GetString(text, 0, count)}";
+            case '$' or '=' when length >= 0:
+                var payload = new byte[length + "\r\n".Length];
+                await Input.ReadExactlyAsync(payload, _deadline.Token);
+                return $"{line} {Encoding.UTF8.GetString(payload, 0, length)}";
             case '*' or '~' or '%' or '>':
-                for (var left = line[0] == '%' ? 2 * count : count; left > 0; left--)
+                var itemCount = line[0] == '%' ? 2 * length : length;
+                for (var i = 0; i < itemCount; i++)
                 {
                     line += $" {await ReadReplyAsync()}";
                 }
@@ -74,24 +106,9 @@ internal sealed class RedisClient : IDisposable
 
     public void Dispose()
     {
-        _secure?.Dispose();
+        _tlsStream?.Dispose();
         _client.Dispose();
         _deadline.Dispose();
-    }
-
-    /// <summary>The words of a command, which spaces separate and quotes hold together.</summary>
-    public static string[] SplitArguments(string command) =>
-        [
-            .. command.Split('"')
-                .SelectMany((part, i) => i % 2 == 1 ? [part] : part.Split(' ', StringSplitOptions.RemoveEmptyEntries))
-        ];
-
-    /// <summary>A command as an array of bulk strings.</summary>
-    public static byte[] Encode(string command)
-    {
-        var words = SplitArguments(command).ToList();
-        return Encoding.UTF8.GetBytes(
-            $"*{words.Count}\r\n{string.Concat(words.Select(word => $"${Encoding.UTF8.GetByteCount(word)}\r\n{word}\r\n"))}");
     }
 
     private async Task<string?> ReadLineAsync()
@@ -100,7 +117,7 @@ internal sealed class RedisClient : IDisposable
         var next = new byte[1];
         try
         {
-            while (await Stream.ReadAsync(next, _deadline.Token) > 0)
+            while (await Input.ReadAsync(next, _deadline.Token) > 0)
             {
                 if (next[0] == '\n')
                 {
@@ -112,7 +129,7 @@ internal sealed class RedisClient : IDisposable
         }
         catch (IOException)
         {
-            // The other side has ended it, and not in the most polite way.
+            // A TCP reset is reported like an orderly close.
         }
 
         return null;

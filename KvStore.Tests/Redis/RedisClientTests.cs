@@ -3,11 +3,11 @@ using System.Net.Sockets;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>The client of the tests, where its server is killed: crash rounds must not fail for that.</summary>
+/// <summary>The test client reports a killed server as a network failure, which the crash tests rely on.</summary>
 public sealed class RedisClientTests
 {
     [Fact]
-    public async Task What_is_asked_after_a_reset_has_no_answer()
+    public async Task A_command_after_a_TCP_reset_fails_with_a_network_error()
     {
         using var server = new TcpListener(IPAddress.Loopback, 0);
         server.Start();
@@ -19,7 +19,7 @@ public sealed class RedisClientTests
             accepted.Close(timeout: 0);
         }
 
-        Assert.Equal("the end", await reply);
+        Assert.Equal(RedisClient.Closed, await reply);
         Assert.True(NetworkFailure.Matches(await Assert.ThrowsAnyAsync<Exception>(() => client.ExecuteAsync("PING"))));
     }
 }

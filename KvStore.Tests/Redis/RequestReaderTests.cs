@@ -1,49 +1,20 @@
 using System.Buffers;
+using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
-using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>What clients send is cut anywhere, and may be anything.</summary>
+/// <summary>Tests request handling with malformed, random and arbitrarily fragmented input.</summary>
 public sealed class RequestReaderTests
 {
     private const int Rounds = 20_000;
 
     private static readonly string[] Words =
     [
-        "get",
-        "set",
-        "a",
-        "b",
-        "",
-        " ",
-        "0",
-        "-1",
-        "1",
-        "007",
-        "9223372036854775807",
-        "-9223372036854775808",
-        "1.5",
-        "nx",
-        "xx",
-        "gt",
-        "get",
-        "ex",
-        "px",
-        "exat",
-        "pxat",
-        "keepttl",
-        "persist",
-        "\r\n",
-        "\0",
-        "é",
-        "*",
-        "[a-",
-        "\\",
-        "*3\r\n$3\r\nset",
-        "\"",
-        "a long word that takes more room than the others do",
+        "get", "set", "a", "b", "", " ", "0", "-1", "1", "007", "9223372036854775807", "-9223372036854775808", "1.5",
+        "nx", "xx", "gt", "get", "ex", "px", "exat", "pxat", "keepttl", "persist", "\r\n", "\0", "é", "*", "[a-", "\\",
+        "*3\r\n$3\r\nset", "\"", "a long argument that takes more room than the others",
     ];
 
     [Theory]
@@ -57,11 +28,11 @@ public sealed class RequestReaderTests
     [InlineData("*1\r\n$-1\r\n", "Protocol error: invalid bulk length")]
     [InlineData("*1\r\n$8388609\r\n", "Protocol error: invalid bulk length")]
     [InlineData("SET a \"b\r\n", "Protocol error: unbalanced quotes in request")]
-    public void Requests_are_arrays_or_lines(string sent, params string[] requests) =>
+    public void Resp_arrays_and_inline_commands_are_parsed_as_in_Redis(string sent, params string[] requests) =>
         Assert.Equal(requests, Read(Encoding.UTF8.GetBytes(sent), []));
 
     [Fact]
-    public void Lines_without_an_end_are_refused()
+    public void An_overlong_line_is_a_protocol_error()
     {
         Assert.Equal(["Protocol error: too big inline request"], Read(new byte[70_000], []));
         Assert.Equal(["Protocol error: too big mbulk count string"], Read([(byte)'*', .. new byte[70_000]], []));
@@ -69,44 +40,48 @@ public sealed class RequestReaderTests
     }
 
     [Fact]
-    public void Whatever_comes_is_read_alike_however_it_is_cut()
+    public void Fragmentation_does_not_change_how_input_is_parsed()
     {
         var seed = Random.Shared.Next();
         var random = new Random(seed);
         for (var round = 0; round < Rounds; round++)
         {
-            var sent = Enumerable.Range(0, random.Next(1, 4)).SelectMany(_ => Request(random)).ToArray();
+            var sent = Enumerable.Range(0, random.Next(1, 4)).SelectMany(_ => RandomRequest(random)).ToArray();
             for (var mutations = random.Next(3); mutations > 0 && sent.Length > 0; mutations--)
             {
                 sent[random.Next(sent.Length)] =
                     (byte)(random.Next(2) == 0 ? random.Next(256) : "*$-1\r\n \""[random.Next(8)]);
             }
 
-            var cuts = Enumerable.Range(0, random.Next(6)).Select(_ => random.Next(sent.Length + 1)).Order().ToArray();
-            var whole = Read(sent, []);
-            var cut = Read(sent, cuts);
-            Assert.True(whole.SequenceEqual(cut),
-                $"Seed {seed}, round {round}: cut at {string.Join(", ", cuts)}, {Convert.ToHexString(sent)} is read as "
-                    + $"{string.Join(" / ", cut)} and not as {string.Join(" / ", whole)}.");
+            var splits = Enumerable.Range(0, random.Next(6))
+                .Select(_ => random.Next(sent.Length + 1))
+                .Order()
+                .ToArray();
+            var expected = Read(sent, []);
+            var actual = Read(sent, splits);
+            Assert.True(
+                expected.SequenceEqual(actual),
+                $"Seed {seed}, round {round}: {Convert.ToHexString(sent)} split at {string.Join(", ", splits)} was "
+                    + $"parsed as {string.Join(" / ", actual)} instead of {string.Join(" / ", expected)}.");
         }
     }
 
     [Fact]
-    public void No_command_fails_whatever_it_is_told()
+    public void No_command_throws_on_random_arguments()
     {
-        // On the leader's loop an exception would end the node.
+        // Invalid arguments must produce an error reply, never an unhandled exception.
         var seed = Random.Shared.Next();
         var random = new Random(seed);
-        var commands = Command.All.OfType<DataCommand>().ToList();
-        using var store = new CommandHarness(seed);
+        var commands = BuiltInCommands.Table.All.OfType<DataCommand>().ToList();
+        using var harness = new CommandHarness(seed);
         for (var round = 0; round < Rounds; round++)
         {
-            var arguments = Enumerable.Range(0, random.Next(7)).Select(_ => Words[random.Next(Words.Length)]);
+            var arguments = RandomWords(random, maxCount: 6);
             string[] words = [commands[random.Next(commands.Count)].Name, .. arguments];
             try
             {
-                store.NowMs = random.NextInt64(2_000_000_000_000);
-                store.Execute(words).WriteTo(new ArrayBufferWriter<byte>(), isResp3: random.Next(2) == 0);
+                harness.NowMs = random.NextInt64(2_000_000_000_000);
+                harness.Execute(words).WriteTo(new ArrayBufferWriter<byte>(), isResp3: random.Next(2) == 0);
             }
             catch (Exception e)
             {
@@ -115,48 +90,55 @@ public sealed class RequestReaderTests
         }
     }
 
-    private static byte[] Request(Random random) => random.Next(4) == 0
-        ? Encoding.UTF8.GetBytes(
-            string.Join(
-                ' ', Enumerable.Range(0, random.Next(4)).Select(_ => Words[random.Next(Words.Length)])) + "\r\n")
-        : Encode([.. Enumerable.Range(0, random.Next(4)).Select(_ => Words[random.Next(Words.Length)])]);
-
+    /// <summary>Encodes a request as a RESP array of UTF-8 bulk strings.</summary>
     public static byte[] Encode(string[] words) => Encode([.. words.Select(Encoding.UTF8.GetBytes)]);
 
+    /// <summary>Encodes a request as a RESP array of bulk strings.</summary>
     public static byte[] Encode(byte[][] words) =>
     [
         .. Encoding.UTF8.GetBytes($"*{words.Length}\r\n"),
         .. words.SelectMany(word => (byte[])[.. Encoding.UTF8.GetBytes($"${word.Length}\r\n"), .. word, .. "\r\n"u8]),
     ];
 
-    // The requests, and what is wrong at the end. After each cut the rest comes, as from a pipe: what was not taken,
-    // and more.
-    private static List<string> Read(byte[] sent, int[] cuts)
+    private static string[] RandomWords(Random random, int maxCount) =>
+        random.GetItems(Words, random.Next(maxCount + 1));
+
+    private static byte[] RandomRequest(Random random)
+    {
+        var isInline = random.Next(4) == 0;
+        var words = RandomWords(random, maxCount: 3);
+        return isInline ? Encoding.UTF8.GetBytes(string.Join(' ', words) + "\r\n") : Encode(words);
+    }
+
+    // Returns the parsed requests, followed by the protocol error if there is one. The input arrives in fragments, as
+    // from a pipe: each read sees the unconsumed bytes plus the next fragment.
+    private static List<string> Read(byte[] sent, int[] splits)
     {
         var reader = new RequestReader();
         var requests = new List<string>();
-        var taken = 0L;
-        foreach (var end in cuts.Append(sent.Length))
+        var consumed = 0L;
+        foreach (var end in splits.Append(sent.Length))
         {
-            var input = Cut(sent, cuts).Slice(taken, end - taken);
+            var input = ToSegments(sent, splits).Slice(consumed, end - consumed);
             while (reader.TryRead(ref input, out var request))
             {
                 requests.Add(string.Join('|', Enumerable.Range(0, request.Count).Select(request.GetString)));
             }
 
-            taken = end - input.Length;
+            consumed = end - input.Length;
         }
 
         return reader.Error is { } error ? [.. requests, $"Protocol error: {error}"] : requests;
     }
 
-    private static ReadOnlySequence<byte> Cut(byte[] sent, int[] cuts)
+    private static ReadOnlySequence<byte> ToSegments(byte[] sent, int[] splits)
     {
-        var first = new Segment(sent.AsMemory(0, cuts.FirstOrDefault(sent.Length)), null);
+        var first = new Segment(sent.AsMemory(0, splits.FirstOrDefault(sent.Length)), null);
         var last = first;
-        for (var i = 0; i < cuts.Length; i++)
+        for (var i = 0; i < splits.Length; i++)
         {
-            last = new Segment(sent.AsMemory(cuts[i]..(i + 1 < cuts.Length ? cuts[i + 1] : sent.Length)), last);
+            var end = i + 1 < splits.Length ? splits[i + 1] : sent.Length;
+            last = new Segment(sent.AsMemory(splits[i]..end), last);
         }
 
         return new ReadOnlySequence<byte>(first, 0, last, last.Memory.Length);
@@ -164,13 +146,13 @@ public sealed class RequestReaderTests
 
     private sealed class Segment : ReadOnlySequenceSegment<byte>
     {
-        public Segment(ReadOnlyMemory<byte> memory, Segment? before)
+        public Segment(ReadOnlyMemory<byte> memory, Segment? previous)
         {
             Memory = memory;
-            if (before is not null)
+            if (previous is not null)
             {
-                RunningIndex = before.RunningIndex + before.Memory.Length;
-                before.Next = this;
+                RunningIndex = previous.RunningIndex + previous.Memory.Length;
+                previous.Next = this;
             }
         }
     }

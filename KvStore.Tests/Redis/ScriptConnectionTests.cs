@@ -2,7 +2,7 @@ using StackExchange.Redis;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Scripts on a cluster.</summary>
+/// <summary>Scripts and functions over real connections to a cluster.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class ScriptConnectionTests(FlushableCluster cluster)
 {
@@ -10,25 +10,19 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
     public async Task Commands_pipelined_after_a_slow_script_run_in_order()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        const string Long = "for i = 1, 2000000 do local x = i end return redis.call('append', KEYS[1], 2)";
+        const string SlowScript = "for i = 1, 2000000 do local x = i end return redis.call('append', KEYS[1], 2)";
 
-        await client.SendAsync(
-            ((string[])["SET order 1", $"EVAL \"{Long}\" 1 order", "APPEND order 3", "GET order"])
-            .SelectMany(RedisClient.Encode).ToArray());
+        await SendPipelineAsync(client, "SET order 1", $"EVAL \"{SlowScript}\" 1 order", "APPEND order 3", "GET order");
 
-        Assert.Equal(("+OK", ":2", ":3", "$3 123"),
-            (await client.ReadReplyAsync(),
-                await client.ReadReplyAsync(),
-                await client.ReadReplyAsync(),
-                await client.ReadReplyAsync()));
+        await AssertRepliesAsync(client, "+OK", ":2", ":3", "$3 123");
     }
 
     [Fact]
     public async Task An_infinite_loop_does_not_block_other_clients()
     {
-        using var endless = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var looping = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var other = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await endless.SendAsync(RedisClient.Encode("EVAL \"while true do end\" 0"));
+        await looping.SendAsync(RedisClient.Encode("EVAL \"while true do end\" 0"));
 
         for (var i = 0; i < 10; i++)
         {
@@ -36,7 +30,8 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
             Assert.Equal("$5 Orhei", await other.ExecuteAsync("EVAL \"return redis.call('get', KEYS[1])\" 1 city"));
         }
 
-        Assert.StartsWith("-ERR the script takes longer", await endless.ReadReplyAsync(), StringComparison.Ordinal);
+        var reply = await looping.ReadReplyAsync();
+        Assert.StartsWith("-ERR script exceeded the time limit", reply, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -45,15 +40,15 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
         await leader.ExecuteAsync("SET city Soroca");
-        var name = (await leader.ExecuteAsync("SCRIPT LOAD \"return redis.call('get', KEYS[1])\"")).Split(' ')[1];
+        var sha1 = (await leader.ExecuteAsync("SCRIPT LOAD \"return redis.call('get', KEYS[1])\"")).Split(' ')[1];
         Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
-        Assert.Equal("*1 :1", await follower.ExecuteAsync($"SCRIPT EXISTS {name}"));
-        Assert.Equal("$6 Soroca", await follower.ExecuteAsync($"EVALSHA_RO {name} 1 city"));
+        Assert.Equal("*1 :1", await follower.ExecuteAsync($"SCRIPT EXISTS {sha1}"));
+        Assert.Equal("$6 Soroca", await follower.ExecuteAsync($"EVALSHA_RO {sha1} 1 city"));
         Assert.Equal(
             ":2000000",
             await follower.ExecuteAsync("EVAL_RO \"local n = 0 for i = 1, 2000000 do n = n + 1 end return n\" 0"));
-        Assert.StartsWith("-READONLY", await follower.ExecuteAsync($"EVALSHA {name} 1 city"), StringComparison.Ordinal);
+        Assert.StartsWith("-READONLY", await follower.ExecuteAsync($"EVALSHA {sha1} 1 city"), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -62,10 +57,10 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var leader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
         await leader.ExecuteAsync("SET city Soroca");
-        await leader.ExecuteAsync("FUNCTION FLUSH"); // FLUSHALL leaves those of other tests.
-        Assert.Equal("$5 towns", await leader.ExecuteAsync(
-            "FUNCTION LOAD REPLACE \"#!lua name=towns\nredis.register_function{function_name='town', flags={'no-writes'}, "
-            + "callback=function(keys) return redis.call('get', keys[1]) end}\""));
+        await leader.ExecuteAsync("FUNCTION FLUSH"); // FLUSHALL does not remove the libraries of other tests.
+        const string Library = "#!lua name=towns\nredis.register_function{function_name='town', flags={'no-writes'}, "
+            + "callback=function(keys) return redis.call('get', keys[1]) end}";
+        Assert.Equal("$5 towns", await leader.ExecuteAsync($"FUNCTION LOAD REPLACE \"{Library}\""));
         Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
         Assert.Equal("$6 Soroca", await follower.ExecuteAsync("FCALL_RO town 1 city"));
@@ -80,15 +75,10 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("DEL sum");
 
-        await client.SendAsync(
-            ((string[])["MULTI", "INCR sum", "EVAL \"return redis.call('incrby', KEYS[1], ARGV[1])\" 1 sum 5", "EXEC"])
-            .SelectMany(RedisClient.Encode).ToArray());
+        await SendPipelineAsync(
+            client, "MULTI", "INCR sum", "EVAL \"return redis.call('incrby', KEYS[1], ARGV[1])\" 1 sum 5", "EXEC");
 
-        Assert.Equal(("+OK", "+QUEUED", "+QUEUED", "*2 :1 :6"),
-            (await client.ReadReplyAsync(),
-                await client.ReadReplyAsync(),
-                await client.ReadReplyAsync(),
-                await client.ReadReplyAsync()));
+        await AssertRepliesAsync(client, "+OK", "+QUEUED", "+QUEUED", "*2 :1 :6");
     }
 
     [Fact]
@@ -97,22 +87,26 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var reader = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await subscriber.ExecuteAsync("SUBSCRIBE said");
-        const string Script =
-            "EVAL \"redis.call('publish', 'said', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 said";
+        await subscriber.ExecuteAsync("SUBSCRIBE news");
+        const string Eval =
+            "EVAL \"redis.call('publish', 'news', ARGV[1]) return redis.call('set', KEYS[1], ARGV[1])\" 1 news";
 
-        await writer.SendAsync(
-            ((string[])[$"{Script} 1", "MULTI", $"{Script} 2", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
+        await SendPipelineAsync(writer, $"{Eval} 1", "MULTI", $"{Eval} 2", "EXEC");
 
-        Assert.Equal("*3 $7 message $4 said $1 1", await subscriber.ReadReplyAsync());
-        Assert.Equal("*3 $7 message $4 said $1 2", await subscriber.ReadReplyAsync());
-        Assert.Equal("$1 2", await reader.ExecuteAsync("GET said"));
+        await AssertRepliesAsync(subscriber, "*3 $7 message $4 news $1 1", "*3 $7 message $4 news $1 2");
+        Assert.Equal("$1 2", await reader.ExecuteAsync("GET news"));
     }
 
     [Fact]
     public async Task StackExchange_Redis_reloads_a_script_after_SCRIPT_FLUSH()
     {
-        using var connection = await ConnectionMultiplexer.ConnectAsync($"127.0.0.1:{cluster.GetRedisPort("leader")}");
+        var options = new ConfigurationOptions
+        {
+            EndPoints = { { "127.0.0.1", cluster.GetRedisPort("leader") } },
+            ConnectTimeout = 60_000,
+            AsyncTimeout = 60_000,
+        };
+        using var connection = await ConnectionMultiplexer.ConnectAsync(options);
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         var database = connection.GetDatabase();
         var script = LuaScript.Prepare("return redis.call('set', @key, @value)");
@@ -124,6 +118,17 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
                 (string?)await database.ScriptEvaluateAsync(script, new { key = (RedisKey)"city", value = $"{i}" }));
             Assert.Equal($"{i}", (string?)await database.StringGetAsync("city"));
             Assert.Equal("+OK", await client.ExecuteAsync("SCRIPT FLUSH"));
+        }
+    }
+
+    private static Task SendPipelineAsync(RedisClient client, params string[] commands) =>
+        client.SendAsync(commands.SelectMany(RedisClient.Encode).ToArray());
+
+    private static async Task AssertRepliesAsync(RedisClient client, params string[] expectedReplies)
+    {
+        foreach (var expected in expectedReplies)
+        {
+            Assert.Equal(expected, await client.ReadReplyAsync());
         }
     }
 }

@@ -6,20 +6,20 @@ using Lua;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>What a script takes.</summary>
+/// <summary>How a script's running time is charged to its transaction.</summary>
 public sealed class ScriptContextTests
 {
     [Fact]
     public void A_script_is_not_charged_while_its_thread_is_descheduled()
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var keys = new Transaction(store.LogTail) { StepBudget = 20_000 }; // 80 ms.
-        var run = new ScriptContext(keys, static (_, _, _) => 0) { Globals = new LuaTable() };
+        var txn = new Transaction(store.LogTail) { StepBudget = 20_000 }; // 80 ms of CPU time.
+        var context = new ScriptContext(txn, static (_, _, _) => 0) { Globals = new LuaTable() };
 
-        Thread.Sleep(200); // As a thread does whose turn does not come.
-        run.Charge(1);
+        Thread.Sleep(200); // Simulates a thread that the scheduler does not run.
+        context.Charge(1);
 
-        Assert.InRange(keys.Steps, 1, 20_000);
-        Assert.Throws<OffloadRequiredException>(() => run.Charge(20_000));
+        Assert.InRange(txn.Steps, 1, 20_000);
+        Assert.Throws<OffloadRequiredException>(() => context.Charge(20_000));
     }
 }

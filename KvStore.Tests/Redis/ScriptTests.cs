@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Scripts do what they do in Redis, as far as one may let them.</summary>
+/// <summary><c>EVAL</c> and <c>SCRIPT</c> behave as in Redis, within limits on time, memory and writes.</summary>
 public sealed class ScriptTests
 {
-    private const string Release =
+    private const string ReleaseLock =
         "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 
-    // A lock lives on if it is still its owner's, and has an end.
-    private const string Extend = """
+    // Extends a lock's TTL if the caller still owns the lock.
+    private const string ExtendLock = """
         local token = redis.call('get', KEYS[1])
         if not token or token ~= ARGV[1] then return 0 end
         local left = redis.call('pttl', KEYS[1])
@@ -16,7 +16,7 @@ public sealed class ScriptTests
         return 1
         """;
 
-    // So many tokens a second come into a bucket, and a call takes one.
+    // A token-bucket rate limiter. ARGV holds the refill rate per second and the capacity.
     private const string TakeToken = """
         local rate, size, time = tonumber(ARGV[1]), tonumber(ARGV[2]), redis.call('TIME')
         local now = time[1] + time[2] / 1000000
@@ -30,7 +30,7 @@ public sealed class ScriptTests
         return { isAllowed and 1 or 0, math.floor(tokens) }
         """;
 
-    // A job goes from those that wait to those that are at work, and says since when.
+    // Moves a job from the waiting hash to the active hash, and counts the attempt.
     private const string MoveJob = """
         local job = redis.call('hget', KEYS[1], ARGV[1])
         if not job then return redis.error_reply('NOJOB ' .. ARGV[1]) end
@@ -43,11 +43,11 @@ public sealed class ScriptTests
         """;
 
     /// <summary>
-    /// By script: the reply, with the keys <c>k1</c> and <c>k2</c>, and the arguments <c>a</c> and <c>2</c>.
+    /// Scripts and their replies, given the keys <c>k1</c> and <c>k2</c> and the arguments <c>a</c> and <c>2</c>.
     /// </summary>
     public static TheoryData<string, string> Replies { get; } = new()
     {
-        // What Lua returns.
+        // Lua values converted to replies.
         { "return", "$-1" },
         { "return {1, 2.9, 'x', true, false, 5, nil, 7}", "*6 :1 :2 $1 x :1 $-1 :5" },
         { "return {ok = 'fine'}", "+fine" },
@@ -58,34 +58,39 @@ public sealed class ScriptTests
         { "return {KEYS[2], ARGV[1], #KEYS, ARGV[2] + 1}", "*4 $2 k2 $1 a :2 :3" },
         { "return '\\233\\0' == string.char(233, 0) and #'é'", ":2" },
 
-        // What commands return.
+        // Command replies converted to Lua values.
         { "return redis.call('set', KEYS[1], ARGV[1])", "+OK" },
         { "return redis.call('set', KEYS[1], ARGV[1]).ok", "$2 OK" },
         { "return {redis.call('get', 'none') == false, redis.call('incr', 'n') + 1}", "*2 :1 :2" },
         { "redis.call('hset', 'h', 'f', 1) return redis.call('hgetall', 'h')", "*2 $1 f $1 1" },
         { "redis.call('hset', 'h', 'f', 1) redis.setresp(3) return redis.call('hgetall', 'h').map.f", "$1 1" },
-        { "redis.call('mset', 'x', 0.1, 'y', 2^40, 'z', 10 / 2) return redis.call('mget', 'x', 'y', 'z')",
-            "*3 $19 0.10000000000000001 $13 1099511627776 $1 5" },
+        {
+            "redis.call('mset', 'x', 0.1, 'y', 2^40, 'z', 10 / 2) return redis.call('mget', 'x', 'y', 'z')",
+            "*3 $19 0.10000000000000001 $13 1099511627776 $1 5"
+        },
         { "return redis.call('time')", "*2 $7 1000000 $1 0" },
 
-        // Text that looks like a number is none.
+        // A string that looks like a number stays a string.
         { "redis.call('set', KEYS[1], '0012e1') return redis.call('get', KEYS[1])", "$6 0012e1" },
         { "local t = {'9', '10'} table.sort(t) return t", "*2 $2 10 $1 9" },
         { "return cjson.encode({['1'] = 'x'})", "$9 {\"1\":\"x\"}" },
 
-        // What is built of many parts takes as long as it is.
+        // Building a string from many pieces is charged in linear time, so it stays within the limit.
         {
-            "local t = {} for i = 1, 20000 do t[i] = ('x'):rep(20) end return {#table.concat(t), #cjson.encode(t), #cmsgpack.pack(t)}",
+            "local t = {} for i = 1, 20000 do t[i] = ('x'):rep(20) end "
+                + "return {#table.concat(t), #cjson.encode(t), #cmsgpack.pack(t)}",
             "*3 :400000 :460001 :420003"
         },
 
-        // Numbers are those of Lua 5.1.
-        { "return {tostring(10 / 2), 0.1 + 0.2 .. '', 1e15 .. '', 1 / 3 .. '', 7 % -3 .. ''}",
-            "*5 $1 5 $3 0.3 $5 1e+15 $16 0.33333333333333 $2 -2" },
+        // Numbers behave as in Lua 5.1.
+        {
+            "return {tostring(10 / 2), 0.1 + 0.2 .. '', 1e15 .. '', 1 / 3 .. '', 7 % -3 .. ''}",
+            "*5 $1 5 $3 0.3 $5 1e+15 $16 0.33333333333333 $2 -2"
+        },
         { "return {tonumber('0x10'), tonumber(' 5 '), tonumber('z', 36), tonumber('x') == nil}", "*4 :16 :5 :35 :1" },
         { "return {unpack({1, 2}), table.getn({1, 2}), select('#', 1, nil)}", "*3 :1 :2 :2" },
 
-        // The libraries.
+        // The standard libraries.
         { "return {('key:12'):match('^(%a+):(%d+)$')}", "*2 $3 key $2 12" },
         { "return {('a b c'):gsub('%s', '_'), (('f(a(b))c'):gsub('%b()', ''))}", "*2 $5 a_b_c $2 fc" },
         { "return {('abc'):find('b', 1, true), (('x=1,y=2'):gsub('(%w)=(%w)', '%2%1'))}", "*2 :2 $5 1x,2y" },
@@ -105,7 +110,7 @@ public sealed class ScriptTests
         { "return {bit.band(0xff, 0x0f), bit.tohex(255, 4), bit.lshift(1, 31)}", "*3 :15 $4 00ff :-2147483648" },
         { "return redis.sha1hex('')", "$40 da39a3ee5e6b4b0d3255bfef95601890afd80709" },
 
-        // Errors that are caught.
+        // Errors caught by pcall.
         { "return redis.pcall('get')", "-ERR Wrong number of args calling Redis command from script" },
         {
             "return {pcall(redis.call, 'get')}",
@@ -116,7 +121,7 @@ public sealed class ScriptTests
         { "return {pcall(function() error('why') end)}", "*2 $-1 $18 user_script:1: why" },
     };
 
-    /// <summary>By script: how the error that ends it begins.</summary>
+    /// <summary>Failing scripts and the beginning of their error replies.</summary>
     public static TheoryData<string, string> Errors { get; } = new()
     {
         { "return x y", "ERR Error compiling script (new function): user_script:1: " },
@@ -156,19 +161,19 @@ public sealed class ScriptTests
         { "redis.call('set', 's', 'x') return redis.call('hget', 's', 'f')", "WRONGTYPE " },
     };
 
-    /// <summary>Scripts that would take all time or memory, or end the process.</summary>
+    /// <summary>Scripts that would exhaust time, memory or the stack, and a part of their error replies.</summary>
     public static TheoryData<string, string> RunawayScripts { get; } = new()
     {
-        { "while true do end", "takes longer" },
-        { "while true do pcall(function() while true do end end) end", "takes longer" },
-        { "return ('a'):rep(100000):find('.-.-.-.-b')", "takes longer" },
-        { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "takes " },
-        { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "bytes of memory" },
-        { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "takes " },
+        { "while true do end", "time limit" },
+        { "while true do pcall(function() while true do end end) end", "time limit" },
+        { "return ('a'):rep(100000):find('.-.-.-.-b')", "time limit" },
+        { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "script exceeded" },
+        { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "memory limit" },
+        { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "script exceeded" },
         { "local s = 'x' while true do s = s .. s end", "too large" },
         { "return ('x'):rep(1e10)", "too large" },
         { "return ('x'):rep(1e6):gsub('x', ('y'):rep(1e6))", "too large" },
-        { "for i = 1, 1e9 do redis.call('set', i, i) end", "a script writes at most" },
+        { "for i = 1, 1e9 do redis.call('set', i, i) end", "write limit" },
         { "local function f() return f() + 1 end return f()", "stack overflow" },
         { "local f f = function(s) return (s:gsub('x', f)) end return f('x')", "stack overflow" },
         { "local m = {__tostring = tostring} return tostring(setmetatable({}, m))", "stack overflow" },
@@ -202,7 +207,8 @@ public sealed class ScriptTests
 
         Assert.StartsWith("-ERR ", reply, StringComparison.Ordinal);
         Assert.Contains(error, reply, StringComparison.Ordinal);
-        // What is within bounds stays before an error, and what is not has never been.
+
+        // An ordinary Lua error keeps the earlier write. Exceeding a limit discards it.
         Assert.Equal(
             reply.Contains("Nothing was changed", StringComparison.Ordinal) ? "$-1" : "$1 1",
             store.Run("GET", "before"));
@@ -215,11 +221,11 @@ public sealed class ScriptTests
         using var store = new CommandHarness();
         store.Run("SET", "lock", "me", "NX", "PX", "10000");
 
-        Assert.Equal(":0", store.Run("EVAL", Extend, "1", "lock", "you", "5000"));
-        Assert.Equal(":1", store.Run("EVAL", Extend, "1", "lock", "me", "5000"));
+        Assert.Equal(":0", store.Run("EVAL", ExtendLock, "1", "lock", "you", "5000"));
+        Assert.Equal(":1", store.Run("EVAL", ExtendLock, "1", "lock", "me", "5000"));
         Assert.Equal(":15000", store.Run("PTTL", "lock"));
-        Assert.Equal(":0", store.Run("EVAL", Release, "1", "lock", "you"));
-        Assert.Equal(":1", store.Run("EVAL", Release, "1", "lock", "me"));
+        Assert.Equal(":0", store.Run("EVAL", ReleaseLock, "1", "lock", "you"));
+        Assert.Equal(":1", store.Run("EVAL", ReleaseLock, "1", "lock", "me"));
         Assert.Equal(":0", store.Run("EXISTS", "lock"));
     }
 
@@ -244,7 +250,7 @@ public sealed class ScriptTests
 
         Assert.Equal("""*3 $1 7 $9 ["a","b"] :1""", store.Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
 
-        Assert.Equal(4, store.Changes.Count); // Both fields, and both hashes.
+        Assert.Equal(4, store.Changes.Count); // Two fields, and the metadata of both hashes.
         Assert.Equal(":0", store.Run("HLEN", "waiting"));
         Assert.Equal("-NOJOB 7", store.Run("EVAL", MoveJob, "2", "waiting", "active", "7"));
         Assert.Equal(
@@ -264,17 +270,17 @@ public sealed class ScriptTests
     public void Loaded_and_evaluated_scripts_are_cached_by_SHA1_until_flushed()
     {
         using var store = new CommandHarness();
-        var name = store.Run("SCRIPT", "LOAD", "return 'loaded'").Split(' ')[1];
+        var sha1 = store.Run("SCRIPT", "LOAD", "return 'loaded'").Split(' ')[1];
         Assert.Equal(":1", store.Run("EVAL", "return 1", "0"));
 
-        Assert.Equal("$6 loaded", store.Run("EVALSHA", name.ToUpperInvariant(), "0"));
+        Assert.Equal("$6 loaded", store.Run("EVALSHA", sha1.ToUpperInvariant(), "0"));
         Assert.Equal(":1", store.Run("EVALSHA_RO", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "0"));
         Assert.Equal(
-            "*3 :1 :1 :0", store.Run("SCRIPT", "EXISTS", name, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
+            "*3 :1 :1 :0", store.Run("SCRIPT", "EXISTS", sha1, "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "x"));
         store.Run("EVAL", "return 1", "0");
-        Assert.Empty(store.Changes); // It is known.
+        Assert.Empty(store.Changes); // A script that is already cached is not stored again.
         Assert.Equal("+OK", store.Run("SCRIPT", "FLUSH"));
-        Assert.Equal("-NOSCRIPT No matching script. Please use EVAL.", store.Run("EVALSHA", name, "0"));
+        Assert.Equal("-NOSCRIPT No matching script. Please use EVAL.", store.Run("EVALSHA", sha1, "0"));
         Assert.Equal(0, store.CountRows());
     }
 
@@ -287,7 +293,7 @@ public sealed class ScriptTests
             store.Run("SCRIPT", "LOAD", $"return {i}");
         }
 
-        Assert.Equal(2, store.CountRows()); // The newest, and how large all are.
+        Assert.Equal(2, store.CountRows()); // The newest script, and the cache's total size.
         Assert.Equal(":1024", store.Run("EVAL", "return 1024", "0"));
         Assert.Empty(store.Changes);
     }

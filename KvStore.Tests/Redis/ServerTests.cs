@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>What clients and tools ask a server when they connect.</summary>
+/// <summary>Tests the server commands that clients and tools send when they connect.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class ServerTests(FlushableCluster cluster)
 {
@@ -17,7 +17,8 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("CONFIG GET notify*", "*2 $22 notify-keyspace-events $3 AKE")]
     [InlineData("CONFIG SET notify-keyspace-events AKE", "+OK")]
     [InlineData("CONFIG SET notify-keyspace-events q",
-        "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid event class character")]
+        "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - "
+        + "Invalid event class character")]
     [InlineData("CONFIG SET foo 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'foo'")]
     [InlineData("CONFIG RESETSTAT", "+OK")]
     [InlineData("CONFIG REWRITE", "-ERR The server is running without a config file")]
@@ -26,7 +27,7 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("MEMORY PURGE", "+OK")]
     [InlineData("MEMORY FOO", "-ERR unknown subcommand 'FOO'. Try MEMORY HELP.")]
     [InlineData("MODULE LIST", "*0")]
-    [InlineData("SWAPDB 0 1", "-ERR unknown command 'SWAPDB': there is one database")]
+    [InlineData("SWAPDB 0 1", "-ERR unknown command 'SWAPDB': there is only one database")]
     [InlineData("READONLY", "-ERR This instance has cluster support disabled")]
     [InlineData("CLIENT SETINFO LIB-NAME a\tb", "-ERR lib-name cannot contain spaces, newlines or special characters.")]
     [InlineData("CLIENT SETINFO FOO x", "-ERR Unrecognized option 'FOO'")]
@@ -55,7 +56,7 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("COMMAND GETKEYS PING x", "-ERR The command has no key arguments")]
     [InlineData("COMMAND GETKEYS FOO x", "-ERR Invalid command specified")]
     [InlineData("COMMAND LIST FILTERBY PATTERN xrevr*", "*1 $9 xrevrange")]
-    public async Task A_question_has_an_answer(string command, string reply)
+    public async Task A_server_command_has_the_expected_reply(string command, string reply)
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
@@ -63,7 +64,7 @@ public sealed class ServerTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Who_wants_no_replies_gets_none()
+    public async Task CLIENT_REPLY_suppresses_replies()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
@@ -87,7 +88,7 @@ public sealed class ServerTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task What_changes_nothing_can_be_set_and_is_shown()
+    public async Task A_parameter_without_effect_can_be_set_and_read_back()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
@@ -98,19 +99,19 @@ public sealed class ServerTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task A_client_ends_another_one_and_not_itself()
+    public async Task CLIENT_KILL_skips_the_caller_by_default()
     {
         var port = cluster.GetRedisPort("leader");
         using var client = await RedisClient.ConnectAsync(port);
         using var other = await RedisClient.ConnectAsync(port);
         var id = (await other.ExecuteAsync("CLIENT ID"))[1..];
-        var own = (await client.ExecuteAsync("CLIENT ID"))[1..];
+        var ownId = (await client.ExecuteAsync("CLIENT ID"))[1..];
 
-        Assert.Contains($"id={id} ", await client.ExecuteAsync($"CLIENT LIST ID {id} {own}"));
+        Assert.Contains($"id={id} ", await client.ExecuteAsync($"CLIENT LIST ID {id} {ownId}"));
         Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL ID {id}"));
         Assert.Null(await other.ReadReplyAsync());
-        Assert.Equal(":0", await client.ExecuteAsync($"CLIENT KILL ID {own}"));
-        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL ID {own} SKIPME no"));
+        Assert.Equal(":0", await client.ExecuteAsync($"CLIENT KILL ID {ownId}"));
+        Assert.Equal(":1", await client.ExecuteAsync($"CLIENT KILL ID {ownId} SKIPME no"));
         Assert.Null(await client.ReadReplyAsync());
     }
 }

@@ -1,9 +1,9 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Sets do what Redis's do.</summary>
+/// <summary>The set commands.</summary>
 public sealed class SetTests
 {
-    /// <summary>Commands with their replies, for <see cref="CommandTests"/>.</summary>
+    /// <summary>A <see cref="ReplyTable"/> that <see cref="CommandTests"/> runs.</summary>
     public const string Replies = """
         SADD s 1 2 3 2 → :3
         SADD s 3 4 → :1
@@ -75,67 +75,63 @@ public sealed class SetTests
         """;
 
     [Fact]
-    public void Members_are_picked_fairly()
+    public void Random_members_are_uniformly_distributed()
     {
         using var store = new CommandHarness();
         var members = Enumerable.Range(0, 100).Select(i => $"{i}").ToArray();
         store.Run(["SADD", "s", .. members]);
-        store.Run(["SREM", "s", .. members[..10]]); // The last ones take their places.
+        store.Run(["SREM", "s", .. members[..10]]); // The last members move into the vacated slots.
 
-        var picked = Enumerable.Range(0, 400).SelectMany(_ => store.Execute("SRANDMEMBER", "s", "-50").Items!)
-            .Concat(Enumerable.Range(0, 400).SelectMany(_ => store.Execute("SRANDMEMBER", "s", "50").Items!))
-            .CountBy(HashTests.TextOf).ToDictionary();
+        var counts = Sample(count: "-50").Concat(Sample(count: "50")).CountBy(member => member).ToDictionary();
 
-        Assert.Equal(members[10..].Order(), picked.Keys.Order());
-        Assert.All(picked.Values, count => Assert.InRange(count, 330, 560)); // 444 on average.
+        Assert.Equal(members[10..].Order(), counts.Keys.Order());
+        Assert.All(counts.Values, count => Assert.InRange(count, 330, 560)); // The mean is 444.
+
+        IEnumerable<string> Sample(string count) =>
+            Enumerable.Range(0, 400).SelectMany(_ => store.Execute("SRANDMEMBER", "s", count).AsStrings());
     }
 
     [Fact]
-    public void A_member_that_is_taken_is_gone_and_the_log_says_which()
+    public void A_pop_is_logged_as_the_deletion_of_the_member_that_it_chose()
     {
         using var store = new CommandHarness();
         store.Run(["SADD", "s", .. Enumerable.Range(0, 1_000).Select(i => $"{i}")]);
 
-        var taken = HashTests.TextOf(store.Execute("SPOP", "s"));
+        var popped = store.Execute("SPOP", "s").ToText();
 
-        // Its rows, those of the one that takes its number, and what stands under the key.
+        // The member's two rows, the two rows of the member that takes over its slot, and the metadata.
         Assert.InRange(store.Changes.Count, 1, 5);
         Assert.Contains(
             store.Changes,
-            change => change.IsDelete && change.Key.ToStringUtf8().EndsWith($"\0{taken}", StringComparison.Ordinal));
-        Assert.Equal(":0", store.Run("SISMEMBER", "s", taken));
+            change => change.IsDelete && change.Key.ToStringUtf8().EndsWith($"\0{popped}", StringComparison.Ordinal));
+        Assert.Equal(":0", store.Run("SISMEMBER", "s", popped));
         Assert.Equal(":999", store.Run("SCARD", "s"));
     }
 
     [Fact]
-    public void Whatever_happens_it_has_the_members_that_it_should_have()
+    public void Random_operations_match_an_in_memory_model()
     {
         using var store = new CommandHarness();
         var random = new Random(1);
-        var expected = new HashSet<string>();
+        var model = new HashSet<string>();
         for (var i = 0; i < 2_000; i++)
         {
             var member = $"{random.Next(50)}";
             switch (random.Next(5))
             {
                 case 0:
-                    var popped = store
-                        .Execute("SPOP", "s", $"{random.Next(4)}")
-                        .Items!.Select(HashTests.TextOf)
-                        .ToList();
-                    Assert.All(popped, one => Assert.True(expected.Remove(one)));
+                    var reply = store.Execute("SPOP", "s", $"{random.Next(4)}");
+                    Assert.All(reply.AsStrings(), popped => Assert.True(model.Remove(popped)));
                     break;
                 case 1:
-                    Assert.Equal(expected.Remove(member) ? ":1" : ":0", store.Run("SREM", "s", member));
+                    Assert.Equal(model.Remove(member) ? ":1" : ":0", store.Run("SREM", "s", member));
                     break;
                 default:
-                    Assert.Equal(expected.Add(member) ? ":1" : ":0", store.Run("SADD", "s", member));
+                    Assert.Equal(model.Add(member) ? ":1" : ":0", store.Run("SADD", "s", member));
                     break;
             }
 
-            Assert.Equal(
-                expected.Order(),
-                store.Execute("SRANDMEMBER", "s", $"{expected.Count}").Items!.Select(HashTests.TextOf).Order());
+            Assert.Equal(model.Order(), store.Execute("SRANDMEMBER", "s", $"{model.Count}").AsStrings().Order());
         }
 
         store.Run("SPOP", "s", "1000");

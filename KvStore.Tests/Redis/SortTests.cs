@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary><c>SORT</c>, and what tools ask about a value.</summary>
+/// <summary><c>SORT</c>, <c>OBJECT</c> and <c>MEMORY</c>.</summary>
 public sealed class SortTests
 {
-    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "sorted", """
+            "SORT", """
             RPUSH l 3 10 2 1 → :4
             SORT l → *4 $1 1 $1 2 $1 3 $2 10
             SORT l DESC → *4 $2 10 $1 3 $1 2 $1 1
@@ -44,12 +44,14 @@ public sealed class SortTests
             """
         },
         {
-            "encodings", """
+            "OBJECT and MEMORY", """
             MSET i -12 e text r 123456789012345678901234567890123456789012345 → +OK
             OBJECT ENCODING i → $3 int
             OBJECT ENCODING e → $6 embstr
             OBJECT ENCODING r → $3 raw
             RPUSH l a → :1
+            OBJECT ENCODING l → $8 listpack
+            EVAL "return redis.call('RPUSH', KEYS[1], string.rep('x', 9000))" 1 l → :2
             OBJECT ENCODING l → $9 quicklist
             HSET h a 1 → :1
             OBJECT ENCODING h → $8 listpack
@@ -58,6 +60,8 @@ public sealed class SortTests
             SADD s 1 2 → :2
             OBJECT ENCODING s → $6 intset
             SADD s a → :1
+            OBJECT ENCODING s → $8 listpack
+            SADD s 12345678901234567890123456789012345678901234567890123456789012345 → :1
             OBJECT ENCODING s → $9 hashtable
             ZADD z 1 a → :1
             OBJECT ENCODING z → $8 listpack
@@ -75,11 +79,11 @@ public sealed class SortTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
     [Fact]
-    public void A_large_value_takes_up_more_memory()
+    public void Memory_usage_grows_with_the_size_of_the_value()
     {
         using var store = new CommandHarness();
         store.Run("SET", "short", "v");

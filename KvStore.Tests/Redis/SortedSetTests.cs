@@ -3,10 +3,10 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Redis;
 
-/// <summary>Sorted sets do what Redis's do.</summary>
+/// <summary>The sorted set commands.</summary>
 public sealed class SortedSetTests
 {
-    /// <summary>Commands with their replies, for <see cref="CommandTests"/>.</summary>
+    /// <summary>A <see cref="ReplyTable"/> that <see cref="CommandTests"/> runs.</summary>
     public const string Scores = """
         ZADD z 1 a 2 b 3 c → :3
         ZADD z 1.5 a 4 d → :1
@@ -50,7 +50,8 @@ public sealed class SortedSetTests
     /// <inheritdoc cref="Scores"/>
     public const string Ranges = """
         ZADD z inf h 1e20 g 1e16 f 1000000 e 1.5 d 0 c -2.25 b -inf a → :8
-        ZRANGE z 0 -1 WITHSCORES → *16 $1 a $4 -inf $1 b $5 -2.25 $1 c $1 0 $1 d $3 1.5 $1 e $7 1000000 $1 f $17 10000000000000000 $1 g $5 1e+20 $1 h $3 inf
+        ZRANGE z 0 -1 WITHSCORES → *16 $1 a $4 -inf $1 b $5 -2.25 $1 c $1 0 $1 d $3 1.5 $1 e $7 1000000 $1 f
+            $17 10000000000000000 $1 g $5 1e+20 $1 h $3 inf
         ZINCRBY z -inf h → -ERR resulting score is not a number (NaN)
         ZADD z INCR inf a → -ERR resulting score is not a number (NaN)
         ZRANGE z 0 2 → *3 $1 a $1 b $1 c
@@ -67,7 +68,8 @@ public sealed class SortedSetTests
         ZRANGE z (1.5 -inf BYSCORE REV LIMIT 1 1 → *1 $1 b
         ZRANGE z 1 0 BYSCORE → *0
         ZRANGEBYSCORE z -inf +inf LIMIT 2 3 → *3 $1 c $1 d $1 e
-        ZRANGEBYSCORE z -inf +inf LIMIT 2 -1 WITHSCORES → *12 $1 c $1 0 $1 d $3 1.5 $1 e $7 1000000 $1 f $17 10000000000000000 $1 g $5 1e+20 $1 h $3 inf
+        ZRANGEBYSCORE z -inf +inf LIMIT 2 -1 WITHSCORES
+            → *12 $1 c $1 0 $1 d $3 1.5 $1 e $7 1000000 $1 f $17 10000000000000000 $1 g $5 1e+20 $1 h $3 inf
         ZRANGEBYSCORE z -inf +inf LIMIT -1 2 → *0
         ZREVRANGEBYSCORE z +inf (0 WITHSCORES LIMIT 1 2 → *4 $1 g $5 1e+20 $1 f $17 10000000000000000
         ZCOUNT z -inf +inf → :8
@@ -78,7 +80,8 @@ public sealed class SortedSetTests
         ZCOUNT z 1 x → -ERR min or max is not a float
         ZCOUNT z 1 nan → -ERR min or max is not a float
         ZRANGE z a b → -ERR value is not an integer or out of range
-        ZRANGE z 0 1 LIMIT 0 1 → -ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX
+        ZRANGE z 0 1 LIMIT 0 1
+            → -ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX
         ZRANGE z 0 1 FOO → -ERR syntax error
         ZRANGE z - + BYLEX WITHSCORES → -ERR syntax error, WITHSCORES not supported in combination with BYLEX
         ZREVRANGE z 0 1 BYSCORE → -ERR syntax error
@@ -103,7 +106,7 @@ public sealed class SortedSetTests
         """;
 
     /// <inheritdoc cref="Scores"/>
-    public const string Names = """
+    public const string LexRanges = """
         ZADD z 0 a 0 b 0 c 0 d 0 ab → :5
         ZRANGEBYLEX z - + → *5 $1 a $2 ab $1 b $1 c $1 d
         ZRANGEBYLEX z [b + → *3 $1 b $1 c $1 d
@@ -128,7 +131,7 @@ public sealed class SortedSetTests
         """;
 
     /// <inheritdoc cref="Scores"/>
-    public const string Picks = """
+    public const string PopsAndSampling = """
         ZADD z 1 a 2 b 3 c 4 d 5 e 6 f → :6
         ZPOPMIN z → *2 $1 a $1 1
         ZPOPMAX z → *2 $1 f $1 6
@@ -174,7 +177,7 @@ public sealed class SortedSetTests
         """;
 
     /// <inheritdoc cref="Scores"/>
-    public const string Combinations = """
+    public const string SetAlgebra = """
         ZADD a 1 x 2 y 3 z → :3
         ZADD b 10 y 20 z 30 w → :3
         SADD s x z → :2
@@ -220,107 +223,113 @@ public sealed class SortedSetTests
         """;
 
     [Fact]
-    public void Scores_have_the_order_of_numbers_and_their_text_reads_back()
+    public void Encoded_scores_sort_numerically_and_formatted_scores_round_trip()
     {
         double[] scores =
         [
-            double.NegativeInfinity, double.MinValue, -1e20, -1.5, -double.Epsilon, 0, double.Epsilon, 0.1, 1,
-            1e15 + 0.5, 1e17,
-            double.MaxValue, double.PositiveInfinity,
+            double.NegativeInfinity, double.MinValue, -1e20, -1.5, -double.Epsilon, 0,
+            double.Epsilon, 0.1, 1, 1e15 + 0.5, 1e17, double.MaxValue, double.PositiveInfinity,
         ];
 
         Assert.Equal(scores, scores.Reverse().OrderBy(Score.ToSortable));
         Assert.Equal(Score.ToSortable(0), Score.ToSortable(-0.0));
         foreach (var score in scores)
         {
-            Assert.True(Score.TryParse(System.Text.Encoding.UTF8.GetBytes(Score.Format(score)), out var read));
-            Assert.Equal(score, read);
+            Assert.True(Score.TryParse(Encoding.UTF8.GetBytes(Score.Format(score)), out var parsed));
+            Assert.Equal(score, parsed);
         }
     }
 
     [Theory]
     [InlineData("ZPOPMIN", 1)]
     [InlineData("ZPOPMAX", -1)]
-    public void A_queue_does_not_pass_over_what_it_has_deleted(string pop, int step)
+    public void A_pop_narrows_the_scan_bounds_to_exclude_its_tombstone(string popCommand, int scoreStep)
     {
         using var store = new CommandHarness();
         store.Run("ZADD", "queue", "0", "first");
         for (var i = 1; i < 100; i++)
         {
-            store.Run("ZADD", "queue", $"{i * step}", new string('m', i));
-            store.Run(pop, "queue");
+            store.Run("ZADD", "queue", $"{i * scoreStep}", new string('m', i));
+            store.Run(popCommand, "queue");
 
-            var head = CollectionMetadata.Parser.ParseFrom(
+            var metadata = CollectionMetadata.Parser.ParseFrom(
                 store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
-            var deleted = store.Changes.Where(change => change.IsDelete)
+            var deletedRows = store.Changes
+                .Where(change => change.IsDelete)
                 .Select(change => ElementRow.GetElement(change.Key.Memory).ToArray());
-            var byScore = Assert.Single(deleted, row => row[0] != 0);
-            Assert.False(
-                byScore.AsSpan().SequenceCompareTo(head.ScoreLowerBound.Span) >= 0
-                    && byScore.AsSpan().SequenceCompareTo(head.ScoreUpperBound.Span) < 0);
+
+            // A member has two rows: the one indexed by name has the prefix 0, and the other is indexed by score.
+            var scoreRow = Assert.Single(deletedRows, row => row[0] != 0);
+            var isWithinBounds = scoreRow.AsSpan().SequenceCompareTo(metadata.ScoreLowerBound.Span) >= 0
+                && scoreRow.AsSpan().SequenceCompareTo(metadata.ScoreUpperBound.Span) < 0;
+            Assert.False(isWithinBounds);
         }
     }
 
     [Fact]
-    public void Whatever_happens_its_members_are_there_and_in_their_order()
+    public void Random_operations_match_an_in_memory_model()
     {
         using var store = new CommandHarness();
         var random = new Random(1);
-        var expected = new Dictionary<string, int>();
+        var model = new Dictionary<string, int>();
         for (var i = 0; i < 3_000; i++)
         {
             var member = new string((char)('a' + random.Next(4)), 1 + (random.Next(10) * 15));
             var score = random.Next(-5, 5);
-            var sorted = Sort(expected);
             switch (random.Next(6))
             {
                 case 0:
                     store.Run("ZPOPMIN", "z", "2");
-                    sorted.Take(2).ToList().ForEach(one => expected.Remove(one));
+                    RemoveFromModel(InRankOrder(model).Take(2));
                     break;
                 case 1:
                     store.Run("ZPOPMAX", "z");
-                    sorted.TakeLast(1).ToList().ForEach(one => expected.Remove(one));
+                    RemoveFromModel(InRankOrder(model).TakeLast(1));
                     break;
                 case 2:
-                    Assert.Equal(expected.Remove(member) ? ":1" : ":0", store.Run("ZREM", "z", member));
+                    Assert.Equal(model.Remove(member) ? ":1" : ":0", store.Run("ZREM", "z", member));
                     break;
                 default:
-                    Assert.Equal(
-                        expected.ContainsKey(member) ? ":0" : ":1", store.Run("ZADD", "z", Text(score), member));
-                    expected[member] = score;
+                    var scoreText = score.ToString(CultureInfo.InvariantCulture);
+                    Assert.Equal(model.ContainsKey(member) ? ":0" : ":1", store.Run("ZADD", "z", scoreText, member));
+                    model[member] = score;
                     break;
             }
 
-            sorted = Sort(expected);
-            Assert.Equal(sorted, Members(store, "ZRANGE", "z", "0", "-1"));
-            Assert.Equal(
-                sorted.Where(one => expected[one] is >= -2 and < 3), Members(store, "ZRANGEBYSCORE", "z", "-2", "(3"));
-            var first = random.Next(10);
-            var count = random.Next(10);
-            Assert.Equal(
-                sorted.Skip(first).Take(count + 1), Members(store, "ZRANGE", "z", $"{first}", $"{first + count}"));
-            Assert.Equal(
-                sorted.AsEnumerable().Reverse().Skip(first).Take(count + 1),
-                Members(store, "ZREVRANGE", "z", $"{first}", $"{first + count}"));
-            Assert.All(sorted.Take(1), one => Assert.Equal(":0", store.Run("ZRANK", "z", one)));
-            Assert.All(sorted.TakeLast(1), one => Assert.Equal($":{sorted.Count - 1}", store.Run("ZRANK", "z", one)));
+            var start = random.Next(10);
+            AssertMatchesModel(store, model, start, stop: start + random.Next(10));
         }
 
         store.Run("ZREMRANGEBYRANK", "z", "0", "-1");
         Assert.Equal(0, store.CountRows());
+
+        void RemoveFromModel(IEnumerable<string> members)
+        {
+            foreach (var member in members)
+            {
+                model.Remove(member);
+            }
+        }
     }
 
-    private static List<string> Sort(Dictionary<string, int> members) =>
-        [
-            .. members
-                .OrderBy(member => member.Value)
-                .ThenBy(member => member.Key, StringComparer.Ordinal)
-                .Select(member => member.Key)
-        ];
+    private static void AssertMatchesModel(CommandHarness store, Dictionary<string, int> model, int start, int stop)
+    {
+        var ranked = InRankOrder(model);
+        Assert.Equal(ranked, store.Execute("ZRANGE", "z", "0", "-1").AsStrings());
+        Assert.Equal(
+            ranked.Where(member => model[member] is >= -2 and < 3),
+            store.Execute("ZRANGEBYSCORE", "z", "-2", "(3").AsStrings());
+        Assert.Equal(ranked.Take(start..(stop + 1)), store.Execute("ZRANGE", "z", $"{start}", $"{stop}").AsStrings());
+        Assert.Equal(
+            Enumerable.Reverse(ranked).Take(start..(stop + 1)),
+            store.Execute("ZREVRANGE", "z", $"{start}", $"{stop}").AsStrings());
+        if (ranked.Count > 0)
+        {
+            Assert.Equal(":0", store.Run("ZRANK", "z", ranked[0]));
+            Assert.Equal($":{ranked.Count - 1}", store.Run("ZRANK", "z", ranked[^1]));
+        }
+    }
 
-    private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);
-
-    private static IEnumerable<string> Members(CommandHarness store, params string[] command) =>
-        store.Execute(command).Items!.Select(HashTests.TextOf);
+    private static List<string> InRankOrder(Dictionary<string, int> model) =>
+        [.. model.Keys.OrderBy(member => model[member]).ThenBy(member => member, StringComparer.Ordinal)];
 }

@@ -1,13 +1,13 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Streams, and groups of consumers who share them.</summary>
+/// <summary>The stream and consumer group commands.</summary>
 public sealed class StreamTests
 {
-    /// <inheritdoc cref="CommandTests.ReplyTables"/>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
-            "ids", """
+            "entry IDs and ranges", """
             XADD s 0-0 a 1 → -ERR The ID specified in XADD must be greater than 0-0
             XADD s 0-* a 1 → $3 0-1
             XADD s 1-1 a 1 → $3 1-1
@@ -20,7 +20,8 @@ public sealed class StreamTests
             XADD none NOMKSTREAM 4-1 a 1 → $-1
             XLEN s → :4
             TYPE s → +stream
-            XRANGE s - + → *4 *2 $3 0-1 *2 $1 a $1 1 *2 $3 1-1 *2 $1 a $1 1 *2 $3 1-2 *4 $1 a $1 2 $1 b $1 3 *2 $3 3-0 *2 $1 a $1 1
+            XRANGE s - + → *4 *2 $3 0-1 *2 $1 a $1 1 *2 $3 1-1 *2 $1 a $1 1 *2 $3 1-2 *4 $1 a $1 2 $1 b $1 3 *2 $3 3-0
+                *2 $1 a $1 1
             XRANGE s 1 1 COUNT 1 → *1 *2 $3 1-1 *2 $1 a $1 1
             XRANGE s (1-1 (3-0 → *1 *2 $3 1-2 *4 $1 a $1 2 $1 b $1 3
             XRANGE s 3 1 → *0
@@ -36,7 +37,7 @@ public sealed class StreamTests
             """
         },
         {
-            "entries that go", """
+            "deleting and trimming", """
             XADD s 1 a 1 → $3 1-0
             XADD s 2 a 1 → $3 2-0
             XADD s 3 a 1 → $3 3-0
@@ -50,7 +51,11 @@ public sealed class StreamTests
             XLEN s → :2
             XTRIM s MAXLEN 1 → :1
             XTRIM s MINID 0 → :0
-            XINFO STREAM s → *20 $6 length :1 $15 radix-tree-keys :1 $16 radix-tree-nodes :2 $17 last-generated-id $3 6-0 $20 max-deleted-entry-id $3 1-0 $13 entries-added :6 $23 recorded-first-entry-id $3 6-0 $6 groups :0 $11 first-entry *2 $3 6-0 *2 $1 a $1 1 $10 last-entry *2 $3 6-0 *2 $1 a $1 1
+            XINFO STREAM s → *32 $6 length :1 $15 radix-tree-keys :1 $16 radix-tree-nodes :2 $17 last-generated-id
+                $3 6-0 $20 max-deleted-entry-id $3 1-0 $13 entries-added :6 $23 recorded-first-entry-id $3 6-0
+                $13 idmp-duration :100 $12 idmp-maxsize :100 $12 pids-tracked :0 $12 iids-tracked :0 $10 iids-added :0
+                $15 iids-duplicates :0 $6 groups :0 $11 first-entry *2 $3 6-0 *2 $1 a $1 1 $10 last-entry *2 $3 6-0 *2
+                $1 a $1 1
             XDEL s 6 → :1
             XLEN s → :0
             EXISTS s → :1
@@ -58,9 +63,12 @@ public sealed class StreamTests
             XSETID s 7 → +OK
             XADD s 8 a 1 → $3 8-0
             XRANGE s - + → *1 *2 $3 8-0 *2 $1 a $1 1
-            XSETID s 2 → -ERR The ID specified in XSETID is smaller than the target stream top item
-            XSETID s 9 ENTRIESADDED 0 → -ERR The entries_added specified in XSETID is smaller than the target stream length
-            XSETID s 9 MAXDELETEDID 10 → -ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id
+            XSETID s 2 → -ERR The ID specified in XSETID is smaller than current max_deleted_entry_id
+            XSETID s 7 → -ERR The ID specified in XSETID is smaller than the target stream top item
+            XSETID s 9 ENTRIESADDED 0
+                → -ERR The entries_added specified in XSETID is smaller than the target stream length
+            XSETID s 9 MAXDELETEDID 10
+                → -ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id
             XSETID none 9 → -ERR no such key
             XTRIM s MAXLEN -1 → -ERR The MAXLEN argument must be >= 0.
             XTRIM s MAXLEN 1 MINID 1 → -ERR syntax error, MAXLEN and MINID options at the same time are not compatible
@@ -71,7 +79,7 @@ public sealed class StreamTests
             """
         },
         {
-            "reading", """
+            "XREAD", """
             XADD s 1 a 1 → $3 1-0
             XADD s 2 a 2 → $3 2-0
             XADD t 1 b 1 → $3 1-0
@@ -80,8 +88,12 @@ public sealed class StreamTests
             XREAD STREAMS s $ → *-1
             XREAD STREAMS s 2 → *-1
             XREAD STREAMS s x → -ERR Invalid stream ID specified as stream command argument
-            XREAD STREAMS s t 0 → -ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.
-            XREAD STREAMS s > → -ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.
+            XREAD STREAMS s t 0
+                → -ERR Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.
+            XREADGROUP GROUP g c STREAMS s t 0
+                → -ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified.
+            XREAD STREAMS s > → -ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group>
+                <consumer> option.
             XREAD FOO STREAMS s 0 → -ERR syntax error
             SET a 1 → +OK
             XREAD STREAMS a 0 → -WRONGTYPE Operation against a key holding the wrong kind of value
@@ -89,32 +101,38 @@ public sealed class StreamTests
             """
         },
         {
-            "groups", """
-            XGROUP CREATE s g 0 → -ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.
+            "consumer groups", """
+            XGROUP CREATE s g 0 → -ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may
+                want to use the MKSTREAM option to create an empty stream automatically.
             XGROUP CREATE s g $ MKSTREAM → +OK
             XGROUP CREATE s g 0 → -BUSYGROUP Consumer Group name already exists
             XGROUP CREATE s h x → -ERR Invalid stream ID specified as stream command argument
             XADD s 1-1 a 1 → $3 1-1
             XADD s 1-2 a 2 → $3 1-2
             XADD s 1-3 a 3 → $3 1-3
-            XINFO GROUPS s → *1 *12 $4 name $1 g $9 consumers :0 $7 pending :0 $17 last-delivered-id $3 0-0 $12 entries-read $-1 $3 lag :3
+            XINFO GROUPS s → *1 *12 $4 name $1 g $9 consumers :0 $7 pending :0 $17 last-delivered-id $3 0-0
+                $12 entries-read $-1 $3 lag :3
             XREADGROUP GROUP g c COUNT 2 STREAMS s > → *1 *2 $1 s *2 *2 $3 1-1 *2 $1 a $1 1 *2 $3 1-2 *2 $1 a $1 2
             XREADGROUP GROUP g d STREAMS s > → *1 *2 $1 s *1 *2 $3 1-3 *2 $1 a $1 3
             XREADGROUP GROUP g d STREAMS s > → *-1
-            XINFO GROUPS s → *1 *12 $4 name $1 g $9 consumers :2 $7 pending :3 $17 last-delivered-id $3 1-3 $12 entries-read :3 $3 lag :0
+            XINFO GROUPS s → *1 *12 $4 name $1 g $9 consumers :2 $7 pending :3 $17 last-delivered-id $3 1-3
+                $12 entries-read :3 $3 lag :0
             XREADGROUP GROUP g c COUNT 1 STREAMS s 0 → *1 *2 $1 s *1 *2 $3 1-1 *2 $1 a $1 1
             XREADGROUP GROUP g c STREAMS s 1-2 → *1 *2 $1 s *0
             XPENDING s g → *4 :3 $3 1-1 $3 1-3 *2 *2 $1 c $1 2 *2 $1 d $1 1
             XPENDING s g IDLE 100000 - + 10 → *0
-            XPENDING s g - + 10 nobody → *0
+            XPENDING s g - + 10 unknown → *0
             XPENDING s g - + → -ERR syntax error
             XACK s g 1-1 9-9 → :1
             XACK s g 1-1 → :0
             XACK none g 1-1 → :0
             XDEL s 1-2 → :1
             XREADGROUP GROUP g c STREAMS s 0 → *1 *2 $1 s *1 *2 $3 1-2 *-1
-            XREADGROUP GROUP g c STREAMS s $ → -ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.
-            XREADGROUP GROUP no c STREAMS s > → -NOGROUP No such key 's' or consumer group 'no' in XREADGROUP with GROUP option
+            XREADGROUP GROUP g c STREAMS s $ → -ERR The $ ID is meaningless in the context of XREADGROUP: you want to
+                read the history of this consumer by specifying a proper ID, or use the > ID to get new messages. The $
+                ID would just return an empty result set.
+            XREADGROUP GROUP no c STREAMS s >
+                → -NOGROUP No such key 's' or consumer group 'no' in XREADGROUP with GROUP option
             XREADGROUP COUNT 1 NOACK NOACK STREAMS s > → -ERR Missing GROUP option for XREADGROUP
             XGROUP CREATECONSUMER s g e → :1
             XGROUP CREATECONSUMER s g e → :0
@@ -132,7 +150,7 @@ public sealed class StreamTests
             """
         },
         {
-            "entries taken over", """
+            "XCLAIM and XAUTOCLAIM", """
             XGROUP CREATE s g 0 MKSTREAM → +OK
             XADD s 1 a 1 → $3 1-0
             XADD s 2 a 2 → $3 2-0
@@ -158,11 +176,11 @@ public sealed class StreamTests
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public void A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public void Replies_match_those_of_Redis(string subject, string table) =>
         CommandHarness.AssertReplies(subject, table);
 
     [Fact]
-    public void The_cluster_time_makes_ids_that_never_go_back()
+    public void Generated_IDs_follow_the_cluster_time_and_never_decrease()
     {
         using var store = new CommandHarness { NowMs = 5_000 };
 
@@ -175,7 +193,7 @@ public sealed class StreamTests
     }
 
     [Fact]
-    public void A_rough_limit_is_kept_in_hundreds()
+    public void Approximate_trimming_removes_entries_in_hundreds()
     {
         using var store = new CommandHarness();
         for (var i = 1; i <= 1_000; i++)
@@ -189,7 +207,7 @@ public sealed class StreamTests
     }
 
     [Fact]
-    public void A_consumer_takes_over_what_others_have_left_idle_before_it_gets_what_is_new()
+    public void A_read_with_CLAIM_returns_idle_pending_entries_before_new_ones()
     {
         using var store = new CommandHarness();
         foreach (var id in new[] { "1", "2", "3", "4" })
@@ -205,7 +223,8 @@ public sealed class StreamTests
         store.NowMs += 50;
 
         Assert.Equal(
-            $"*1 *2 $1 s *3 *4 $3 2-0 *2 $1 a $1 2 :{store.NowMs} :1 *4 $3 1-0 *2 $1 a $1 1 :150 :1 *4 $3 4-0 *2 $1 a $1 4 :0 :0",
+            $"*1 *2 $1 s *3 *4 $3 2-0 *2 $1 a $1 2 :{store.NowMs} :1 "
+            + "*4 $3 1-0 *2 $1 a $1 1 :150 :1 *4 $3 4-0 *2 $1 a $1 4 :0 :0",
             store.Run("XREADGROUP", "GROUP", "g", "d", "CLAIM", "100", "STREAMS", "s", ">"));
         Assert.Equal(
             "*4 *4 $3 1-0 $1 d :0 :2 *4 $3 2-0 $1 d :0 :2 *4 $3 3-0 $1 c :50 :1 *4 $3 4-0 $1 d :0 :1",
@@ -213,21 +232,38 @@ public sealed class StreamTests
     }
 
     [Fact]
-    public void What_producers_call_their_entries_is_forgotten_after_a_while_also_if_they_never_come_again()
+    public void Idempotent_IDs_expire_even_if_their_producer_never_returns()
     {
         using var store = new CommandHarness();
-        store.Run("XADD", "s", "IDMP", "gone", "1", "*", "a", "1");
-        var first = store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
+        store.Run("XADD", "s", "IDMP", "departed", "1", "*", "a", "1");
+        var originalId = store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
         store.NowMs += 100_000;
-        Assert.Equal(first, store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1"));
+        Assert.Equal(originalId, store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1"));
         store.NowMs += 1;
 
-        Assert.NotEqual(first, store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1"));
-        Assert.Equal(1 + 3 + 2, store.CountRows()); // The key, the entries, and what the last one is called.
+        Assert.NotEqual(originalId, store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1"));
+        Assert.Equal(1 + 3 + 2, store.CountRows()); // The metadata, three entries, and two rows for the newest ID.
     }
 
     [Fact]
-    public void What_was_given_says_for_how_long_and_how_often()
+    public void Stream_info_reports_the_idempotent_IDs_that_have_not_expired()
+    {
+        using var store = new CommandHarness();
+        store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
+        store.Run("XCFGSET", "s", "IDMP-DURATION", "10", "IDMP-MAXSIZE", "5");
+        store.NowMs += 5_000;
+        store.Run("XADD", "s", "IDMP", "q", "1", "*", "a", "1");
+        store.Run("XADD", "s", "IDMP", "q", "2", "*", "a", "1");
+
+        Assert.Contains(
+            "$13 idmp-duration :10 $12 idmp-maxsize :5 $12 pids-tracked :2 $12 iids-tracked :3",
+            store.Run("XINFO", "STREAM", "s"));
+        store.NowMs += 5_001;
+        Assert.Contains("$12 pids-tracked :1 $12 iids-tracked :2", store.Run("XINFO", "STREAM", "s"));
+    }
+
+    [Fact]
+    public void Pending_entries_report_their_idle_time_and_delivery_count()
     {
         using var store = new CommandHarness();
         store.Run("XADD", "s", "1", "a", "1");
@@ -241,10 +277,13 @@ public sealed class StreamTests
             "*1 *8 $4 name $1 c $7 pending :1 $4 idle :300 $8 inactive :300",
             store.Run("XINFO", "CONSUMERS", "s", "g"));
         Assert.EndsWith(
-            "$7 entries *1 *2 $3 1-0 *2 $1 a $1 1 $6 groups *1 *14 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :0 "
+            "$7 entries *1 *2 $3 1-0 *2 $1 a $1 1 "
+            + "$6 groups *1 *14 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :0 "
             + "$9 pel-count :1 $7 pending *1 *4 $3 1-0 $1 c :1000000000 :1 "
-            + "$9 consumers *1 *10 $4 name $1 c $9 seen-time :1000000000 $11 active-time :1000000000 $9 pel-count :1 $7 pending *1 *3 $3 1-0 :1000000000 :1",
-            store.Run("XINFO", "STREAM", "s", "FULL"), StringComparison.Ordinal);
+            + "$9 consumers *1 *10 $4 name $1 c $9 seen-time :1000000000 $11 active-time :1000000000 "
+            + "$9 pel-count :1 $7 pending *1 *3 $3 1-0 :1000000000 :1",
+            store.Run("XINFO", "STREAM", "s", "FULL"),
+            StringComparison.Ordinal);
         store.Run("XCLAIM", "s", "g", "d", "300", "1", "IDLE", "50");
         Assert.Equal("*1 *4 $3 1-0 $1 d :50 :2", store.Run("XPENDING", "s", "g", "-", "+", "10"));
         store.Run("DEL", "s");
@@ -252,12 +291,12 @@ public sealed class StreamTests
     }
 
     [Fact]
-    public void Who_finds_nothing_new_writes_nothing()
+    public void An_empty_read_by_a_known_consumer_writes_nothing()
     {
         using var store = new CommandHarness();
         store.Run("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM");
 
-        store.Run("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"); // The consumer is new.
+        store.Run("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"); // The first read creates the consumer.
         store.Run("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">");
 
         Assert.Empty(store.Changes);

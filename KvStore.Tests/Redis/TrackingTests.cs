@@ -1,14 +1,17 @@
 namespace KvStore.Tests.Redis;
 
-/// <summary>Clients that keep in their own memory what they have read hear when that has changed.</summary>
+/// <summary>Tests client-side caching: <c>CLIENT TRACKING</c> and its invalidation messages.</summary>
 [Collection(FlushableCluster.Name)]
 public sealed class TrackingTests(FlushableCluster cluster)
 {
-    /// <summary>What two clients ask, and what comes to them by itself: that begins with a &lt;.</summary>
+    /// <summary>
+    /// Scripts for two clients, a and b. A row is either <c>a COMMAND → reply</c>, where * accepts any reply, or
+    /// <c>a &lt; message</c> for a push. <c>{b}</c> is replaced by the ID of client b.
+    /// </summary>
     public static TheoryData<string, string> Scenarios { get; } = new()
     {
         {
-            "what was read", """
+            "default mode", """
             a HELLO 3 → *
             a CLIENT TRACKING ON → +OK
             a GET k → _
@@ -47,7 +50,7 @@ public sealed class TrackingTests(FlushableCluster cluster)
             """
         },
         {
-            "what begins so", """
+            "broadcast mode", """
             a HELLO 3 → *
             a CLIENT TRACKING ON BCAST PREFIX u: PREFIX v: → +OK
             b SET w:1 1 → +OK
@@ -65,7 +68,7 @@ public sealed class TrackingTests(FlushableCluster cluster)
             """
         },
         {
-            "what the client chooses", """
+            "opt-in and opt-out", """
             a HELLO 3 → *
             a CLIENT TRACKING ON OPTIN → +OK
             a GET k → _
@@ -95,7 +98,7 @@ public sealed class TrackingTests(FlushableCluster cluster)
             """
         },
         {
-            "another client is told", """
+            "redirection", """
             b SUBSCRIBE __redis__:invalidate → *3 $9 subscribe $20 __redis__:invalidate :1
             a CLIENT TRACKING ON REDIRECT {b} → +OK
             a CLIENT GETREDIR → :{b}
@@ -108,16 +111,18 @@ public sealed class TrackingTests(FlushableCluster cluster)
             a HELLO 3 → *
             a GET k → $1 2
             b QUIT → +OK
-            b PING → the end
+            b PING → (closed)
             a SET k 3 → +OK
             a < >2 $21 tracking-redir-broken :{b}
             a CLIENT TRACKINGINFO → %3 $5 flags ~2 $2 on $15 broken_redirect $8 redirect :{b} $8 prefixes *0
             """
         },
         {
-            "what is asked", """
+            "options and introspection", """
             a CLIENT TRACKINGINFO → *6 $5 flags *1 $3 off $8 redirect :-1 $8 prefixes *0
-            a CLIENT CACHING YES → -ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled
+            a CLIENT CACHING YES →
+                -ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT
+                mode enabled
             a CLIENT TRACKING FOO → -ERR syntax error
             a CLIENT TRACKING ON FOO → -ERR syntax error
             a CLIENT TRACKING ON REDIRECT 99999 → -ERR The client ID you want redirect to does not exist
@@ -125,16 +130,22 @@ public sealed class TrackingTests(FlushableCluster cluster)
             a CLIENT TRACKING ON OPTIN BCAST → -ERR OPTIN and OPTOUT are not compatible with BCAST
             a CLIENT TRACKING ON PREFIX a → -ERR PREFIX option requires BCAST mode to be enabled
             a CLIENT TRACKING ON BCAST PREFIX a PREFIX b → +OK
-            a CLIENT TRACKING ON BCAST PREFIX bc → -ERR Prefix 'bc' overlaps with an existing prefix 'b'. Prefixes for a single client must not overlap.
+            a CLIENT TRACKING ON BCAST PREFIX bc →
+                -ERR Prefix 'bc' overlaps with an existing prefix 'b'. Prefixes for a single client must not overlap.
             a CLIENT TRACKING ON BCAST PREFIX c → +OK
             a CLIENT TRACKINGINFO → *6 $5 flags *2 $2 on $5 bcast $8 redirect :0 $8 prefixes *3 $1 a $1 b $1 c
-            a CLIENT TRACKING ON → -ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then re-enabling it with a different mode.
+            a CLIENT TRACKING ON →
+                -ERR You can't switch BCAST mode on/off before disabling tracking for this client, and then
+                re-enabling it with a different mode.
             a CLIENT TRACKING OFF → +OK
             a CLIENT TRACKING ON OPTOUT NOLOOP → +OK
             a CLIENT CACHING YES → -ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.
             a CLIENT CACHING NO → +OK
-            a CLIENT TRACKINGINFO → *6 $5 flags *4 $2 on $6 optout $10 caching-no $6 noloop $8 redirect :0 $8 prefixes *0
-            a CLIENT TRACKING ON OPTIN → -ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it with a different mode.
+            a CLIENT TRACKINGINFO →
+                *6 $5 flags *4 $2 on $6 optout $10 caching-no $6 noloop $8 redirect :0 $8 prefixes *0
+            a CLIENT TRACKING ON OPTIN →
+                -ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then
+                re-enabling it with a different mode.
             a RESET → +RESET
             a CLIENT GETREDIR → :-1
             """
@@ -143,31 +154,31 @@ public sealed class TrackingTests(FlushableCluster cluster)
 
     [Theory]
     [MemberData(nameof(Scenarios))]
-    public async Task A_client_is_told_as_by_Redis(string subject, string talk) =>
-        await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, talk);
+    public async Task A_client_receives_the_same_invalidations_as_from_Redis(string subject, string scenario) =>
+        await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, scenario);
 
-    // Redis tells a client while it waits; here it keeps nothing then.
+    // Redis keeps sending invalidations to a blocked client. This store cannot, so it invalidates everything first.
     [Fact]
-    public async Task Who_waits_for_a_key_forgets_what_it_has_read()
+    public async Task A_client_that_blocks_has_its_whole_cache_invalidated()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("HELLO 3");
         await client.ExecuteAsync("CLIENT TRACKING ON");
         await client.ExecuteAsync("GET k");
 
-        Assert.Equal(">2 $10 invalidate _", await client.ExecuteAsync("BLPOP nobody-pushes 0.01"));
+        Assert.Equal(">2 $10 invalidate _", await client.ExecuteAsync("BLPOP empty-list 0.01"));
         Assert.Equal("_", await client.ReadReplyAsync());
-        Assert.Equal("_", await client.ExecuteAsync("BLPOP nobody-pushes 0.01"));
+        Assert.Equal("_", await client.ExecuteAsync("BLPOP empty-list 0.01"));
     }
 
     [Theory]
     [InlineData("leader", 1)]
     [InlineData("follower1", 2)]
-    public async Task Nobody_keeps_a_value_that_is_older_than_what_the_node_shows(string node, int seed)
+    public async Task No_cached_value_stays_older_than_the_visible_state(string node, int seed)
     {
         const int Keys = 5;
         var random = new Random(seed);
-        var kept = new Dictionary<string, string>();
+        var cache = new Dictionary<string, string>();
         using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
         Assert.Equal("+OK", await writer.ExecuteAsync("FLUSHALL"));
@@ -187,71 +198,80 @@ public sealed class TrackingTests(FlushableCluster cluster)
         while (!writing.IsCompleted)
         {
             var key = $"k{random.Next(Keys)}";
-            if (!kept.ContainsKey(key))
+            if (!cache.ContainsKey(key))
             {
-                // On the leader the read has to wait for the write before it, and its reply too.
+                // On the leader, a read behind a pipelined write goes through the replication loop.
                 var hasWrite = random.Next(2) == 0 && node == "leader";
                 await client.SendAsync(
                     (byte[])[.. hasWrite ? RedisClient.Encode("SET own 1") : [], .. RedisClient.Encode($"GET {key}")]);
-                Assert.True(!hasWrite || await NextAsync() == "+OK");
-                kept[key] = await NextAsync();
+                Assert.True(!hasWrite || await ReadReplyAsync() == "+OK");
+                cache[key] = await ReadReplyAsync();
             }
         }
 
         await writing;
         await cluster.Nodes.WaitUntilVisibleEverywhereAsync();
         await writer.ExecuteAsync("SET end 1");
-        while (!kept.ContainsKey("end"))
+        while (!cache.ContainsKey("end"))
         {
             await client.SendAsync(RedisClient.Encode("PING"));
-            await NextAsync();
+            await ReadReplyAsync();
         }
 
         using var other = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
-        foreach (var (key, value) in kept.Where(pair => pair.Key != "end"))
+        foreach (var (key, value) in cache.Where(pair => pair.Key != "end"))
         {
             Assert.Equal((seed, key, await other.ExecuteAsync($"GET {key}")), (seed, key, value));
         }
 
-        // The next reply; what comes before it is to be forgotten.
-        async Task<string> NextAsync()
+        // Returns the next reply, after applying the invalidations that precede it.
+        async Task<string> ReadReplyAsync()
         {
             while (true)
             {
                 var reply = await client.ReadReplyAsync();
                 if (reply?.StartsWith('>') != true)
                 {
-                    return reply ?? "the end";
+                    return reply ?? RedisClient.Closed;
                 }
 
-                var forgotten = reply.Split(' ').Where(word => word is ['k', _] or "end").ToList();
-                forgotten.ForEach(key => kept.Remove(key));
-                if (forgotten.Contains("end"))
+                var invalidated = reply.Split(' ').Where(word => word is ['k', _] or "end").ToList();
+                invalidated.ForEach(key => cache.Remove(key));
+                if (invalidated.Contains("end"))
                 {
-                    kept["end"] = "";
+                    cache["end"] = "";
                 }
             }
         }
     }
 
-    internal static async Task AssertScenarioAsync(int port, string subject, string talk)
+    /// <summary>Runs one of the <see cref="Scenarios"/> against a local port.</summary>
+    internal static async Task AssertScenarioAsync(int port, string subject, string scenario)
     {
         using var a = await RedisClient.ConnectAsync(port);
         using var b = await RedisClient.ConnectAsync(port);
         var id = (await b.ExecuteAsync("CLIENT ID"))[1..];
         Assert.Equal("+OK", await a.ExecuteAsync("FLUSHALL"));
-        foreach (var (words, expected) in talk.Replace("{b}", id, StringComparison.Ordinal).Split('\n').Select(Parse))
+        var rows = ReplyTable.SplitRows(scenario.Replace("{b}", id, StringComparison.Ordinal));
+        foreach (var (step, expected) in rows.Select(Parse))
         {
-            var client = words[0] == 'a' ? a : b;
-            var reply = words[2..] == "<" ? await client.ReadReplyAsync() : await client.ExecuteAsync(words[2..]);
+            var client = step[0] == 'a' ? a : b;
+            var reply = step[2..] == "<" ? await client.ReadReplyAsync() : await client.ExecuteAsync(step[2..]);
             Assert.Equal(
-                $"{subject}: {words} → {expected}",
-                $"{subject}: {words} → {(expected == "*" ? "*" : reply?.TrimEnd())}");
+                $"{subject}: {step} → {expected}",
+                $"{subject}: {step} → {(expected == "*" ? "*" : reply?.TrimEnd())}");
         }
 
-        static (string Words, string Expected) Parse(string line) =>
-            line.Split(" → ") is [var command, var reply] ? (command, reply)
-                : line.Split(" < ") is [var client, var message] ? ($"{client} <", message)
-                : throw new InvalidOperationException($"'{line}' says nothing.");
+        static (string Step, string Expected) Parse(string row)
+        {
+            if (row.Split(" → ") is [var command, var reply])
+            {
+                return (command, reply);
+            }
+
+            return row.Split(" < ") is [var client, var message]
+                ? ($"{client} <", message)
+                : throw new FormatException($"The row '{row}' is neither a command nor a push.");
+        }
     }
 }

@@ -4,79 +4,83 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>Whose turn it is to look again when a key gets a value.</summary>
+/// <summary>Tests which blocked commands are retried, and in what order, when a key is written.</summary>
 public sealed class BlockedCommandsTests
 {
     private static readonly ByteString Key = ByteString.CopyFromUtf8("key");
 
-    private readonly Dictionary<ByteString, Entry> _newest = [];
-    private readonly BlockedCommands _waits;
+    private readonly Dictionary<ByteString, Entry> _logTail = [];
+    private readonly BlockedCommands _blocked;
 
-    public BlockedCommandsTests() => _waits = new BlockedCommands(
-        key => _newest.TryGetValue(key, out var entry) ? ReadResult.FromWrite(entry) : default, TimeProvider.System);
+    public BlockedCommandsTests() => _blocked = new BlockedCommands(
+        key => _logTail.TryGetValue(key, out var entry) ? ReadResult.FromWrite(entry) : default, TimeProvider.System);
 
     [Fact]
-    public void All_who_wait_for_that_kind_look_once_in_turn_though_nobody_takes_anything()
+    public void A_write_retries_each_command_blocked_on_its_type_once_in_order()
     {
-        PendingCommand[] readers = [Wait(DataType.Stream), Wait(DataType.List), Wait(DataType.Stream)];
+        var first = Block(DataType.Stream);
+        Block(DataType.List);
+        var second = Block(DataType.Stream);
 
         Write(DataType.Stream);
 
-        foreach (var reader in (PendingCommand[])[readers[0], readers[2]])
+        PendingCommand[] expectedOrder = [first, second];
+        foreach (var command in expectedOrder)
         {
-            Assert.Same(reader, _waits.DequeueReady());
-            _waits.Add(reader); // It has found nothing that it wants.
+            Assert.Same(command, _blocked.DequeueReady());
+            _blocked.Add(command); // The retry found nothing, so the command blocks again.
         }
 
-        Assert.Null(_waits.DequeueReady());
-        Assert.False(_waits.HasReadyKeys);
-        Assert.Equal(3, _waits.Count);
+        Assert.Null(_blocked.DequeueReady());
+        Assert.False(_blocked.HasReadyKeys);
+        Assert.Equal(3, _blocked.Count);
     }
 
     [Fact]
-    public void Nobody_looks_after_what_is_gone_again_and_nobody_who_waits_no_longer()
+    public void A_command_is_not_retried_once_it_is_removed_or_the_value_is_deleted_again()
     {
-        var first = Wait(DataType.List);
-        var second = Wait(DataType.List);
+        var first = Block(DataType.List);
+        var second = Block(DataType.List);
         Write(DataType.List);
-        Assert.True(_waits.Remove(first));
-        Assert.False(_waits.Remove(first));
+        Assert.True(_blocked.Remove(first));
+        Assert.False(_blocked.Remove(first));
 
-        Assert.Same(second, _waits.DequeueReady());
-        _waits.Add(second);
+        Assert.Same(second, _blocked.DequeueReady());
+        _blocked.Add(second);
         Write(DataType.List);
-        _newest.Clear();
+        _logTail.Clear();
 
-        Assert.Null(_waits.DequeueReady());
-        Assert.Equal([second], _waits.RemoveAll());
-        Assert.Equal(0, _waits.Count);
+        Assert.Null(_blocked.DequeueReady());
+        Assert.Equal([second], _blocked.RemoveAll());
+        Assert.Equal(0, _blocked.Count);
     }
 
     [Fact]
-    public void Who_waits_for_any_change_hears_that_a_key_is_gone()
+    public void A_deletion_retries_only_commands_blocked_on_any_change()
     {
-        var (reader, _) = (Wait(kind: null), Wait(DataType.Stream));
+        var anyChange = Block(type: null);
+        Block(DataType.Stream);
 
-        _waits.SignalKeys([new Entry { Key = Key, IsDelete = true }]);
+        _blocked.SignalKeys([new Entry { Key = Key, IsDelete = true }]);
 
-        Assert.Same(reader, _waits.DequeueReady());
-        Assert.Null(_waits.DequeueReady());
+        Assert.Same(anyChange, _blocked.DequeueReady());
+        Assert.Null(_blocked.DequeueReady());
     }
 
-    private PendingCommand Wait(DataType? kind)
+    private PendingCommand Block(DataType? type)
     {
         var command = new PendingCommand([], arrivedAt: 1)
         {
             BlockingKeys = [Key, Key, ByteString.CopyFromUtf8("other")],
-            BlockingType = kind
+            BlockingType = type,
         };
-        _waits.Add(command);
+        _blocked.Add(command);
         return command;
     }
 
-    private void Write(DataType kind)
+    private void Write(DataType type)
     {
-        _newest[Key] = new Entry { Key = Key, Type = kind, Value = Key };
-        _waits.SignalKeys([_newest[Key]]);
+        _logTail[Key] = new Entry { Key = Key, Type = type, Value = Key };
+        _blocked.SignalKeys([_logTail[Key]]);
     }
 }

@@ -2,7 +2,7 @@ using KvStore.Node.Replication;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>Whom a batch of writes waits for, and for how long.</summary>
+/// <summary>Tests how many writes a batch waits for under different client behavior.</summary>
 public sealed class GroupCommitTests
 {
     private readonly GroupCommit _groupCommit = new();
@@ -13,64 +13,69 @@ public sealed class GroupCommitTests
     {
         for (var i = 0; i < 100; i++)
         {
-            Assert.True(Next(open: 1, afterMs: 5).Writes <= 1);
+            Assert.True(PlanTarget(inFlight: 1, afterMs: 5) <= 1);
             _groupCommit.RecordBatch(1, _now);
         }
     }
 
     [Fact]
-    public void Writers_that_come_back_are_waited_for_but_for_a_tenth()
+    public void A_batch_waits_for_ninety_percent_of_the_active_writers()
     {
-        (int Writes, TimeSpan Limit) goal = default;
+        var target = 0;
         for (var i = 0; i < 20; i++)
         {
-            goal = Next(open: 50, afterMs: 8);
+            target = PlanTarget(inFlight: 50, afterMs: 8);
             _groupCommit.RecordBatch(50, _now);
         }
 
-        Assert.Equal(45, goal.Writes);
+        Assert.Equal(45, target);
     }
 
     [Fact]
-    public void Writers_that_have_gone_are_waited_for_once()
+    public void Writers_that_have_left_delay_only_one_batch()
     {
         for (var i = 0; i < 100; i++)
         {
-            Next(open: 200, afterMs: 8);
+            PlanTarget(inFlight: 200, afterMs: 8);
             _groupCommit.RecordBatch(200, _now);
         }
 
-        Assert.True(Next(open: 50, afterMs: 8).Writes > 50);
+        Assert.True(PlanTarget(inFlight: 50, afterMs: 8) > 50);
         _groupCommit.RecordBatch(50, _now);
 
-        Assert.Equal(45, Next(open: 50, afterMs: 8).Writes);
+        Assert.Equal(45, PlanTarget(inFlight: 50, afterMs: 8));
     }
 
     [Fact]
-    public void Writers_that_do_not_come_back_are_asked_for_less_and_less_and_again_once_they_do()
+    public void Delaying_backs_off_while_batches_stay_small_and_resumes_when_they_fill()
     {
-        // Fifty open, to followers that are far away, of which one comes at a time.
-        var asked = 0;
+        // With remote followers, 50 writes are in flight but new ones arrive one at a time.
+        var delayedBatches = 0;
         for (var i = 0; i < 1_000; i++)
         {
-            asked += Next(open: 50, afterMs: 10).Writes > 1 ? 1 : 0;
+            if (PlanTarget(inFlight: 50, afterMs: 10) > 1)
+            {
+                delayedBatches++;
+            }
+
             _groupCommit.RecordBatch(1, _now);
         }
 
-        Assert.InRange(asked, 10, 40);
+        Assert.InRange(delayedBatches, 10, 40);
 
         for (var i = 0; i < 100; i++)
         {
-            Next(open: 50, afterMs: 10);
+            PlanTarget(inFlight: 50, afterMs: 10);
             _groupCommit.RecordBatch(50, _now);
         }
 
-        Assert.Equal(45, Next(open: 50, afterMs: 10).Writes);
+        Assert.Equal(45, PlanTarget(inFlight: 50, afterMs: 10));
     }
 
-    private (int Writes, TimeSpan Limit) Next(int open, double afterMs)
+    // Advances the clock, plans a batch, and returns the number of writes that it waits for.
+    private int PlanTarget(int inFlight, double afterMs)
     {
         _now += TimeSpan.FromMilliseconds(afterMs);
-        return _groupCommit.PlanBatch(open, _now);
+        return _groupCommit.PlanBatch(inFlight, _now).Writes;
     }
 }

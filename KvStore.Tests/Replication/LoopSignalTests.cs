@@ -4,67 +4,73 @@ using KvStore.Node.Transport;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>Whoever wakes the loop has it look for what has come.</summary>
+/// <summary>Tests that the replication loop never sleeps through a wake-up, with and without a poller.</summary>
 public sealed class LoopSignalTests
 {
-    private const int Threads = 4;
-    private const int Items = 50_000;
+    private const int Producers = 4;
+    private const int ItemsPerProducer = 50_000;
 
-    // Long enough that a lost wake-up would fail the test by its own deadline.
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan TestTimeout = TimeSpan.FromSeconds(60);
+
+    // Longer than the test's timeout, so that a lost wake-up fails the test.
+    private static readonly TimeSpan WaitTimeout = TimeSpan.FromMinutes(5);
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task No_wake_up_is_missed(bool readsSockets)
+    public async Task No_wake_up_is_lost(bool usesPoller)
     {
-        var signal = Create(readsSockets);
+        var signal = CreateSignal(usesPoller);
         var items = new ConcurrentQueue<int>();
-        var left = Threads * Items;
-        var loop = Task.Factory.StartNew(
-            () =>
-            {
-                while (left > 0)
-                {
-                    signal.Wait(Patience);
-                    while (items.TryDequeue(out _))
-                    {
-                        left--;
-                    }
-                }
-            },
-            TaskCreationOptions.LongRunning);
 
-        await Parallel.ForAsync(0, Threads, new ParallelOptions { MaxDegreeOfParallelism = Threads }, (_, _) =>
+        var consumer = RunOnDedicatedThread(Consume);
+        var producers = Enumerable.Range(0, Producers).Select(_ => RunOnDedicatedThread(Produce));
+
+        await Task.WhenAll(producers);
+        await consumer.WaitAsync(TestTimeout);
+
+        void Consume()
         {
-            for (var i = 0; i < Items; i++)
+            var remaining = Producers * ItemsPerProducer;
+            while (remaining > 0)
+            {
+                signal.Wait(WaitTimeout);
+                while (items.TryDequeue(out _))
+                {
+                    remaining--;
+                }
+            }
+        }
+
+        void Produce()
+        {
+            for (var i = 0; i < ItemsPerProducer; i++)
             {
                 items.Enqueue(i);
                 signal.Wake();
                 if (i % 100 == 0)
                 {
-                    Thread.Yield(); // So that the loop falls asleep now and then.
+                    Thread.Yield(); // Lets the consumer catch up and go to sleep.
                 }
             }
-
-            return ValueTask.CompletedTask;
-        });
-        await loop.WaitAsync(TimeSpan.FromSeconds(60));
+        }
     }
 
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Who_is_called_while_awake_looks_once_more_before_it_sleeps(bool readsSockets)
+    public async Task A_wake_up_before_the_wait_makes_it_return_immediately(bool usesPoller)
     {
-        var signal = Create(readsSockets);
+        var signal = CreateSignal(usesPoller);
         signal.Wake();
 
-        // A thread that has waited for sockets counts as theirs for good, so it must be none of the pool.
-        await Task.Factory.StartNew(() => signal.Wait(Patience), TaskCreationOptions.LongRunning)
-            .WaitAsync(TimeSpan.FromSeconds(60));
+        await RunOnDedicatedThread(() => signal.Wait(WaitTimeout)).WaitAsync(TestTimeout);
     }
 
-    private static LoopSignal Create(bool readsSockets) =>
-        new(readsSockets && OperatingSystem.IsLinux() ? new Poller() : null);
+    // Waiting sets Poller.Current for the rest of the thread's life, so it must not happen on the thread pool.
+    private static Task RunOnDedicatedThread(Action action) =>
+        Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private static LoopSignal CreateSignal(bool usesPoller) =>
+        new(usesPoller && OperatingSystem.IsLinux() ? new Poller() : null);
 }

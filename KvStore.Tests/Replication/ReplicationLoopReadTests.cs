@@ -7,6 +7,7 @@ using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.ServiceDefaults.Configuration;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using KvStore.Tests.Storage;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
@@ -14,7 +15,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>Which thread reads: clients, heartbeats and the loop must not wait for a disk.</summary>
+/// <summary>Tests which thread runs a read. Socket threads and the loop must never wait for the disk.</summary>
 public sealed class ReplicationLoopReadTests : IDisposable
 {
     private readonly TemporaryFolder _folder = new();
@@ -29,12 +30,13 @@ public sealed class ReplicationLoopReadTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task What_is_on_disk_is_read_in_the_pool_and_what_is_in_memory_in_place(bool isLatest)
+    public async Task An_uncached_key_is_read_on_the_thread_pool_and_a_cached_key_inline(bool isLatest)
     {
         using (var store = NodeStore.Open(_folder.Path, nodeId: null))
         {
-            // The engine reads both ends of a file that it takes, so the key stands far from them.
-            var rows = ((string[])["a", "key", "y", "z"]).Select(key => new SnapshotRow
+            // RocksDB reads the first and last block of an ingested file. Large neighbors keep the key out of both.
+            string[] keys = ["a", "key", "y", "z"];
+            var rows = keys.Select(key => new SnapshotRow
             {
                 Key = ByteString.CopyFromUtf8(key),
                 Value = ByteString.CopyFromUtf8(key == "key" ? "value" : new string('v', 10_000)),
@@ -46,49 +48,58 @@ public sealed class ReplicationLoopReadTests : IDisposable
         using var threads = new SocketThreads(isEnabled: false);
         using var loop = OpenLoop(threads);
 
-        Assert.Equal("pool", await FindReaderAsync());
-        Assert.Equal("caller", await FindReaderAsync());
-
-        async Task<string> FindReaderAsync()
-        {
-            using var isCaller = new ThreadLocal<bool> { Value = true };
-            var reader = "";
-            var reading = loop.ReadAsync(
-                keys =>
-                {
-                    var found = Encoding.UTF8.GetString(keys.Read("key"u8).Value!.Value.Span);
-                    reader += LoopThread.IsCurrent ? "loop" : isCaller.Value ? "caller" : "pool";
-                    return found;
-                },
-                isLatest: isLatest);
-            isCaller.Value = false; // The pool may have this thread now.
-            var (outcome, value) = await reading;
-            // It is alone.
-            Assert.Equal((isLatest ? ReadOutcome.NotLeader : ReadOutcome.Ready, "value"), (outcome, value));
-            return reader;
-        }
+        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(loop, isLatest));
+        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(loop, isLatest));
     }
 
     [Fact]
-    public async Task What_goes_through_all_keys_does_so_in_the_pool()
+    public async Task A_scan_of_all_keys_never_runs_on_a_poller_thread()
     {
+        const int Scans = 1_000;
         using var threads = new SocketThreads(isEnabled: OperatingSystem.IsLinux());
         using var loop = OpenLoop(threads);
-        using var stream = new StateStreamer(loop);
-        var elsewhere = 0;
-        for (var i = 0; i < 1_000; i++)
+        using var streamer = new StateStreamer(loop, TimeProvider.System);
+        var scansOffPoller = 0;
+        for (var i = 0; i < Scans; i++)
         {
-            var begun = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
-            threads.Post(new Work(() => begun.SetResult(stream.WithViewAsync(
-                new DefaultHttpContext(), static (replica, _) => replica.OpenAppliedView(), (_, _) =>
-                {
-                    elsewhere += Poller.Current is null ? 1 : 0;
-                    return Task.CompletedTask;
-                }))));
-            await begun.Task.Unwrap();
+            var started = new TaskCompletionSource<Task>(TaskCreationOptions.RunContinuationsAsynchronously);
+            threads.Post(new WorkItem(() => started.SetResult(ScanAsync())));
+            await started.Task.Unwrap();
         }
 
-        Assert.Equal(1_000, elsewhere);
+        Assert.Equal(Scans, scansOffPoller);
+
+        Task ScanAsync() => streamer.WithViewAsync(
+            new DefaultHttpContext(),
+            static (replica, _) => replica.OpenAppliedView(),
+            (_, _) =>
+            {
+                scansOffPoller += Poller.Current is null ? 1 : 0;
+                return Task.CompletedTask;
+            });
+    }
+
+    /// <summary>Reads the test key, and returns the threads on which the handler ran to completion.</summary>
+    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReplicationLoop loop, bool isLatest)
+    {
+        using var isCallingThread = new ThreadLocal<bool> { Value = true };
+        var threads = new List<ExecutionThread>();
+        var reading = loop.ReadAsync(Read, isLatest: isLatest);
+        isCallingThread.Value = false; // After the await, the thread pool can reuse this thread for the read.
+        var (outcome, value) = await reading;
+
+        // The node's only peer is not running, so the node never becomes the leader.
+        Assert.Equal(isLatest ? ReadOutcome.NotLeader : ReadOutcome.Ready, outcome);
+        Assert.Equal("value", value);
+        return threads;
+
+        string Read(Transaction txn)
+        {
+            var found = Encoding.UTF8.GetString(txn.Read("key"u8).Value!.Value.Span);
+            var clientThread = isCallingThread.Value ? ExecutionThread.Inline : ExecutionThread.ThreadPool;
+            threads.Add(LoopThread.IsCurrent ? ExecutionThread.Loop : clientThread);
+            return found;
+        }
     }
 
     private ReplicationLoop OpenLoop(SocketThreads threads)
@@ -100,7 +111,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
             Addresses =
             [
                 new NodeAddress("node", new Uri("http://localhost:1")),
-                new NodeAddress("other", new Uri("http://localhost:2"))
+                new NodeAddress("other", new Uri("http://localhost:2")),
             ],
             DataDirectory = _folder.Path,
             UsesRuntimeSockets = !OperatingSystem.IsLinux(),
@@ -109,7 +120,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
         return new ReplicationLoop(options, threads, metrics, TimeProvider.System, NullLogger<Replica>.Instance);
     }
 
-    private sealed class Work(Action run) : IThreadPoolWorkItem
+    private sealed class WorkItem(Action run) : IThreadPoolWorkItem
     {
         public void Execute() => run();
     }

@@ -8,11 +8,13 @@ using Microsoft.Extensions.Time.Testing;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>While the loop waits for its disk, the node says so, whatever the loop asks it for.</summary>
+/// <summary>Tests that the watchdog reports a replication loop that is blocked on the disk.</summary>
 public sealed class WatchdogTests
 {
+    private static readonly TimeSpan TestTimeout = TimeSpan.FromSeconds(60);
+
     [Fact]
-    public async Task A_disk_that_hangs_while_a_client_reads_on_the_loop_is_a_problem_until_it_answers()
+    public async Task A_hanging_disk_read_on_the_loop_is_reported_until_it_returns()
     {
         var disk = new MemoryDisk();
         var time = new FakeTimeProvider();
@@ -22,30 +24,32 @@ public sealed class WatchdogTests
         using var output = new LoopOutput([], signal, threads);
         var options = new ReplicaOptions { NodeId = "leader", Nodes = ["leader"] };
         var replica = new Replica(options, store, output, time, new Random(1), NullLogger.Instance);
-        using var answer = new ManualResetEventSlim();
+        using var diskRecovered = new ManualResetEventSlim();
         using var loop = new LoopThread("leader", replica, signal, [], time);
-        // The loop cannot wait for its own end.
-        const TaskCreationOptions Elsewhere = TaskCreationOptions.RunContinuationsAsynchronously;
-        var asked = new TaskCompletionSource(Elsewhere);
-        var goesOn = new TaskCompletionSource(Elsewhere);
+
+        // The rest of the test must not run on the loop, because disposing the loop joins its thread.
+        var readStarted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var loopResumed = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         disk.OnRead = () =>
         {
-            asked.TrySetResult();
-            answer.Wait();
+            readStarted.TrySetResult();
+            diskRecovered.Wait();
         };
 
         replica.Post(_ => store.Visible.Read("key"u8));
-        await asked.Task.WaitAsync(TimeSpan.FromSeconds(60));
-        var before = loop.Problem;
+        await readStarted.Task.WaitAsync(TestTimeout);
+        var problemAtStart = loop.Problem;
         time.Advance(TimeSpan.FromSeconds(5));
-        var problem = loop.Problem;
-        answer.Set();
-        replica.Post(_ => goesOn.SetResult()); // In the next turn, since this one has taken long.
-        await goesOn.Task.WaitAsync(TimeSpan.FromSeconds(60));
+        var problemWhileHanging = loop.Problem;
+        diskRecovered.Set();
+
+        // This runs in the next iteration, because the current one has exceeded its time for posted actions.
+        replica.Post(_ => loopResumed.SetResult());
+        await loopResumed.Task.WaitAsync(TestTimeout);
         time.Advance(TimeSpan.FromSeconds(1));
 
-        Assert.Null(before);
-        Assert.Contains("disk of leader", problem, StringComparison.Ordinal);
+        Assert.Null(problemAtStart);
+        Assert.Contains("disk of leader", problemWhileHanging, StringComparison.Ordinal);
         Assert.Null(loop.Problem);
     }
 }

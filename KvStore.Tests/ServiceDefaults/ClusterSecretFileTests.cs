@@ -3,24 +3,24 @@ using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>The secret that processes share by a file.</summary>
 public sealed class ClusterSecretFileTests : IDisposable
 {
-    private const int Racers = 16;
+    private const int Callers = 16;
     private const int Rounds = 50;
-    private readonly TemporaryFolder _folder = new();
+
+    private readonly TemporaryFolder _directory = new();
 
     [Fact]
-    public async Task All_who_come_at_once_get_one_secret()
+    public async Task Concurrent_callers_get_the_same_secret_and_leave_no_temporary_files()
     {
         for (var round = 0; round < Rounds; round++)
         {
-            var path = Path.Combine(_folder.Path, $"secret-{round}");
-            using var start = new Barrier(Racers);
-            var secrets = await Task.WhenAll(Enumerable.Range(0, Racers).Select(_ => Task.Factory.StartNew(
+            var path = Path.Combine(_directory.Path, $"secret-{round}");
+            using var barrier = new Barrier(Callers);
+            var secrets = await Task.WhenAll(Enumerable.Range(0, Callers).Select(_ => Task.Factory.StartNew(
                 () =>
                 {
-                    start.SignalAndWait();
+                    barrier.SignalAndWait();
                     return ClusterSecretFile.ReadOrCreate(path);
                 },
                 TaskCreationOptions.LongRunning)));
@@ -29,13 +29,13 @@ public sealed class ClusterSecretFileTests : IDisposable
             Assert.Equal(secrets[0], ClusterSecretFile.ReadOrCreate(path));
         }
 
-        Assert.Equal(Rounds, Directory.GetFiles(_folder.Path).Length);
+        Assert.Equal(Rounds, Directory.GetFiles(_directory.Path).Length);
     }
 
     [Fact]
-    public void A_secret_that_is_there_is_read_and_stays()
+    public void An_existing_secret_is_read_and_left_unchanged()
     {
-        var path = Path.Combine(_folder.Path, "secret");
+        var path = Path.Combine(_directory.Path, "secret");
         File.WriteAllText(path, "written by hand\n");
 
         Assert.Equal("written by hand", ClusterSecretFile.ReadOrCreate(path));
@@ -43,18 +43,18 @@ public sealed class ClusterSecretFileTests : IDisposable
     }
 
     [Fact]
-    public void An_empty_file_is_refused()
+    public void An_empty_file_is_rejected()
     {
-        var path = Path.Combine(_folder.Path, "secret");
+        var path = Path.Combine(_directory.Path, "secret");
         File.WriteAllText(path, " \n");
 
         Assert.Throws<InvalidDataException>(() => ClusterSecretFile.ReadOrCreate(path));
     }
 
     [Fact]
-    public void A_made_secret_is_for_its_owner_alone()
+    public void A_generated_secret_is_accessible_only_to_its_owner()
     {
-        var path = Path.Combine(_folder.Path, "secret");
+        var path = Path.Combine(_directory.Path, "secret");
 
         Assert.Equal(64, ClusterSecretFile.ReadOrCreate(path).Length);
         if (!OperatingSystem.IsWindows())
@@ -63,5 +63,5 @@ public sealed class ClusterSecretFileTests : IDisposable
         }
     }
 
-    public void Dispose() => _folder.Dispose();
+    public void Dispose() => _directory.Dispose();
 }

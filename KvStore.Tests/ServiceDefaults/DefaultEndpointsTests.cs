@@ -8,10 +8,11 @@ using Microsoft.Extensions.Hosting;
 
 namespace KvStore.Tests.ServiceDefaults;
 
+/// <summary>Tests the endpoints that every service has: /health, /alive and /metrics.</summary>
 public sealed class DefaultEndpointsTests
 {
     [Fact]
-    public async Task A_service_in_production_answers_on_all_three()
+    public async Task The_endpoints_are_available_in_production()
     {
         await using var service = await TestService.StartAsync();
         using var client = new HttpClient { BaseAddress = new(service.Address) };
@@ -26,7 +27,7 @@ public sealed class DefaultEndpointsTests
     [InlineData("/health")]
     [InlineData("/alive")]
     [InlineData("/metrics")]
-    public async Task They_answer_no_other_method_than_GET(string path)
+    public async Task The_endpoints_reject_POST(string path)
     {
         await using var service = await TestService.StartAsync();
         using var client = new HttpClient { BaseAddress = new(service.Address) };
@@ -38,7 +39,7 @@ public sealed class DefaultEndpointsTests
     }
 
     [Fact]
-    public async Task A_service_that_is_not_ready_is_alive()
+    public async Task A_failing_readiness_check_does_not_affect_liveness()
     {
         await using var service = await TestService.StartAsync(configure: builder =>
             builder.Services.AddHealthChecks().AddCheck("disk", () => HealthCheckResult.Unhealthy()));
@@ -49,9 +50,9 @@ public sealed class DefaultEndpointsTests
     }
 
     [Fact]
-    public async Task A_service_may_map_a_health_of_its_own()
+    public async Task A_service_can_map_its_own_health_endpoint()
     {
-        var builder = TestService.Builder();
+        var builder = TestService.CreateBuilder();
         builder.AddServiceDefaults();
         await using var app = builder.Build();
         app.MapDefaultEndpoints(mapHealth: false);
@@ -64,7 +65,7 @@ public sealed class DefaultEndpointsTests
     }
 
     [Fact]
-    public async Task A_meter_of_our_own_is_scraped_with_the_buckets_that_its_histogram_advises()
+    public async Task A_KvStore_histogram_is_scraped_with_its_advised_buckets()
     {
         await using var service = await TestService.StartAsync();
         using var client = new HttpClient { BaseAddress = new(service.Address) };

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Microsoft.AspNetCore.Builder;
 using OpenTelemetry;
 using OpenTelemetry.Logs;
 using OpenTelemetry.Metrics;
@@ -6,42 +7,42 @@ using OpenTelemetry.Trace;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>
-/// A service that ends sends what telemetry is left, and does not wait long for a receiver that is not there.
-/// </summary>
 public sealed class FinalTelemetryFlushTests
 {
+    // The timeout with which each signal's pipeline was shut down, in milliseconds.
+    private readonly ConcurrentDictionary<string, int> _timeouts = new();
+
     [Fact]
-    public async Task Each_signal_has_a_second_when_the_service_ends()
+    public async Task Shutdown_flushes_each_signal_with_a_timeout_of_at_most_one_second()
     {
-        using var dead = new DeadAddress();
-        var limits = new ConcurrentDictionary<string, int>();
+        using var collector = new ClosedPort();
         var service = await TestService.StartAsync(
-            new() { ["OTEL_EXPORTER_OTLP_ENDPOINT"] = dead.Url },
-            builder =>
-            {
-                var services = builder.Services;
-                services.ConfigureOpenTelemetryTracerProvider(traces =>
-                    traces.AddProcessor(new Ending<Activity>("traces", limits)));
-                services.ConfigureOpenTelemetryLoggerProvider(logs =>
-                    logs.AddProcessor(new Ending<LogRecord>("logs", limits)));
-                services.ConfigureOpenTelemetryMeterProvider(metrics => metrics.AddReader(new EndingReader(limits)));
-            },
-            _ => { });
+            new() { ["OTEL_EXPORTER_OTLP_ENDPOINT"] = collector.Url }, AddShutdownRecorders);
 
         await service.DisposeAsync();
 
-        Assert.Equal(["logs", "metrics", "traces"], limits.Keys.Order());
-        Assert.All(limits.Values, limit => Assert.InRange(limit, 0, 1000)); // The SDK's own is five seconds.
+        Assert.Equal(["logs", "metrics", "traces"], _timeouts.Keys.Order());
+        Assert.All(_timeouts.Values, timeout => Assert.InRange(timeout, 0, 1000)); // The SDK's default is 5 s.
     }
 
-    private sealed class Ending<T>(string signal, ConcurrentDictionary<string, int> limits) : BaseProcessor<T>
+    private void AddShutdownRecorders(WebApplicationBuilder builder)
     {
-        protected override bool OnShutdown(int timeoutMilliseconds) => limits.TryAdd(signal, timeoutMilliseconds);
+        builder.Services.ConfigureOpenTelemetryTracerProvider(
+            traces => traces.AddProcessor(new RecordingProcessor<Activity>("traces", _timeouts)));
+        builder.Services.ConfigureOpenTelemetryLoggerProvider(
+            logs => logs.AddProcessor(new RecordingProcessor<LogRecord>("logs", _timeouts)));
+        builder.Services.ConfigureOpenTelemetryMeterProvider(
+            metrics => metrics.AddReader(new RecordingMetricReader(_timeouts)));
     }
 
-    private sealed class EndingReader(ConcurrentDictionary<string, int> limits) : MetricReader
+    private sealed class RecordingProcessor<T>(string signal, ConcurrentDictionary<string, int> timeouts)
+        : BaseProcessor<T>
     {
-        protected override bool OnShutdown(int timeoutMilliseconds) => limits.TryAdd("metrics", timeoutMilliseconds);
+        protected override bool OnShutdown(int timeoutMilliseconds) => timeouts.TryAdd(signal, timeoutMilliseconds);
+    }
+
+    private sealed class RecordingMetricReader(ConcurrentDictionary<string, int> timeouts) : MetricReader
+    {
+        protected override bool OnShutdown(int timeoutMilliseconds) => timeouts.TryAdd("metrics", timeoutMilliseconds);
     }
 }

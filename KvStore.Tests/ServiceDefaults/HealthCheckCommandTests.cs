@@ -4,25 +4,24 @@ using KvStore.ServiceDefaults.Hosting;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>The question of a container's engine, asked by the program itself.</summary>
+/// <summary>Tests <c>--health-check</c>, which a container runtime runs to probe a service.</summary>
 public sealed class HealthCheckCommandTests
 {
     [Theory]
-    [InlineData(8000)]
-    [InlineData(8080, "HTTP_PORTS=8080")]
-    [InlineData(8080, "HTTP_PORTS=8080;8081", "ASPNETCORE_HTTP_PORTS=9000")]
-    [InlineData(9000, "ASPNETCORE_HTTP_PORTS=9000")]
-    [InlineData(7000, "ASPNETCORE_URLS=http://+:7000", "HTTP_PORTS=8080")]
-    [InlineData(7000, "ASPNETCORE_URLS=http://localhost:7000/;http://localhost:7001")]
-    [InlineData(8000, "ASPNETCORE_URLS=http://localhost")]
-    public void It_asks_the_port_that_the_process_listens_on(int port, params string[] environment)
+    [InlineData(8000, false)]
+    [InlineData(8080, false, "HTTP_PORTS=8080")]
+    [InlineData(8080, false, "HTTP_PORTS=8080;8081", "ASPNETCORE_HTTP_PORTS=9000")]
+    [InlineData(9000, false, "ASPNETCORE_HTTP_PORTS=9000")]
+    [InlineData(7000, false, "ASPNETCORE_URLS=http://+:7000", "HTTP_PORTS=8080")]
+    [InlineData(7000, false, "ASPNETCORE_URLS=http://localhost:7000/;http://localhost:7001")]
+    [InlineData(8000, false, "ASPNETCORE_URLS=http://localhost")]
+    [InlineData(7000, true, "URLS=https://+:7000")]
+    [InlineData(8443, true, "HTTPS_PORTS=8443")]
+    public void The_port_and_scheme_come_from_the_environment(int port, bool useTls, params string[] environment)
     {
         var variables = environment.Select(text => text.Split('=', 2)).ToDictionary(pair => pair[0], pair => pair[1]);
 
-        Assert.Equal((port, false), HealthCheckCommand.FindPort(variables.GetValueOrDefault, defaultPort: 8000));
-        Assert.Equal(
-            (7000, true),
-            HealthCheckCommand.FindPort(name => name == "URLS" ? "https://+:7000" : null, defaultPort: 8000));
+        Assert.Equal((port, useTls), HealthCheckCommand.FindPort(variables.GetValueOrDefault, defaultPort: 8000));
     }
 
     [Theory]
@@ -31,9 +30,9 @@ public sealed class HealthCheckCommandTests
         "HTTP/1.1 503 Service Unavailable\r\n\r\n{\"status\":\"bad\"}",
         1,
         "503 Service Unavailable  {\"status\":\"bad\"}")]
-    [InlineData("SSH-2.0-server", 1, "answers SSH-2.0-server")]
-    [InlineData("", 1, "answers")]
-    public async Task The_exit_code_is_0_for_an_answer_with_200_alone(string answer, int exitCode, string message)
+    [InlineData("SSH-2.0-server", 1, "responded with SSH-2.0-server")]
+    [InlineData("", 1, "responded with")]
+    public async Task The_exit_code_is_0_only_for_status_200(string response, int exitCode, string message)
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
@@ -44,22 +43,23 @@ public sealed class HealthCheckCommandTests
         {
             var buffer = new byte[1000];
             var count = await client.GetStream().ReadAsync(buffer);
-            Assert.StartsWith(
-                "GET /health HTTP/1.1", Encoding.ASCII.GetString(buffer, 0, count), StringComparison.Ordinal);
-            await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(answer));
+            var request = Encoding.ASCII.GetString(buffer, 0, count);
+            Assert.StartsWith("GET /health HTTP/1.1", request, StringComparison.Ordinal);
+            await client.GetStream().WriteAsync(Encoding.UTF8.GetBytes(response));
         }
 
         Assert.Equal(exitCode, await check);
-        Assert.Contains(message, $"{error}", StringComparison.Ordinal);
+        Assert.Contains(message, error.ToString(), StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_port_that_nobody_listens_on_is_named()
+    public void A_refused_connection_is_reported_with_its_port()
     {
-        var port = FreePort.Next();
+        using var closedPort = new ClosedPort();
         var error = new StringWriter();
 
-        Assert.Equal(1, HealthCheckCommand.Run(port, error));
-        Assert.StartsWith($"Unhealthy: port {port} does not answer", $"{error}", StringComparison.Ordinal);
+        Assert.Equal(1, HealthCheckCommand.Run(closedPort.Port, error));
+        Assert.StartsWith(
+            $"Unhealthy: port {closedPort.Port} did not respond", error.ToString(), StringComparison.Ordinal);
     }
 }

@@ -4,79 +4,72 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Http.Resilience;
 
 namespace KvStore.Tests.ServiceDefaults;
 
+/// <summary>Tests the HTTP client defaults against a server that fails its first two requests with 503.</summary>
 public sealed class HttpClientTests
 {
-    private const string LaneClient = "replication";
+    private const string DefaultClient = "";
+    private const string ClientWithoutResilience = "replication";
 
-    // The header names of every request to the busy service, which answers the first two with 503 and the third with
-    // 200.
+    // The header names of each request that the server received.
     private readonly ConcurrentQueue<ICollection<string>> _requests = new();
 
     [Fact]
-    public async Task A_POST_that_gets_503_is_sent_once()
+    public async Task A_failed_POST_is_not_retried()
     {
-        await using var busy = await StartBusyAsync();
-        await using var caller = await StartCallerAsync(busy);
+        var status = await SendAsync(DefaultClient, HttpMethod.Post);
 
-        var response = await Client(caller, "").PostAsync("http://follower1/write", content: null);
-
-        Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, status);
         Assert.Single(_requests);
     }
 
     [Fact]
-    public async Task A_GET_that_gets_503_is_sent_again()
+    public async Task A_failed_GET_is_retried()
     {
-        await using var busy = await StartBusyAsync();
-        await using var caller = await StartCallerAsync(busy);
+        var status = await SendAsync(DefaultClient, HttpMethod.Get);
 
-        var response = await Client(caller, "").GetAsync("http://follower1/read");
-
-        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
+        Assert.Equal(HttpStatusCode.OK, status);
         Assert.Equal(3, _requests.Count);
     }
 
     [Theory]
     [InlineData("GET")]
     [InlineData("POST")]
-    public async Task A_client_without_resilience_sends_once_to_the_discovered_address(string method)
+    public async Task A_client_without_resilience_uses_service_discovery_but_never_retries(string method)
     {
-        await using var busy = await StartBusyAsync();
-        await using var caller = await StartCallerAsync(busy);
+        var status = await SendAsync(ClientWithoutResilience, new HttpMethod(method));
 
-        var response =
-            await Client(caller, LaneClient).SendAsync(new(new HttpMethod(method), "http://follower1/replicate"));
-
-        Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
-        var request = Assert.Single(_requests);
-        Assert.DoesNotContain("traceparent", request);
+        Assert.Equal(HttpStatusCode.ServiceUnavailable, status);
+        var headerNames = Assert.Single(_requests);
+        Assert.DoesNotContain("traceparent", headerNames);
     }
 
-    private static HttpClient Client(TestService caller, string name) =>
-        caller.Services.GetRequiredService<IHttpClientFactory>().CreateClient(name);
+    private static void ConfigureClients(WebApplicationBuilder builder)
+    {
+        // Skips the backoff between retries, which would take several seconds.
+        builder.Services.ConfigureAll<HttpStandardResilienceOptions>(options => options.Retry.Delay = TimeSpan.Zero);
+        builder.Services.AddHttpClient(ClientWithoutResilience)
+            .ConfigurePrimaryHttpMessageHandler(() => new SocketsHttpHandler { ActivityHeadersPropagator = null })
+            .WithoutResilience();
+    }
 
-    private static Task<TestService> StartCallerAsync(TestService busy) => TestService.StartAsync(
-        new() { ["services:follower1:http:0"] = busy.Address },
-        builder => builder.Services.AddHttpClient(LaneClient)
-            .ConfigurePrimaryHttpMessageHandler(() => new SocketsHttpHandler
-            {
-                ActivityHeadersPropagator = null,
-                ConnectTimeout = TimeSpan.FromSeconds(1),
-                MaxConnectionsPerServer = 4,
-                PooledConnectionIdleTimeout = TimeSpan.FromMinutes(2),
-            })
-            .SetHandlerLifetime(Timeout.InfiniteTimeSpan)
-            .WithoutResilience()
-            .RemoveAllLoggers());
+    private async Task<HttpStatusCode> SendAsync(string clientName, HttpMethod method)
+    {
+        await using var server = await TestService.StartAsync(map: app => app.Map("{**path}", HandleRequest));
+        await using var caller = await TestService.StartAsync(
+            new() { ["services:follower1:http:0"] = server.Address }, ConfigureClients);
+        using var client = caller.Services.GetRequiredService<IHttpClientFactory>().CreateClient(clientName);
+        using var request = new HttpRequestMessage(method, "http://follower1/resource");
+        using var response = await client.SendAsync(request);
+        return response.StatusCode;
+    }
 
-    private Task<TestService> StartBusyAsync() =>
-        TestService.StartAsync(map: app => app.Map("{**path}", (HttpRequest request) =>
-        {
-            _requests.Enqueue([.. request.Headers.Keys]);
-            return Results.StatusCode(
-                _requests.Count < 3 ? StatusCodes.Status503ServiceUnavailable : StatusCodes.Status200OK);
-        }));
+    private IResult HandleRequest(HttpRequest request)
+    {
+        _requests.Enqueue([.. request.Headers.Keys]);
+        return _requests.Count < 3 ? Results.StatusCode(StatusCodes.Status503ServiceUnavailable) : Results.Ok();
+    }
 }

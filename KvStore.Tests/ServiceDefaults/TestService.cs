@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.ServiceDefaults;
 
-/// <summary>An empty service with the defaults, on a free port; variables are given as configuration.</summary>
+/// <summary>A minimal web application with the service defaults, running in process on a free port.</summary>
 internal sealed class TestService : IAsyncDisposable
 {
     private TestService(WebApplication app)
@@ -22,12 +22,16 @@ internal sealed class TestService : IAsyncDisposable
 
     public IServiceProvider Services => App.Services;
 
+    /// <summary>Builds and starts a service.</summary>
+    /// <param name="settings">Configuration values that take the place of environment variables.</param>
+    /// <param name="configure">Runs before the service defaults are added.</param>
+    /// <param name="map">Maps additional endpoints.</param>
     public static async Task<TestService> StartAsync(
-        Dictionary<string, string?>? variables = null,
+        Dictionary<string, string?>? settings = null,
         Action<WebApplicationBuilder>? configure = null,
         Action<WebApplication>? map = null)
     {
-        var builder = Builder(variables);
+        var builder = CreateBuilder(settings);
         configure?.Invoke(builder);
         builder.AddServiceDefaults();
         var app = builder.Build();
@@ -37,18 +41,19 @@ internal sealed class TestService : IAsyncDisposable
         return new TestService(app);
     }
 
-    public static WebApplicationBuilder Builder(Dictionary<string, string?>? variables = null)
+    /// <summary>Creates a builder to which the service defaults have not been added yet.</summary>
+    public static WebApplicationBuilder CreateBuilder(Dictionary<string, string?>? settings = null)
     {
         var builder = WebApplication.CreateBuilder();
         builder.WebHost.UseUrls("http://127.0.0.1:0");
         builder.Logging.ClearProviders();
-        builder.Configuration.AddInMemoryCollection(variables);
+        builder.Configuration.AddInMemoryCollection(settings);
         return builder;
     }
 
     public async ValueTask DisposeAsync()
     {
-        await App.StopAsync(); // Flushes what the exporters hold.
+        await App.StopAsync(); // Flushes the telemetry exporters.
         await App.DisposeAsync();
     }
 }

@@ -15,58 +15,59 @@ public sealed class TraceSamplerTests
 
     [Theory]
     [InlineData(null, true)]
-    [InlineData("always_on", true)] // Aspire sets it for every service.
+    [InlineData("always_on", true)] // Aspire sets this for every service.
     [InlineData("parentbased_always_on", true)]
     [InlineData("parentbased_traceidratio", false)]
     [InlineData("always_off", false)]
-    public void Who_asks_for_every_trace_gets_the_limit_and_the_others_are_the_SDKs(string? name, bool isLimited)
+    public void The_rate_limit_replaces_only_the_always_on_samplers(string? samplerName, bool isRateLimited)
     {
-        var configuration =
-            new ConfigurationBuilder().AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", name)]).Build();
+        var configuration = new ConfigurationBuilder()
+            .AddInMemoryCollection([new("OTEL_TRACES_SAMPLER", samplerName)])
+            .Build();
 
-        Assert.Equal(isLimited, TraceSampler.FromEnvironment(new SettingsReader(configuration)) is not null);
+        Assert.Equal(isRateLimited, TraceSampler.FromEnvironment(new SettingsReader(configuration)) is not null);
     }
 
     [Theory]
-    [InlineData(50, 500, 505)] // Ten seconds, and the burst of a tenth of a second.
+    [InlineData(50, 500, 505)] // Ten seconds at the rate, plus the burst.
     [InlineData(0.5, 5, 6)]
-    public void No_more_traces_begin_than_the_rate_allows(double perSecond, int min, int max)
+    public void Traces_start_at_the_configured_rate(double tracesPerSecond, int minTraces, int maxTraces)
     {
-        var sampler = new TraceSampler(perSecond, _time);
-        var begun = 0;
+        var sampler = new TraceSampler(tracesPerSecond, _time);
+        var sampled = 0;
         for (var ms = 0; ms < 10_000; ms++)
         {
-            begun += IsSampled(sampler, "write") ? 1 : 0;
+            sampled += IsSampled(sampler, "write") ? 1 : 0;
             _time.Advance(TimeSpan.FromMilliseconds(1));
         }
 
-        Assert.InRange(begun, min, max);
+        Assert.InRange(sampled, minTraces, maxTraces);
     }
 
     [Fact]
-    public void Threads_that_ask_at_once_share_the_limit()
+    public void Concurrent_threads_share_one_burst()
     {
         var sampler = new TraceSampler(10_000, _time);
-        var begun = 0;
+        var sampled = 0;
 
-        Parallel.For(0, 100_000, _ => Interlocked.Add(ref begun, IsSampled(sampler, "write") ? 1 : 0));
+        Parallel.For(0, 100_000, _ => Interlocked.Add(ref sampled, IsSampled(sampler, "write") ? 1 : 0));
 
-        Assert.Equal(1_000, begun);
+        Assert.Equal(1_000, sampled);
     }
 
     [Fact]
-    public void A_request_is_decided_on_when_its_path_is_known_and_follows_its_parent()
+    public void Incoming_requests_are_rate_limited_by_the_filter_unless_they_have_a_parent()
     {
         var sampler = new TraceSampler(1, _time);
 
         Assert.True(IsSampled(sampler, IncomingRequest));
-        Assert.True(Admits(sampler));
-        Assert.False(Admits(sampler));
-        Assert.True(Admits(sampler, parent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"));
+        Assert.True(PassesFilter(sampler));
+        Assert.False(PassesFilter(sampler));
+        Assert.True(PassesFilter(sampler, parentId: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"));
     }
 
     [Fact]
-    public void A_background_call_begins_no_trace_and_takes_no_place()
+    public void A_background_request_starts_no_trace_and_consumes_no_token()
     {
         var sampler = new TraceSampler(1, _time);
 
@@ -74,16 +75,18 @@ public sealed class TraceSamplerTests
         Assert.True(IsSampled(sampler, "write"));
     }
 
-    private static bool IsSampled(TraceSampler sampler, string name) =>
-        sampler.ShouldSample(new(default, ActivityTraceId.CreateRandom(), name, ActivityKind.Internal)).Decision
-            == SamplingDecision.RecordAndSample;
+    private static bool IsSampled(TraceSampler sampler, string name)
+    {
+        var parameters = new SamplingParameters(default, ActivityTraceId.CreateRandom(), name, ActivityKind.Internal);
+        return sampler.ShouldSample(parameters).Decision == SamplingDecision.RecordAndSample;
+    }
 
-    private static bool Admits(TraceSampler sampler, string? parent = null)
+    private static bool PassesFilter(TraceSampler sampler, string? parentId = null)
     {
         using var request = new Activity(IncomingRequest);
-        if (parent is not null)
+        if (parentId is not null)
         {
-            request.SetParentId(parent);
+            request.SetParentId(parentId);
         }
 
         request.Start();

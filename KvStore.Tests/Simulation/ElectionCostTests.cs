@@ -4,7 +4,8 @@ using KvStore.Node.Peers;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Elections cost the same, however many there were: else an idle cluster that flaps gets slower and slower.
+/// The cost of an election must not grow with the number of past terms. Otherwise an idle cluster with a flapping
+/// leader would keep getting slower.
 /// </summary>
 public sealed class ElectionCostTests
 {
@@ -12,54 +13,56 @@ public sealed class ElectionCostTests
     private long _bytesStored;
 
     [Fact]
-    public void An_election_after_two_hundred_costs_what_it_did_after_ten()
+    public void The_two_hundredth_election_costs_about_as_much_as_the_tenth()
     {
-        var it = new Scenario();
-        it.World.Network.Filter = (_, _, message) =>
+        var cluster = new Scenario();
+        MeasureBytes(cluster.World);
+
+        var sent = new List<long>();
+        var stored = new List<long>();
+        for (var election = 1; election <= 200; election++)
         {
-            var buffer = new ArrayBufferWriter<byte>();
+            _bytesSent = 0;
+            _bytesStored = 0;
+            RunElection(cluster);
+            sent.Add(_bytesSent);
+            stored.Add(_bytesStored);
+        }
+
+        Assert.InRange(Median(sent[^10..]), 0, Median(sent[5..15]) * 2);
+        Assert.InRange(Median(stored[^10..]), 0, Median(stored[5..15]) * 2);
+    }
+
+    private static void RunElection(Scenario cluster)
+    {
+        var oldLeader = cluster.World.Leader!;
+        var oldTerm = oldLeader.Replica!.Raft.Term;
+        oldLeader.Post(replica => replica.Raft.TransferLeadership());
+        while (!HasCommittedInNewTerm(cluster.World.Leader?.Replica!.Raft))
+        {
+            cluster.Wait(0.1);
+        }
+
+        bool HasCommittedInNewTerm(RaftNode? leader) =>
+            leader is not null && leader.Term != oldTerm && leader.CommitIndex >= leader.LastIndex;
+    }
+
+    private static long Median(List<long> values) => values.Order().ElementAt(values.Count / 2);
+
+    private void MeasureBytes(World world)
+    {
+        var buffer = new ArrayBufferWriter<byte>();
+        world.Network.Filter = (_, _, message) =>
+        {
+            buffer.ResetWrittenCount();
             MessageCodec.Write(message, buffer);
             _bytesSent += buffer.WrittenCount;
             return true;
         };
-        foreach (var machine in it.World.Machines)
+        foreach (var machine in world.Machines)
         {
-            var check = machine.Disk.OnBatchDurable;
-            machine.Disk.OnBatchDurable = batch =>
-            {
-                check(batch);
-                _bytesStored += batch.Sum(change => change.Key.Length + change.Value.Length);
-            };
+            machine.Disk.OnBatchDurable +=
+                batch => _bytesStored += batch.Sum(change => change.Key.Length + change.Value.Length);
         }
-
-        var costs = new List<(long Sent, long Stored)>();
-        for (var election = 1; election <= 200; election++)
-        {
-            var term = it.World.Leader!.Replica!.Raft.Term;
-            _bytesSent = 0;
-            _bytesStored = 0;
-            it.World.Leader.Post(replica => replica.Raft.TransferLeadership());
-            while (it.World.Leader?.Replica!.Raft is not { } raft
-                || raft.Term == term
-                || raft.CommitIndex < raft.LastIndex)
-            {
-                it.Wait(0.1);
-            }
-
-            costs.Add((_bytesSent, _bytesStored));
-        }
-
-        var early = MedianOf(costs[5..15]);
-        var late = MedianOf(costs[^10..]);
-        Assert.InRange(late.Sent, 0, early.Sent * 2);
-        Assert.InRange(late.Stored, 0, early.Stored * 2);
-    }
-
-    private static (long Sent, long Stored) MedianOf(List<(long Sent, long Stored)> costs)
-    {
-        var middle = costs.Count / 2;
-        return (
-            costs.Select(cost => cost.Sent).Order().ElementAt(middle),
-            costs.Select(cost => cost.Stored).Order().ElementAt(middle));
     }
 }

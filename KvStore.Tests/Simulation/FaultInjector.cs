@@ -1,164 +1,181 @@
-using KvStore.Node.Replication;
-
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Does harm now and then, and mends most of it after a while.</summary>
+/// <summary>Injects random faults at random intervals, and repairs most of them after a while.</summary>
 internal sealed class FaultInjector(World world)
 {
-    private readonly int _pauseMaxMs = world.Pick(1_000, 4_000, 12_000);
-    private TimeSpan _clocksRightSince;
+    // After this time no node remembers a reading of a clock that has been corrected.
+    private static readonly TimeSpan ClockSettleTime = TimeSpan.FromSeconds(10);
 
-    private Machine Any => world.Machines[world.Random.Next(world.Machines.Count)];
+    private readonly int _maxIntervalMs = world.Pick(1_000, 4_000, 12_000);
+    private TimeSpan _clocksCorrectedAt;
 
-    /// <summary>Plans the next fault, and so on.</summary>
-    public void Start() => world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(_pauseMaxMs)), () =>
+    /// <summary>Schedules faults until <see cref="World.IsStopping"/> is set.</summary>
+    public void Start() => world.Time.Schedule(world.PickDuration(_maxIntervalMs), () =>
     {
         if (!world.IsStopping)
         {
-            Harm();
+            InjectRandomFault();
             Start();
         }
     });
 
-    /// <summary>
-    /// Also does harm just when a part of a snapshot leaves, to its sender or its receiver: by chance that is rare.
-    /// </summary>
+    /// <summary>Also crashes or pauses nodes during snapshot transfers, which random faults rarely hit.</summary>
     public void TargetSnapshotTransfers() => world.Network.Filter = (from, to, message) =>
     {
-        if (!world.IsStopping
-            && message is InstallSnapshot part
-            && world.Random.Next(part.ChunkNumber == 0 ? 4 : 40) == 0)
+        if (!world.IsStopping && message is InstallSnapshot chunk && world.OneIn(chunk.ChunkNumber == 0 ? 4 : 40))
         {
-            var victim = world.GetMachine(world.Pick(from, to, to));
-            world.Count("harm in a snapshot");
-            world.Time.Schedule(TimeSpan.Zero, world.Random.Next(3) == 0 ? () => CrashForAWhile(victim)
-                : () => victim.Pause(TimeSpan.FromMilliseconds(world.Random.Next(10_000))));
+            InterruptSnapshotTransfer(victim: world.GetMachine(world.Pick(from, to, to)));
         }
 
         return true;
     };
 
-    private void Harm()
+    private void InterruptSnapshotTransfer(Machine victim)
     {
-        var victim = world.Random.Next(3) == 0 ? world.Leader ?? Any : Any;
+        world.Count("fault during snapshot");
+        if (world.OneIn(3))
+        {
+            world.Time.Schedule(TimeSpan.Zero, () => CrashAndRestart(victim));
+        }
+        else
+        {
+            world.Time.Schedule(TimeSpan.Zero, () => victim.Pause(world.PickDuration(maxMs: 10_000)));
+        }
+    }
+
+    private void InjectRandomFault()
+    {
+        var victim = world.OneIn(3) && world.Leader is { } leader ? leader : world.PickMachine();
         switch (world.Random.Next(22))
         {
             case < 3:
-                CrashForAWhile(victim);
+                CrashAndRestart(victim);
                 break;
             case 3:
-                world.Machines.ForEach(CrashForAWhile);
+                world.Machines.ForEach(CrashAndRestart);
                 break;
             case 4 or 5:
-                var outcome =
-                    world.Pick(SyncOutcome.CrashesBeforeSync, SyncOutcome.CrashesAfterSync, SyncOutcome.Fails);
-                victim.Disk.NextSync = () =>
-                {
-                    victim.Disk.NextSync = () => SyncOutcome.Succeeds;
-                    return outcome;
-                };
+                victim.Disk.FailNextSync(
+                    world.Pick(SyncOutcome.CrashesBeforeSync, SyncOutcome.CrashesAfterSync, SyncOutcome.Fails));
                 break;
             case 6 or 7:
-                WipeForAWhile(victim);
+                WipeAndRestart(victim);
                 break;
             case 8 or 9:
-                victim.Pause(TimeSpan.FromMilliseconds(world.Random.Next(world.Pick(500, 5_000, 20_000))));
+                victim.Pause(PickFaultDuration());
                 break;
             case 10 or 11:
                 world.Network.Isolate(victim.Name);
-                Later(world.Network.Heal);
+                ScheduleRepair(world.Network.Heal);
                 break;
             case 12 or 13:
-                var second = world.Machines.First(
-                    other => other != victim && world.Random.Next(3) == 0 || other == world.Machines[^1]);
-                world.Network.BlockOneWay(victim.Name, second.Name);
-                Later(world.Network.Heal);
+                BlockOneDirection(victim);
                 break;
             case 14:
-                // Two halves: on one side, somebody may go on believing to lead.
-                var half = world.Machines.Where(_ => world.Random.Next(2) == 0).ToList();
-                foreach (var (a, b) in half.SelectMany(a => world.Machines.Except(half).Select(b => (a, b))))
-                {
-                    world.Network.BlockOneWay(a.Name, b.Name);
-                    world.Network.BlockOneWay(b.Name, a.Name);
-                }
-
-                Later(world.Network.Heal);
+                SplitCluster();
                 break;
             case 15:
-                var follower = Any.Name;
-                OnLeader(replica => replica.Raft.SetReplicationPaused(follower, true), follower);
-                Later(() => OnLeader(replica => replica.Raft.SetReplicationPaused(follower, false), follower));
+                var followerId = world.PickMachine().Name;
+                SetReplicationPaused(followerId, isPaused: true);
+                ScheduleRepair(() => SetReplicationPaused(followerId, isPaused: false));
                 break;
             case 16 or 17:
-                var quorum = world.Random.Next(1, 6);
-                var lag = world.Pick(0, 300, 1_000);
-                world.Count("settings changed");
-                Configure(settings => settings with { WriteQuorum = quorum, MaxDelayMs = lag });
-                break;
-            case 18 or 19 when world.Machines.Exists(machine => machine.WallClockSkew != TimeSpan.Zero):
-                world.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.Zero);
-                _clocksRightSince = world.Time.Now;
-                break;
-            // What the last one said is forgotten.
-            case 18 or 19 when world.Time.Now - _clocksRightSince > TimeSpan.FromSeconds(10):
-                victim.WallClockSkew = TimeSpan.FromSeconds(world.Pick(0, 0, 10, -10, 3_600, -3_600));
-                world.Count("clock jumps");
+                ChangeWriteQuorumAndLag();
                 break;
             case 18 or 19:
+                SkewOrCorrectClocks(victim);
                 break;
             default:
-                var target = Any.Name;
-                Configure(settings => settings with { PreferredLeader = target }, target);
+                ChangePreferredLeader();
                 break;
         }
     }
 
-    private void CrashForAWhile(Machine machine)
+    private void CrashAndRestart(Machine machine)
     {
         if (machine.IsRunning)
         {
             machine.Crash();
         }
 
-        machine.Format = FormatVersions.Latest; // It is upgraded by the way.
-        Later(machine.Start);
+        machine.Format = FormatVersions.Latest; // Restarts double as the steps of a rolling upgrade.
+        ScheduleRepair(machine.Start);
     }
 
-    // As many new disks as followers commit, less one, may be about at a time: more would take a committed entry along.
-    private void WipeForAWhile(Machine machine)
+    // A committed entry may be on as few as three disks, so at most two may be wiped before they are voters again.
+    private void WipeAndRestart(Machine machine)
     {
         if (world.Machines.Count(other => other != machine && other.HasNewDisk) < 2)
         {
             machine.Wipe();
-            Later(machine.Start);
+            ScheduleRepair(machine.Start);
         }
     }
 
-    private void OnLeader(Action<Replica> action, string except = "")
+    private void BlockOneDirection(Machine sender)
     {
-        if (world.Leader is { } leader && leader.Name != except)
+        var receiver = world.Machines.Find(other => other != sender && world.OneIn(3)) ?? world.Machines[^1];
+        world.Network.BlockOneWay(sender.Name, receiver.Name);
+        ScheduleRepair(world.Network.Heal);
+    }
+
+    // The old leader may end up on the minority side and keep acting as leader.
+    private void SplitCluster()
+    {
+        var side = world.Machines.FindAll(_ => world.OneIn(2));
+        foreach (var inside in side)
         {
-            leader.Post(replica =>
+            foreach (var outside in world.Machines.Except(side))
             {
-                if (replica.Raft.Role == Role.Leader)
-                {
-                    action(replica);
-                }
-            });
+                world.Network.BlockOneWay(inside.Name, outside.Name);
+                world.Network.BlockOneWay(outside.Name, inside.Name);
+            }
         }
+
+        ScheduleRepair(world.Network.Heal);
     }
 
-    private void Configure(Func<ClusterSettings, ClusterSettings> change, string except = "")
+    private void SetReplicationPaused(string followerId, bool isPaused)
     {
-        if (world.Leader is { } leader && leader.Name != except)
+        if (world.Leader is { } leader && leader.Name != followerId)
         {
-            leader.Propose(
-                new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
-                world.Oracle.OnSettingsResult);
+            leader.Post(replica => replica.Raft.SetReplicationPaused(followerId, isPaused));
         }
     }
 
-    private void Later(Action action) =>
-        world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.Pick(500, 5_000, 20_000))), action);
+    private void ChangeWriteQuorumAndLag()
+    {
+        var writeQuorum = world.Random.Next(1, 6);
+        var maxDelayMs = world.Pick(0, 300, 1_000);
+        world.Count("settings changed");
+        world.Leader?.ChangeSettings(settings => settings with { WriteQuorum = writeQuorum, MaxDelayMs = maxDelayMs });
+    }
+
+    // Keeps at most one wall clock wrong at a time, which the oracle's clock check relies on.
+    private void SkewOrCorrectClocks(Machine victim)
+    {
+        if (world.Machines.Exists(machine => machine.WallClockSkew != TimeSpan.Zero))
+        {
+            world.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.Zero);
+            _clocksCorrectedAt = world.Time.Now;
+        }
+        else if (world.Time.Now - _clocksCorrectedAt > ClockSettleTime)
+        {
+            victim.WallClockSkew = TimeSpan.FromSeconds(world.Pick(0, 0, 10, -10, 3_600, -3_600));
+            world.Count("clock jump");
+        }
+    }
+
+    private void ChangePreferredLeader()
+    {
+        var target = world.PickMachine().Name;
+        if (world.Leader is { } leader && leader.Name != target)
+        {
+            leader.ChangeSettings(settings => settings with { PreferredLeader = target });
+        }
+    }
+
+    private void ScheduleRepair(Action repair) => world.Time.Schedule(PickFaultDuration(), repair);
+
+    private TimeSpan PickFaultDuration() => world.PickDuration(maxMs: world.Pick(500, 5_000, 20_000));
 }

@@ -4,254 +4,277 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Each mistake that one could make in the protocol breaks a promise in a short story, which ends well without it.
+/// Tests the oracle. For each <see cref="InjectedBug"/> a short scenario violates a guarantee with the bug, and passes
+/// without it.
 /// </summary>
 public sealed class InjectedBugTests(ITestOutputHelper output)
 {
-    private static readonly Dictionary<InjectedBug, Action<Scenario>> Stories = new()
+    private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
+        + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability):";
+
+    private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
+    private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
+    private const string LeaderWithTwoFollowers = "leader follower1 follower2 | follower3 follower4 follower5";
+
+    private static readonly Dictionary<InjectedBug, Action<Scenario>> Scenarios = new()
     {
-        [InjectedBug.ElectionByHalf] = it =>
-        {
-            // Three of six elect beside a leader that has the other two that it needs.
-            it.Partition("leader follower1 follower2 | follower3 follower4 follower5");
-            it.Wait(10);
-            it.Write("leader");
-        },
-
-        [InjectedBug.WipedStoreVotes] = it =>
-        {
-            // A node loses what it had helped to commit, and helps to elect one that never had it.
-            it.Partition("leader follower1 follower2 | follower3 follower4 follower5");
-            it.Write("leader");
-            it.Crash("leader", "follower2");
-            it.RestartWithEmptyDisk("follower1");
-            it.Heal();
-            it.Wait(20);
-        },
-
-        [InjectedBug.LeaderCountsBeforeFsync] = it => it.Write("leader"),
-
-        [InjectedBug.ProbeDropsUncommitted] = it =>
-        {
-            // follower1 and follower2 have a committed entry and do not know that it is. One of them is elected, has
-            // the other drop it, and dies.
-            it.Partition("leader follower1 follower2 | follower3 follower4 follower5");
-            it.World.Network.Filter = (_, _, message) => message is not AppendEntries { Count: 0 };
-            it.Write("leader");
-            it.DropEntriesAbove(0);
-            it.Crash("leader");
-            it.Partition("follower1 follower2 follower3 follower4 follower5");
-            it.Wait(10);
-            it.Crash(it.Leader);
-            it.Wait(20);
-        },
-
-        [InjectedBug.LongestLogWins] = it =>
-        {
-            // A leader that was alone has a long log, and the others have a short one that is committed.
-            it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-            it.Write("leader", count: 9);
-            it.Wait(10);
-            it.Write(it.Leader);
-            it.Crash("leader", "follower1", "follower2", "follower3", "follower4", "follower5");
-            it.Heal();
-            it.Start("leader", "follower1", "follower2", "follower3", "follower4", "follower5");
-            it.Wait(10);
-        },
-
-        [InjectedBug.CaughtUpLearnerCounts] = NewDiskHearsAnOldLeader,
-        [InjectedBug.PromotionCountsBeforeCommit] = NewDiskHearsAnOldLeader,
-
-        [InjectedBug.CommitBeforeProbe] = it =>
-        {
-            // The old leader has entries that nobody else has, as many as others have committed in their place.
-            it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-            it.Write("leader", count: 3);
-            it.Wait(10);
-            it.Write(it.Leader, count: 5);
-            it.Heal();
-            it.Wait(3);
-        },
-
-        [InjectedBug.LagOutlivesEntry] = it =>
-        {
-            // An entry is cut from follower1 while its lag runs. The next leader has another one at that index, which
-            // does not reach follower1 before the old lag ends.
-            it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
-            it.Write("leader", count: 2);
-            it.Wait(10);
-            it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-            it.DropEntriesAbove(0);
-            it.Wait(2);
-            it.World.Network.Filter = (_, to, _) => to != "follower1";
-            it.Write(it.Leader, count: 2);
-            it.Wait(15);
-        },
-
-        [InjectedBug.LeaderResumesTerm] = it =>
-        {
-            // The leader sends an entry, dies before that is on its own disk, and numbers another one in its place.
-            it.CrashInNextSync("leader");
-            it.Write("leader");
-            it.Wait(10);
-        },
-
-        [InjectedBug.CommitsOldTermByCounting] = it =>
-        {
-            // Figure 8 of the Raft paper.
-            var index = it.LastIndexOf("leader") + 1;
-            it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-            it.Write("leader");
-            it.Crash("leader");
-            it.DropEntriesAbove(0);
-            it.Wait(10);
-            var second = it.Leader; // It has an entry of its own at that index, and nobody else has.
-            it.Crash(second);
-            it.Heal();
-            it.DropEntriesAbove(index);
-            it.Start("leader");
-            it.Wait(4); // Its old entry gets to all, and nothing of its new term.
-            it.Crash("leader", second == "follower5" ? "follower4" : "follower5");
-            it.Heal();
-            it.Start(second);
-            it.Wait(20);
-        },
-
-        [InjectedBug.MinorityLeaderBlocksElection] = it =>
-        {
-            // The leader hears follower1 alone, without whose vote follower3 cannot lead.
-            it.KeepOnlyLinks(
-                isSilent: false,
-                ("leader", "follower1"),
-                ("follower3", "follower1"),
-                ("follower3", "follower2"),
-                ("follower3", "follower4"));
-            it.AssertWritesResume();
-        },
-
-        [InjectedBug.NoLogFetch] = it =>
-        {
-            // follower3 alone hears a majority, and lacks what follower1 and follower2 have.
-            it.World.Network.Filter =
-                (_, to, message) => to is "follower1" or "follower2" || message is not EntriesMessage { Count: > 0 };
-            it.Write("leader");
-            it.World.Network.Filter = (_, _, _) => true;
-            it.KeepOnlyLinks(
-                isSilent: false,
-                ("follower3", "follower1"),
-                ("follower3", "follower2"),
-                ("follower3", "follower4"),
-                ("follower3", "follower5"));
-            it.AssertWritesResume();
-        },
-
-        [InjectedBug.WallClockIsClusterTime] = it =>
-        {
-            // For four seconds the leader's clock is an hour ahead.
-            it.World.GetMachine("leader").WallClockSkew = TimeSpan.FromHours(1);
-            it.Wait(4);
-            it.World.GetMachine("leader").WallClockSkew = TimeSpan.Zero;
-            it.Wait(4);
-        },
-
-        [InjectedBug.RespondsBeforeCommit] = it =>
-        {
-            // The leader is alone when its write quorum is changed, and the others go on with the old one.
-            it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-            it.ChangeSettings(settings => settings with { WriteQuorum = 1 });
-            it.Wait(10);
-        },
-
-        [InjectedBug.ReadIndexWithoutQuorum] = it =>
-        {
-            // The old leader has one follower left, and neither has heard that the others have elected another leader,
-            // who takes writes.
-            it.Write("leader");
-            it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
-            it.Wait(10);
-            it.Write(it.Leader);
-            it.ReadLatest("leader");
-        },
-
-        // What the second one has read has changed when its turn comes.
-        [InjectedBug.SkipsValidation] = it => it.IncrementConcurrently("leader", clients: 2),
-
-        [InjectedBug.RespondsBeforeFsync] = it =>
-        {
-            it.CrashInNextSync("leader");
-            it.Write("leader");
-        },
-
-        [InjectedBug.ResponsesMixedUp] = it => it.IncrementConcurrently("leader", clients: 10),
-
-        [InjectedBug.GroupCommitWaitsForAllClients] = it =>
-        {
-            // Many write at once, several times, and then only one of them.
-            it.IncrementConcurrently("leader", clients: 50);
-            it.IncrementConcurrently("leader", clients: 50);
-            it.IncrementConcurrently("leader", clients: 1);
-            it.AssertAllWritesComplete();
-        },
-
-        [InjectedBug.ExpensiveCommandNotReexecuted] = it =>
-        {
-            it.IncrementConcurrently("leader", clients: 30, isExpensive: true);
-            it.AssertAllWritesComplete();
-        },
+        [InjectedBug.ElectionByHalf] = SplitIntoEqualHalves,
+        [InjectedBug.WipedStoreVotes] = WipeLastRunningCopyOfCommittedEntry,
+        [InjectedBug.LeaderCountsBeforeFsync] = cluster => cluster.Write("leader"),
+        [InjectedBug.ProbeDropsUncommitted] = FailOverBeforeFollowersLearnOfCommit,
+        [InjectedBug.LongestLogWins] = RestartWithLongUncommittedLog,
+        [InjectedBug.CaughtUpLearnerCounts] = ConnectWipedNodeToDeposedLeader,
+        [InjectedBug.PromotionCountsBeforeCommit] = ConnectWipedNodeToDeposedLeader,
+        [InjectedBug.CommitBeforeProbe] = RejoinWithConflictingEntries,
+        [InjectedBug.LagOutlivesEntry] = TruncateLaggingEntry,
+        [InjectedBug.LeaderResumesTerm] = RestartLeaderThatLostSentEntry,
+        [InjectedBug.CommitsOldTermByCounting] = ReplayFigure8,
+        [InjectedBug.MinorityLeaderBlocksElection] = ShareFollowerWithMinorityLeader,
+        [InjectedBug.NoLogFetch] = LeaveOnlyOutdatedNodeElectable,
+        [InjectedBug.WallClockIsClusterTime] = SkewLeaderClockBriefly,
+        [InjectedBug.RespondsBeforeCommit] = ChangeSettingsOnIsolatedLeader,
+        [InjectedBug.ReadIndexWithoutQuorum] = ReadFromDeposedLeader,
+        [InjectedBug.SkipsValidation] = cluster => cluster.IncrementConcurrently("leader", clients: 2),
+        [InjectedBug.RespondsBeforeFsync] = CrashLeaderDuringWrite,
+        [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
+        [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,
+        [InjectedBug.ExpensiveCommandNotReexecuted] = RunConflictingExpensiveCommands,
     };
 
-    public static TheoryData<string> Mistakes =>
-        [.. Enum.GetNames<InjectedBug>().Where(name => name != nameof(InjectedBug.None))];
+    public static TheoryData<InjectedBug> Bugs =>
+        [.. Enum.GetValues<InjectedBug>().Where(bug => bug != InjectedBug.None)];
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void Each_mistake_is_noticed(string name)
+    [MemberData(nameof(Bugs))]
+    public void The_oracle_detects_the_bug(InjectedBug bug)
     {
-        var mistake = Enum.Parse<InjectedBug>(name);
-        Scenario? script = null;
+        var failure = RunScenario(bug, activeBug: bug, afterwards: _ => { });
 
-        var fault = Simulation.CaptureFailure(mistake, () => Stories[mistake](script = NewScript(mistake)));
-        output.WriteLine(string.Join(Environment.NewLine, script?.World.TraceLines ?? []));
-
-        Assert.True(fault is not null, $"{mistake} was not noticed.");
-        Assert.Matches(
-            "^(ONE LEADER|SAME LOG|COMMITTED STAYS|DURABLE|QUORUM|HONEST|LATEST|ISOLATED|SAME END|TIME|AVAILABLE)",
-            fault);
+        Assert.True(failure is not null, $"{bug} was not detected.");
+        Assert.Matches(GuaranteePattern, failure);
     }
 
     [Theory]
-    [MemberData(nameof(Mistakes))]
-    public void Without_the_mistake_the_story_ends_well(string name)
+    [MemberData(nameof(Bugs))]
+    public void The_scenario_passes_without_the_bug(InjectedBug bug)
     {
-        var mistake = Enum.Parse<InjectedBug>(name);
-        Scenario? script = null;
-
-        var fault = Simulation.CaptureFailure(InjectedBug.None, () =>
+        var failure = RunScenario(bug, activeBug: InjectedBug.None, afterwards: cluster =>
         {
-            Stories[mistake](script = NewScript(mistake));
-            script.Heal();
-            script.World.Machines.ForEach(machine => machine.Start());
-            Simulation.AssertConvergence(script.World);
+            cluster.Heal();
+            cluster.World.Machines.ForEach(machine => machine.Start());
+            Simulation.AssertConvergence(cluster.World);
         });
-        output.WriteLine(string.Join(Environment.NewLine, script?.World.TraceLines ?? []));
 
-        Assert.Null(fault);
+        Assert.Null(failure);
     }
 
-    private static Scenario NewScript(InjectedBug mistake) =>
-        mistake == InjectedBug.LagOutlivesEntry ? new Scenario(writeQuorum: 1, lagMs: 15_000) : new Scenario();
-
-    private static void NewDiskHearsAnOldLeader(Scenario it)
+    // Three nodes try to elect a leader while the old leader still has a commit quorum.
+    private static void SplitIntoEqualHalves(Scenario cluster)
     {
-        // The leader and follower1 have an entry that the others, who elect another leader, lack. One of those loses
-        // its disk, and hears the old leader first: with it that one would have two followers again.
-        it.Partition("leader follower1 | follower2 follower3 follower4 follower5");
-        it.Write("leader");
-        it.Wait(10);
-        var victim = it.Leader == "follower5" ? "follower4" : "follower5";
-        it.Partition($"leader follower1 {victim}");
-        it.RestartWithEmptyDisk(victim);
-        it.Wait(5);
+        cluster.Partition(LeaderWithTwoFollowers);
+        cluster.Wait(10);
+        cluster.Write("leader");
+    }
+
+    // follower1 loses an entry that it helped to commit, and its vote would elect a node that never had the entry.
+    private static void WipeLastRunningCopyOfCommittedEntry(Scenario cluster)
+    {
+        cluster.Partition(LeaderWithTwoFollowers);
+        cluster.Write("leader");
+        cluster.Crash("leader", "follower2");
+        cluster.RestartWithEmptyDisk("follower1");
+        cluster.Heal();
+        cluster.Wait(20);
+    }
+
+    // follower1 and follower2 have a committed entry but do not know that it is committed. One of them is elected,
+    // probes the other, and crashes.
+    private static void FailOverBeforeFollowersLearnOfCommit(Scenario cluster)
+    {
+        cluster.Partition(LeaderWithTwoFollowers);
+        cluster.World.Network.Filter = (_, _, message) => message is not AppendEntries { Count: 0 };
+        cluster.Write("leader");
+        cluster.DropEntriesAbove(0);
+        cluster.Crash("leader");
+        cluster.Partition("follower1 follower2 follower3 follower4 follower5");
+        cluster.Wait(10);
+        cluster.Crash(cluster.Leader);
+        cluster.Wait(20);
+    }
+
+    // The isolated leader has a long uncommitted log, and the other nodes have a short committed one.
+    private static void RestartWithLongUncommittedLog(Scenario cluster)
+    {
+        cluster.Partition(LeaderIsolated);
+        cluster.Write("leader", count: 9);
+        cluster.Wait(10);
+        cluster.Write(cluster.Leader);
+        cluster.World.Machines.ForEach(machine => machine.Crash());
+        cluster.Heal();
+        cluster.World.Machines.ForEach(machine => machine.Start());
+        cluster.Wait(10);
+    }
+
+    // The old leader and follower1 have an entry that the majority, which elects a new leader, lacks. A node of the
+    // majority is wiped and reaches only the old leader, to which it would give a commit quorum again.
+    private static void ConnectWipedNodeToDeposedLeader(Scenario cluster)
+    {
+        cluster.Partition(LeaderWithOneFollower);
+        cluster.Write("leader");
+        cluster.Wait(10);
+        var victim = cluster.Leader == "follower5" ? "follower4" : "follower5";
+        cluster.Partition($"leader follower1 {victim}");
+        cluster.RestartWithEmptyDisk(victim);
+        cluster.Wait(5);
+    }
+
+    // The old leader has uncommitted entries at indexes at which the majority has committed different ones.
+    private static void RejoinWithConflictingEntries(Scenario cluster)
+    {
+        cluster.Partition(LeaderIsolated);
+        cluster.Write("leader", count: 3);
+        cluster.Wait(10);
+        cluster.Write(cluster.Leader, count: 5);
+        cluster.Heal();
+        cluster.Wait(3);
+    }
+
+    // follower1 truncates an entry whose lag is still running. The new leader's entry at that index does not reach
+    // follower1 before the old lag elapses.
+    private static void TruncateLaggingEntry(Scenario cluster)
+    {
+        cluster.Partition(LeaderWithOneFollower);
+        cluster.Write("leader", count: 2);
+        cluster.Wait(10);
+        cluster.Partition(LeaderIsolated);
+        cluster.DropEntriesAbove(0);
+        cluster.Wait(2);
+        cluster.World.Network.Filter = (_, to, _) => to != "follower1";
+        cluster.Write(cluster.Leader, count: 2);
+        cluster.Wait(15);
+    }
+
+    private static void CrashLeaderDuringWrite(Scenario cluster)
+    {
+        cluster.CrashInNextSync("leader");
+        cluster.Write("leader");
+    }
+
+    // The leader sends an entry, crashes before its own fsync, and after the restart reuses the entry's index.
+    private static void RestartLeaderThatLostSentEntry(Scenario cluster)
+    {
+        CrashLeaderDuringWrite(cluster);
+        cluster.Wait(10);
+    }
+
+    // Figure 8 of the Raft paper.
+    private static void ReplayFigure8(Scenario cluster)
+    {
+        var index = cluster.LastIndexOf("leader") + 1;
+        cluster.Partition(LeaderIsolated);
+        cluster.Write("leader");
+        cluster.Crash("leader");
+        cluster.DropEntriesAbove(0);
+        cluster.Wait(10);
+
+        // The second leader has its own entry at that index, which no other node has.
+        var secondLeader = cluster.Leader;
+        cluster.Crash(secondLeader);
+        cluster.Heal();
+
+        // The first leader is re-elected and replicates its old entry, but nothing of its new term.
+        cluster.DropEntriesAbove(index);
+        cluster.Start("leader");
+        cluster.Wait(4);
+        cluster.Crash("leader", secondLeader == "follower5" ? "follower4" : "follower5");
+        cluster.Heal();
+        cluster.Start(secondLeader);
+        cluster.Wait(20);
+    }
+
+    // The leader reaches only follower1, whose vote follower3 needs to be elected.
+    private static void ShareFollowerWithMinorityLeader(Scenario cluster)
+    {
+        cluster.KeepOnlyLinks(
+            isSilent: false,
+            ("leader", "follower1"),
+            ("follower3", "follower1"),
+            ("follower3", "follower2"),
+            ("follower3", "follower4"));
+        cluster.AssertWritesResume();
+    }
+
+    // Only follower3 reaches a majority, but it lacks an entry that follower1 and follower2 have.
+    private static void LeaveOnlyOutdatedNodeElectable(Scenario cluster)
+    {
+        cluster.World.Network.Filter =
+            (_, to, message) => to is "follower1" or "follower2" || message is not EntriesMessage { Count: > 0 };
+        cluster.Write("leader");
+        cluster.World.Network.Filter = null;
+        cluster.KeepOnlyLinks(
+            isSilent: false,
+            ("follower3", "follower1"),
+            ("follower3", "follower2"),
+            ("follower3", "follower4"),
+            ("follower3", "follower5"));
+        cluster.AssertWritesResume();
+    }
+
+    private static void SkewLeaderClockBriefly(Scenario cluster)
+    {
+        var leader = cluster.World.GetMachine("leader");
+        leader.WallClockSkew = TimeSpan.FromHours(1);
+        cluster.Wait(4);
+        leader.WallClockSkew = TimeSpan.Zero;
+        cluster.Wait(4);
+    }
+
+    // The majority never sees the change and continues with the old write quorum.
+    private static void ChangeSettingsOnIsolatedLeader(Scenario cluster)
+    {
+        cluster.Partition(LeaderIsolated);
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 1 });
+        cluster.Wait(10);
+    }
+
+    // Neither the old leader nor its one remaining follower knows that a new leader is accepting writes.
+    private static void ReadFromDeposedLeader(Scenario cluster)
+    {
+        cluster.Write("leader");
+        cluster.Partition(LeaderWithOneFollower);
+        cluster.Wait(10);
+        cluster.Write(cluster.Leader);
+        cluster.ReadLatest("leader");
+    }
+
+    private static void WriteAloneAfterBursts(Scenario cluster)
+    {
+        cluster.IncrementConcurrently("leader", clients: 50);
+        cluster.IncrementConcurrently("leader", clients: 50);
+        cluster.IncrementConcurrently("leader", clients: 1);
+        cluster.AssertAllWritesComplete();
+    }
+
+    private static void RunConflictingExpensiveCommands(Scenario cluster)
+    {
+        cluster.IncrementConcurrently("leader", clients: 30, isExpensive: true);
+        cluster.AssertAllWritesComplete();
+    }
+
+    // Returns the description of the violated guarantee, or null if there is none.
+    private string? RunScenario(InjectedBug scenarioBug, InjectedBug activeBug, Action<Scenario> afterwards)
+    {
+        Scenario? cluster = null;
+        var failure = Simulation.CaptureFailure(activeBug, () =>
+        {
+            cluster = scenarioBug == InjectedBug.LagOutlivesEntry
+                ? new Scenario(writeQuorum: 1, lagMs: 15_000)
+                : new Scenario();
+            Scenarios[scenarioBug](cluster);
+            afterwards(cluster);
+        });
+        output.WriteLine(string.Join(Environment.NewLine, cluster?.World.TraceLines ?? []));
+        return failure;
     }
 }
 #endif

@@ -5,49 +5,59 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// One node's machine: its disk, and its process when it runs. The turns are those of a node's loop, in virtual time.
+/// A simulated machine: a disk, and a node process that can crash and restart. It runs the real
+/// <see cref="Node.Replication.Replica"/> in virtual time, in place of the replication loop's thread.
 /// </summary>
-internal sealed class Machine(World world, string name) : IReplicaOutput, ILogger
+internal sealed class Machine(World world, string name, int index) : IReplicaOutput, ILogger
 {
-    private readonly List<(PendingCommand Command, Action<WriteResult> Complete)> _clients = [];
+    private static readonly TimeSpan ExpirationSweepInterval = TimeSpan.FromMilliseconds(500);
+
+    private readonly List<(PendingCommand Command, Action<WriteResult> OnResult)> _pendingWrites = [];
     private readonly MachineTime _time = new(world.Time);
     private TimeSpan? _wakeAt;
-    private TimeSpan _busyUntil;
-    private TimeSpan _syncTime;
-    private long _syncsBefore;
+    private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
+    private TimeSpan _iterationSyncTime;
+    private long _syncCountBeforeIteration;
 
     public string Name { get; } = name;
 
+    /// <summary>The machine's position in <see cref="World.Machines"/>.</summary>
+    public int Index { get; } = index;
+
     public MemoryDisk Disk { get; set; } = new();
 
-    /// <summary>The running process; null while there is none.</summary>
+    /// <summary>The running node; null while the process is down.</summary>
     public Replica? Replica { get; private set; }
 
-    /// <summary>What it keeps; null before its first process.</summary>
+    /// <summary>The store of the latest process; null before the first start.</summary>
     public NodeStore? Store { get; private set; }
 
     public bool IsRunning => Replica is not null;
 
-    /// <summary>Counts the processes.</summary>
+    /// <summary>The number of times that the process has been started.</summary>
     public int Incarnation { get; private set; }
 
-    /// <summary>Whether the disk was empty once and does not vote yet.</summary>
+    /// <summary>Whether the disk is new or wiped, and has not durably become a voter yet.</summary>
     public bool HasNewDisk { get; set; } = true;
 
-    /// <summary>The newest format that its program can read.</summary>
+    /// <summary>The latest format that the installed release can read.</summary>
     public int Format { get; set; } = FormatVersions.Latest;
 
-    /// <summary>How long its fsyncs take; null for as long as all others'.</summary>
+    /// <summary>The duration of every fsync; null for a random duration up to <see cref="World.MaxSyncMs"/>.</summary>
     public TimeSpan? SyncTime { get; set; }
 
-    /// <summary>How far its wall clock is from the truth.</summary>
+    /// <inheritdoc cref="MachineTime.WallClockSkew"/>
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
-    /// <summary>How many clients wait for an answer.</summary>
-    public int WaitingClients => _clients.Count;
+    /// <summary>The number of writes whose result has not been reported yet.</summary>
+    public int PendingWriteCount => _pendingWrites.Count;
 
     public bool IsLeader => Replica?.Raft.Role == Role.Leader;
 
+    // The time that the current iteration has spent in its fsync so far.
+    private TimeSpan ElapsedSyncTime => Disk.SyncCount > _syncCountBeforeIteration ? _iterationSyncTime : TimeSpan.Zero;
+
+    /// <summary>Starts the process unless it is already running.</summary>
     public void Start()
     {
         if (IsRunning)
@@ -60,43 +70,42 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         _busyUntil = world.Time.Now;
         Disk.OnBatchDurable = batch =>
         {
-            _time.SyncDelay = _syncTime;
+            _time.SyncDelay = _iterationSyncTime;
             world.Oracle.OnBatchDurable(this, batch);
         };
         try
         {
             Store = NodeStore.Open(new MemoryEngine(Disk), Name, new Random(world.Random.Next()));
             Store.MinIngestRows = 3;
-            var options = world.GetOptions(Name) with { Format = Format };
+            var options = world.Options with { NodeId = Name, Format = Format };
             Replica = new Replica(options, Store, this, _time, new Random(world.Random.Next()), this);
         }
-        catch (Exception e) when (IsPlanned(e))
+        catch (Exception e) when (IsInjectedFault(e))
         {
             Crash();
             world.Time.Schedule(TimeSpan.FromSeconds(1), Start);
             return;
         }
 
-        world.Trace($"{Name} starts with a log up to {Replica.Raft.LastIndex}");
+        world.Trace($"{Name} starts with last index {Replica.Raft.LastIndex}");
         WakeAt(world.Time.Now);
-        EndValues(Incarnation);
+        ScheduleExpirationSweep(Incarnation);
         world.Network.Connect(this);
     }
 
-    /// <summary>The process and the machine's memory are gone, and what was not synced perhaps too.</summary>
+    /// <summary>Simulates a power failure: the process exits, and unsynced writes may be lost.</summary>
     public void Crash()
     {
         world.Trace($"{Name} crashes");
         world.Count("crash");
         Replica = null;
         _time.SyncDelay = TimeSpan.Zero;
-        _clients.Clear();
+        _pendingWrites.Clear();
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
     }
 
-    /// <summary>Goes on with another version of the program.</summary>
-    /// <param name="format">The newest that it can read.</param>
+    /// <summary>Restarts the process with a release that reads formats up to <paramref name="format"/>.</summary>
     public void Upgrade(int format = FormatVersions.Latest)
     {
         Crash();
@@ -104,64 +113,69 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         Start();
     }
 
-    /// <summary>The disk is lost as well.</summary>
+    /// <summary>Crashes the process and replaces the disk with an empty one.</summary>
     public void Wipe()
     {
         Crash();
         var others = world.Machines.Where(other => other != this && other.HasNewDisk).Select(other => other.Name);
-        world.Trace($"{Name} gets an empty disk, as {string.Join(", ", others)} had");
+        world.Trace($"{Name} is wiped; other machines with new disks: [{string.Join(", ", others)}]");
         world.Count("wipe");
         world.Oracle.OnWiped(this);
         Disk = new MemoryDisk();
         HasNewDisk = true;
     }
 
-    /// <summary>The process stands still, as a stopped machine does; what comes waits.</summary>
-    public void Pause(TimeSpan time)
+    /// <summary>Suspends the replication loop. Incoming messages are queued in the meantime.</summary>
+    public void Pause(TimeSpan duration)
     {
-        world.Trace($"{Name} stands still for {time.TotalSeconds:0.0} s");
-        world.Count("freeze");
-        _busyUntil = world.Time.Now + time;
+        world.Trace($"{Name} pauses for {duration.TotalSeconds:0.0} s");
+        world.Count("process pause");
+        _busyUntil = world.Time.Now + duration;
     }
 
-    /// <summary>Hands something to the loop.</summary>
+    /// <summary>Queues an action for the replication loop. Does nothing while the process is down.</summary>
     public void Post(Action<Replica> action) => Replica?.Post(action);
 
-    /// <summary>A client writes.</summary>
-    /// <param name="complete">Gets the answer, if there is one.</param>
-    public void Propose(PendingCommand command, Action<WriteResult> complete)
+    /// <summary>Submits a client's write.</summary>
+    /// <param name="onResult">Receives the result. Never called if the process is down or crashes first.</param>
+    public void Propose(PendingCommand command, Action<WriteResult> onResult)
     {
         if (Replica is { } replica)
         {
-            _clients.Add((command, complete));
-            _ = replica.Commands.SubmitAsync(command);
-            TellClients();
+            _pendingWrites.Add((command, onResult));
+            _ = replica.Executor.SubmitAsync(command);
+            ReportCompletedWrites();
         }
     }
 
+    /// <summary>Submits a change of the cluster settings, whose result the oracle checks.</summary>
+    public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => Propose(
+        new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
+        world.Oracle.OnSettingsResult);
+
     /// <inheritdoc />
-    public void DispatchCompletions(CompletionBatch answers)
+    public void DispatchCompletions(CompletionBatch completions)
     {
-        answers.Execute();
-        TellClients();
+        completions.Execute();
+        ReportCompletedWrites();
     }
 
     /// <inheritdoc />
     public Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        world.Count(isLongRunning ? "decided elsewhere" : "read from disk");
-        var life = Incarnation;
-        var done = new TaskCompletionSource();
-        world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxBackgroundWorkMs)), () =>
+        world.Count(isLongRunning ? "expensive command" : "disk read");
+        var incarnation = Incarnation;
+        var completion = new TaskCompletionSource();
+        world.Time.Schedule(world.PickDuration(world.MaxBackgroundWorkMs), () =>
         {
-            if (life == Incarnation && IsRunning)
+            if (incarnation == Incarnation && IsRunning)
             {
                 work();
-                TellClients();
-                done.SetResult();
+                ReportCompletedWrites();
+                completion.SetResult();
             }
         });
-        return done.Task;
+        return completion.Task;
     }
 
     /// <inheritdoc />
@@ -173,14 +187,14 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
     /// <inheritdoc />
     public void Flush()
     {
-        // Each message leaves at once.
+        // Send does not buffer.
     }
 
     /// <inheritdoc />
     public void Send(string to, Message message)
     {
         world.Oracle.OnMessageSent(this, message);
-        world.Network.Send(Name, to, message, Disk.SyncCount > _syncsBefore ? _syncTime : TimeSpan.Zero);
+        world.Network.Send(Name, to, message, ElapsedSyncTime);
     }
 
     /// <inheritdoc />
@@ -199,15 +213,15 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         Func<TState, Exception?, string> formatter)
     {
         world.Count(eventId.Name!);
-        if (eventId.Name == "CommittedLost")
+        if (eventId.Name == nameof(RaftEvent.CommittedEntriesMissing))
         {
-            world.Oracle.Fail($"COMMITTED STAYS: {formatter(state, exception)} ({Name})");
+            world.Oracle.Fail($"Leader Completeness: {formatter(state, exception)} ({Name})");
         }
 
-        if (eventId.Name == "Founded")
+        if (eventId.Name == nameof(RaftEvent.ClusterBootstrapped))
         {
-            // Who lost its disk at once founds another cluster, and the others belong to that one when they have heard
-            // of it.
+            // If the first node is wiped right after a bootstrap, it bootstraps again, and no disk is a voter in the
+            // new cluster until it has joined that one.
             world.ClusterId = Replica!.Raft.ClusterId;
             world.Machines.ForEach(machine => machine.HasNewDisk = true);
         }
@@ -218,48 +232,57 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
         }
     }
 
-    // As another thread does it.
-    private void EndValues(int life) => world.Time.Schedule(TimeSpan.FromMilliseconds(500), () =>
+    private static bool IsInjectedFault(Exception e) => e is SimulatedCrashException or SimulatedDiskErrorException;
+
+    // Replaces the background thread that deletes expired keys in a real node.
+    private void ScheduleExpirationSweep(int incarnation) => world.Time.Schedule(ExpirationSweepInterval, () =>
     {
-        if (life == Incarnation && Replica is { } replica)
+        if (incarnation == Incarnation && Replica is { } replica)
         {
             if (world.Time.Now >= _busyUntil)
             {
-                replica.Proposer.SweepExpiredKeys(replica.Status.IsLeader);
+                replica.Expiration.Sweep(replica.Status.IsLeader);
             }
 
-            EndValues(life);
+            ScheduleExpirationSweep(incarnation);
         }
     });
 
-    private void TellClients()
+    private void ReportCompletedWrites()
     {
-        var answered = _clients.FindAll(client => client.Command.Completion.IsCompleted);
-        _clients.RemoveAll(answered.Contains);
-        answered.ForEach(client => client.Complete(client.Command.Completion.Result));
-    }
-
-    private static bool IsPlanned(Exception e) => e is SimulatedCrashException or SimulatedDiskErrorException;
-
-    private void WakeAt(TimeSpan time)
-    {
-        time = time > _busyUntil ? time : _busyUntil;
-        if (_wakeAt is null || time < _wakeAt)
+        var completed = _pendingWrites.FindAll(write => write.Command.Completion.IsCompleted);
+        _pendingWrites.RemoveAll(write => write.Command.Completion.IsCompleted);
+        foreach (var (command, onResult) in completed)
         {
-            _wakeAt = time;
-            var life = Incarnation;
-            world.Time.Schedule(time - world.Time.Now, () =>
-            {
-                if (life == Incarnation && _wakeAt == time)
-                {
-                    _wakeAt = null;
-                    TakeTurn();
-                }
-            });
+            onResult(command.Completion.Result);
         }
     }
 
-    private void TakeTurn()
+    private void WakeAt(TimeSpan requestedTime)
+    {
+        var time = requestedTime > _busyUntil ? requestedTime : _busyUntil;
+        if (_wakeAt is null || time < _wakeAt)
+        {
+            ScheduleIteration(time);
+        }
+    }
+
+    private void ScheduleIteration(TimeSpan time)
+    {
+        _wakeAt = time;
+        var incarnation = Incarnation;
+        world.Time.Schedule(time - world.Time.Now, () =>
+        {
+            // A restart or an earlier wake-up supersedes this one.
+            if (incarnation == Incarnation && _wakeAt == time)
+            {
+                _wakeAt = null;
+                RunIteration();
+            }
+        });
+    }
+
+    private void RunIteration()
     {
         if (Replica is not { } replica)
         {
@@ -272,29 +295,33 @@ internal sealed class Machine(World world, string name) : IReplicaOutput, ILogge
             return;
         }
 
-        _syncTime = SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs);
-        _syncsBefore = Disk.SyncCount;
+        _iterationSyncTime = SyncTime ?? TimeSpan.FromMilliseconds(world.Random.NextDouble() * world.MaxSyncMs);
+        _syncCountBeforeIteration = Disk.SyncCount;
         try
         {
-            var pause = replica.RunIteration();
+            var delay = replica.RunIteration();
             _time.SyncDelay = TimeSpan.Zero;
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
-            HasNewDisk &=
-                !replica.Raft.IsVoter || replica.Raft.IsHardStateDirty || replica.Raft.ClusterId != world.ClusterId;
-            _busyUntil = world.Time.Now + (Disk.SyncCount > _syncsBefore ? _syncTime : TimeSpan.Zero);
-            WakeAt(world.Time.Now + pause);
+            var raft = replica.Raft;
+            if (HasNewDisk && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId)
+            {
+                HasNewDisk = false;
+            }
+
+            _busyUntil = world.Time.Now + ElapsedSyncTime;
+            WakeAt(world.Time.Now + delay);
         }
         catch (InvariantViolationException e)
         {
             world.Oracle.Fail($"{e.Message} ({Name})");
         }
-        catch (Exception e) when (IsPlanned(e))
+        catch (Exception e) when (IsInjectedFault(e))
         {
-            world.Count("died in an fsync");
-            world.Oracle.CheckAfterStep(this); // What it has said before.
+            world.Count("crash during fsync");
+            world.Oracle.CheckAfterStep(this); // Checks the responses that were sent before the crash.
             Crash();
-            world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(5_000)), Start);
+            world.Time.Schedule(world.PickDuration(maxMs: 5_000), Start);
         }
     }
 }

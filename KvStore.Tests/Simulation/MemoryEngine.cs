@@ -2,7 +2,7 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>The engine of one process over a <see cref="MemoryDisk"/>.</summary>
+/// <summary>A storage engine that keeps its data on a <see cref="MemoryDisk"/> instead of in RocksDB.</summary>
 internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 {
     /// <inheritdoc />
@@ -17,7 +17,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
         value = disk[family].Get(key);
-        return key.Length % 2 != 0; // Half of all keys are not in memory.
+        return key.Length % 2 != 0; // Simulates a cache miss for half of the keys.
     }
 
     /// <inheritdoc />
@@ -77,7 +77,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         {
             if (IsSorted && Changes is [.., var last] && last.Key.AsSpan().SequenceCompareTo(change.Key) >= 0)
             {
-                throw new InvalidOperationException("Sorted rows came in another order, which RocksDB refuses.");
+                throw new InvalidOperationException("RocksDB requires ascending keys in a sorted batch.");
             }
 
             Changes.Add(change);
@@ -88,9 +88,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     {
         public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
         {
-            for (var at = rows.LowerBound(from.Span); at < rows.Count; at++)
+            for (var i = rows.LowerBound(from.Span); i < rows.Count; i++)
             {
-                yield return (rows[at].Key, rows[at].Value);
+                yield return (rows[i].Key, rows[i].Value);
             }
         }
 
@@ -99,9 +99,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
         public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
         {
-            for (var at = rows.LowerBound(end.Span) - 1; at >= 0; at--)
+            for (var i = rows.LowerBound(end.Span) - 1; i >= 0; i--)
             {
-                yield return (rows[at].Key, rows[at].Value);
+                yield return (rows[i].Key, rows[i].Value);
             }
         }
 

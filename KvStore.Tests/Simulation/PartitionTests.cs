@@ -3,117 +3,159 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Every way to cut the links between six nodes in which some node still hears a majority: 137 of 156, up to renaming.
-/// Each is played with every node as the preferred leader, unless another one stands in the same place, and with
-/// followers that lag behind: a third of them each time, and all among the long tests.
+/// Tests availability under partial network partitions. Up to isomorphism there are 156 connectivity graphs of six
+/// nodes, and in 137 of them some node reaches a majority. Each of those is tested with the preferred leader in every
+/// distinct position. A normal run tests a random third of the cases; KVSTORE_ALL_PARTITIONS=1 tests all.
 /// </summary>
 public sealed class PartitionTests(ITestOutputHelper output)
 {
-    private const int Nodes = 6;
+    private const int NodeCount = 6;
 
-    private static readonly (int A, int B)[] Links =
-        [.. from a in Enumerable.Range(0, Nodes) from b in Enumerable.Range(a + 1, Nodes - a - 1) select (a, b)];
+    // A graph is a bit mask over this array.
+    private static readonly (int A, int B)[] AllLinks =
+    [
+        .. from a in Enumerable.Range(0, NodeCount)
+           from b in Enumerable.Range(a + 1, NodeCount - a - 1)
+           select (a, b),
+    ];
 
     [Fact]
-    public void While_some_node_hears_a_majority_somebody_takes_writes_and_goes_on_leading()
+    public void If_any_node_reaches_a_majority_writes_resume_and_the_leader_is_stable()
     {
-        var cuts = FairCuts();
-        Assert.Equal((137, 500), (cuts.DistinctBy(cut => cut.Graph).Count(), cuts.Count));
-        var step = Environment.GetEnvironmentVariable("KVSTORE_ALL_PARTITIONS") == "1" ? 1 : 3;
-        var next = Random.Shared.Next(step);
-        var longest = 0.0;
-        var faults = new List<string>();
-        SeedRunner.Run(() => next < cuts.Count ? (next += step) - step : null, Play, Environment.ProcessorCount);
-        output.WriteLine($"{cuts.Count / step} cuts; at the longest {longest:0.0} s without a write.");
-        Assert.True(faults.Count == 0, $"{faults.Count} cuts: {string.Join(Environment.NewLine, faults.Take(10))}");
+        var cases = EnumerateCases();
+        Assert.Equal(137, cases.DistinctBy(testCase => testCase.Graph).Count());
+        Assert.Equal(500, cases.Count);
 
-        void Play(int number)
+        var stride = Environment.GetEnvironmentVariable("KVSTORE_ALL_PARTITIONS") == "1" ? 1 : 3;
+        var offset = Random.Shared.Next(stride);
+        var selected = Enumerable.Range(0, cases.Count).Where(number => number % stride == offset).ToList();
+        var longestOutageSeconds = 0.0;
+        var failures = new List<string>();
+        SeedRunner.Run(selected, RunCase, Environment.ProcessorCount);
+
+        output.WriteLine($"{selected.Count} partitions; the longest outage was {longestOutageSeconds:0.0} s.");
+        Assert.True(
+            failures.Count == 0,
+            $"{failures.Count} partitions failed: {string.Join(Environment.NewLine, failures.Take(10))}");
+
+        void RunCase(int number)
         {
-            var ((graph, preferred), seconds) = (cuts[number], 0.0);
-            var fault =
-                Simulation.CaptureFailure(InjectedBug.None, () => seconds = Cut(graph, preferred, seed: number));
-            lock (faults)
+            var (graph, preferredLeader) = cases[number];
+            var outageSeconds = 0.0;
+            var failure = Simulation.CaptureFailure(
+                InjectedBug.None, () => outageSeconds = RunPartition(graph, preferredLeader, seed: number));
+            lock (failures)
             {
-                longest = Math.Max(longest, seconds);
-                if (fault is not null)
+                longestOutageSeconds = Math.Max(longestOutageSeconds, outageSeconds);
+                if (failure is not null)
                 {
-                    faults.Add($"Cut {number}, with these links: {string.Join(", ", LinksOf(graph))}: {fault}");
+                    failures.Add($"Case {number}, with links {string.Join(", ", GetLinks(graph))}: {failure}");
                 }
             }
         }
     }
 
-    /// <returns>For how long nobody took writes.</returns>
-    private static double Cut(int graph, int preferred, int seed)
+    // Returns the duration of the write outage in seconds.
+    private static double RunPartition(int graph, int preferredLeader, int seed)
     {
-        var it = new Scenario(writeQuorum: 1, seed: seed + 1);
-        var names = it.World.Machines.ConvertAll(machine => machine.Name);
-        (names[0], names[preferred]) = (names[preferred], names[0]);
+        var cluster = new Scenario(writeQuorum: 1, seed: seed + 1);
+        var world = cluster.World;
+        var names = world.Machines.ConvertAll(machine => machine.Name);
+        (names[0], names[preferredLeader]) = (names[preferredLeader], names[0]);
 
-        // Some lag behind: what they lack is on the others' disks alone, or even cut from their logs.
-        var lagging = names.Where(_ => it.World.Random.Next(3) == 0).Take(2).ToHashSet();
-        it.World.Network.Filter =
+        // Up to two nodes miss the writes before the partition, and may need a snapshot to catch up.
+        var lagging = names.Where(_ => world.OneIn(3)).Take(2).ToHashSet();
+        world.Network.Filter =
             (_, to, message) => !lagging.Contains(to) || message is not EntriesMessage { Count: > 0 };
-        it.Write("leader", count: it.World.Pick(1, 5, 40));
-        it.World.Network.Filter = (_, _, _) => true;
-        it.KeepOnlyLinks(isSilent: seed % 2 == 0, [.. LinksOf(graph).Select(link => (names[link.A], names[link.B]))]);
-        var seconds = it.AssertWritesResume();
+        cluster.Write("leader", count: world.Pick(1, 5, 40));
+        world.Network.Filter = null;
+        cluster.KeepOnlyLinks(
+            isSilent: seed % 2 == 0, [.. GetLinks(graph).Select(link => (names[link.A], names[link.B]))]);
+        var outageSeconds = cluster.AssertWritesResume();
 
-        it.Wait(20); // It may go to the preferred leader once.
-        var term = it.World.Leader!.Replica!.Raft.Term;
-        it.Wait(40);
-        it.AssertWritesResume();
-        if (it.World.Leader!.Replica!.Raft.Term != term)
+        cluster.Wait(20); // Leadership may move once more, to the preferred leader.
+        var term = world.Leader!.Replica!.Raft.Term;
+        cluster.Wait(40);
+        cluster.AssertWritesResume();
+        if (world.Leader!.Replica!.Raft.Term != term)
         {
-            it.World.Oracle.Fail($"AVAILABLE: who leads changes again and again: {it.Leader} leads now.");
+            world.Oracle.Fail($"Availability: the leader keeps changing, and is now {cluster.Leader}.");
         }
 
-        return seconds;
+        return outageSeconds;
     }
 
-    private static IEnumerable<(int A, int B)> LinksOf(int graph) => Links.Where((_, link) => (graph >> link & 1) == 1);
+    private static IEnumerable<(int A, int B)> GetLinks(int graph) =>
+        AllLinks.Where((_, bit) => ((graph >> bit) & 1) == 1);
 
-    // One of each shape and of each place in it: the smallest of its renamings.
-    private static List<(int Graph, int Preferred)> FairCuts()
+    // Returns one representative of each isomorphism class of (graph, preferred leader) that has a majority.
+    private static List<(int Graph, int PreferredLeader)> EnumerateCases()
     {
-        var cuts = new List<(int, int)>();
-        var done = new bool[1 << Links.Length, Nodes];
-        var renamings = Permutations([.. Enumerable.Range(0, Nodes)])
-            .Select(names => (Names: names, Links: Links.Select(link =>
-                Array.IndexOf(Links, (Math.Min(names[link.A], names[link.B]), Math.Max(names[link.A], names[link.B]))))
-                .ToArray())).ToList();
-        for (var (graph, node) = (0, 0);
-            graph < 1 << Links.Length;
-            (graph, node) = node == Nodes - 1 ? (graph + 1, 0) : (graph, node + 1))
+        var relabelings = GetPermutations([.. Enumerable.Range(0, NodeCount)])
+            .Select(nodeMap => (NodeMap: nodeMap, LinkMap: MapLinks(nodeMap)))
+            .ToList();
+        var graphCount = 1 << AllLinks.Length;
+        var isCovered = new bool[graphCount, NodeCount];
+        var cases = new List<(int, int)>();
+        for (var graph = 0; graph < graphCount; graph++)
         {
-            if (done[graph, node])
+            for (var node = 0; node < NodeCount; node++)
             {
-                continue;
-            }
-
-            foreach (var renaming in renamings)
-            {
-                var renamed = 0;
-                for (var link = 0; link < Links.Length; link++)
+                if (isCovered[graph, node])
                 {
-                    renamed |= (graph >> link & 1) << renaming.Links[link];
+                    continue;
                 }
 
-                done[renamed, renaming.Names[node]] = true;
-            }
+                foreach (var (nodeMap, linkMap) in relabelings)
+                {
+                    isCovered[Relabel(graph, linkMap), nodeMap[node]] = true;
+                }
 
-            if (Enumerable.Range(0, Nodes)
-                .Any(other => LinksOf(graph).Count(link => link.A == other || link.B == other) >= Nodes / 2))
-            {
-                cuts.Add((graph, node));
+                if (AnyNodeReachesMajority(graph))
+                {
+                    cases.Add((graph, node));
+                }
             }
         }
 
-        return cuts;
+        return cases;
     }
 
-    private static IEnumerable<int[]> Permutations(int[] items) => items.Length == 0
-        ? [[]]
-        : items.SelectMany(first =>
-            Permutations([.. items.Where(item => item != first)]).Select(rest => (int[])[first, .. rest]));
+    // Returns the bit to which each link moves when the nodes are permuted.
+    private static int[] MapLinks(int[] nodeMap) => Array.ConvertAll(AllLinks, link =>
+    {
+        var a = nodeMap[link.A];
+        var b = nodeMap[link.B];
+        return Array.IndexOf(AllLinks, (Math.Min(a, b), Math.Max(a, b)));
+    });
+
+    private static int Relabel(int graph, int[] linkMap)
+    {
+        var relabeled = 0;
+        for (var bit = 0; bit < AllLinks.Length; bit++)
+        {
+            relabeled |= ((graph >> bit) & 1) << linkMap[bit];
+        }
+
+        return relabeled;
+    }
+
+    private static bool AnyNodeReachesMajority(int graph) => Enumerable.Range(0, NodeCount)
+        .Any(node => GetLinks(graph).Count(link => link.A == node || link.B == node) >= NodeCount / 2);
+
+    private static IEnumerable<int[]> GetPermutations(int[] items)
+    {
+        if (items.Length == 0)
+        {
+            yield return [];
+        }
+
+        foreach (var first in items)
+        {
+            foreach (var rest in GetPermutations([.. items.Where(item => item != first)]))
+            {
+                yield return [first, .. rest];
+            }
+        }
+    }
 }

@@ -3,27 +3,28 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>A cluster that is told what happens, line by line. Times are virtual.</summary>
+/// <summary>A simulated cluster that a test drives step by step. All durations are in virtual time.</summary>
 internal sealed class Scenario
 {
-    private const double WritesWithinSeconds = 10;
+    private const double AvailabilityTimeoutSeconds = 10;
+    private const string DefaultKey = "key";
 
-    private ulong _writes;
+    private ulong _lastCommandId;
 
-    /// <summary>Starts six nodes, of which `leader` founds the cluster and leads.</summary>
-    /// <param name="writeQuorum">W.</param>
+    /// <summary>Starts six nodes, and waits until the node named "leader" has bootstrapped the cluster.</summary>
+    /// <param name="writeQuorum">The number of followers that must acknowledge a write.</param>
     /// <param name="lagMs">The simulated lag of every entry.</param>
-    /// <param name="restored">A snapshot that `leader` begins on; null for an empty disk.</param>
-    /// <param name="seed">Gives ids and pauses.</param>
-    /// <param name="format">The newest that the nodes can read.</param>
-    /// <param name="logBytes">How much of the log is kept behind the state.</param>
+    /// <param name="restored">A disk with a restored snapshot for the first node; null for an empty disk.</param>
+    /// <param name="seed">The seed for IDs, timeouts and latencies.</param>
+    /// <param name="format">The latest format that the nodes can read.</param>
+    /// <param name="retainedLogBytes">The size of the log that compaction leaves in place.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
         MemoryDisk? restored = null,
         int seed = 1,
         int format = FormatVersions.Latest,
-        int logBytes = 4_000)
+        int retainedLogBytes = 4_000)
     {
         World = new World(seed, isTracing: true);
         World.Options = World.Options with
@@ -32,15 +33,16 @@ internal sealed class Scenario
             MinDelayMs = lagMs,
             MaxDelayMs = lagMs,
             WriteTimeout = TimeSpan.FromSeconds(60),
-            // Each entry goes alone.
-            Limits = World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = logBytes },
+
+            // One batch per message, so that a filter can drop individual entries.
+            Limits = World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = retainedLogBytes },
         };
         if (restored is not null)
         {
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));
             using var view = store.OpenAppliedView();
-            World.Oracle.OnRestored(
-                World.Machines[0], store.AppliedIndex, LogTerms.From(store.Saved.Terms), view.Rows());
+            var terms = LogTerms.From(store.Saved.Terms);
+            World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, terms, view.Rows());
             World.Machines[0].Disk = restored;
         }
 
@@ -51,179 +53,165 @@ internal sealed class Scenario
 
     public World World { get; }
 
-    /// <summary>Who leads the newest term.</summary>
-    public string Leader => World.Leader?.Name ?? throw new InvalidOperationException("Nobody leads.");
+    /// <summary>The name of the leader with the highest term.</summary>
+    public string Leader => World.Leader?.Name ?? throw new InvalidOperationException("There is no leader.");
 
-    /// <summary>Time passes.</summary>
-    public void Wait(double seconds)
-    {
-        var end = World.Time.Now + TimeSpan.FromSeconds(seconds);
-        while (World.Time.Step(end))
-        {
-            // What the nodes do by themselves.
-        }
-    }
+    /// <summary>Returns the protocol state of a running node.</summary>
+    public RaftNode GetRaft(string name) => World.GetMachine(name).Replica!.Raft;
+
+    /// <summary>Returns the last log index of a running node.</summary>
+    public long LastIndexOf(string name) => GetRaft(name).LastIndex;
+
+    /// <summary>Runs the simulation for the given time.</summary>
+    public void Wait(double seconds) => World.Time.RunUntil(World.Time.Now + TimeSpan.FromSeconds(seconds));
 
     /// <summary>
-    /// Only nodes of the same group reach one another from now on, e.g. "leader follower1 | follower2 follower3".
+    /// Partitions the network into groups, such as "leader follower1 | follower2 follower3". Nodes that are not listed
+    /// are isolated. Replaces any earlier partition.
     /// </summary>
     public void Partition(string groups)
     {
-        var of = groups.Split('|').SelectMany(
-            (group, i) => group.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(name => (name, i)))
-            .ToDictionary();
+        var members = Array.ConvertAll(groups.Split('|'), group => group.Split(' '));
         World.Network.Heal();
-        foreach (var a in World.Machines)
-        {
-            foreach (var b in World.Machines.Where(b =>
-                b != a && of.GetValueOrDefault(a.Name, -1) != of.GetValueOrDefault(b.Name, -2)))
-            {
-                World.Network.BlockLink(a.Name, b.Name, isSilent: false);
-            }
-        }
+        BlockLinksExcept(
+            (a, b) => Array.Exists(members, group => group.Contains(a) && group.Contains(b)), isSilent: false);
     }
 
-    /// <summary>Only some pairs of nodes reach one another from now on.</summary>
-    /// <param name="isSilent">Whether the other connections stay open.</param>
-    public void KeepOnlyLinks(bool isSilent, params (string A, string B)[] links)
-    {
-        foreach (var (a, b) in World.Machines.SelectMany((a, i) =>
-            World.Machines.Skip(i + 1).Select(b => (a.Name, b.Name))))
-        {
-            if (!links.Contains((a, b)) && !links.Contains((b, a)))
-            {
-                World.Network.BlockLink(a, b, isSilent);
-            }
-        }
-    }
+    /// <summary>Blocks all links except the given ones.</summary>
+    /// <param name="isSilent">Whether the blocked connections stay open.</param>
+    public void KeepOnlyLinks(bool isSilent, params (string A, string B)[] links) =>
+        BlockLinksExcept((a, b) => links.Contains((a, b)) || links.Contains((b, a)), isSilent);
 
-    /// <summary>All nodes reach one another, and all messages pass.</summary>
+    /// <summary>Removes all partitions and the message filter.</summary>
     public void Heal()
     {
-        World.Network.Filter = (_, _, _) => true;
+        World.Network.Filter = null;
         World.Network.Heal();
     }
 
-    /// <summary>Of the entries only those up to an index get through; everything else does.</summary>
-    public void DropEntriesAbove(long index) =>
-        World.Network.Filter =
-            (_, _, message) => message is not EntriesMessage { Count: > 0 } entries || entries.FirstIndex <= index;
+    /// <summary>Drops every message whose entries start above an index. All other messages are delivered.</summary>
+    public void DropEntriesAbove(long index) => World.Network.Filter =
+        (_, _, message) => message is not EntriesMessage { Count: > 0 } entries || entries.FirstIndex <= index;
 
-    /// <summary>Processes end, and their machines' memory is gone.</summary>
+    /// <inheritdoc cref="Machine.Crash"/>
     public void Crash(params string[] names) => Array.ForEach(names, name => World.GetMachine(name).Crash());
 
-    /// <summary>Nodes start on what their disks hold.</summary>
-    public void Start(params string[] names) => Array.ForEach(names, name => World.GetMachine(name).Start());
+    /// <inheritdoc cref="Machine.Start"/>
+    public void Start(string name) => World.GetMachine(name).Start();
 
-    /// <summary>A node starts with an empty disk.</summary>
     public void RestartWithEmptyDisk(string name)
     {
         World.GetMachine(name).Wipe();
-        World.GetMachine(name).Start();
+        Start(name);
     }
 
-    /// <summary>A node dies in its next fsync, before that is done.</summary>
-    public void CrashInNextSync(string name)
-    {
-        var disk = World.GetMachine(name).Disk;
-        disk.NextSync = () =>
-        {
-            disk.NextSync = () => SyncOutcome.Succeeds;
-            return SyncOutcome.CrashesBeforeSync;
-        };
-    }
+    /// <summary>Makes a node crash during its next fsync, before the data is durable.</summary>
+    public void CrashInNextSync(string name) => World.GetMachine(name).Disk.FailNextSync(SyncOutcome.CrashesBeforeSync);
 
-    /// <summary>The end of a node's log.</summary>
-    public long LastIndexOf(string name) => World.GetMachine(name).Replica!.Raft.LastIndex;
-
-    /// <summary>A client writes, and waits for a tenth of a second.</summary>
-    public void Write(string to, int count = 1, string key = "key")
+    /// <summary>Sends writes to a node, and waits for 0.1 s after each.</summary>
+    public void Write(string to, int count = 1, string key = DefaultKey)
     {
-        for (; count > 0; count--)
+        for (var i = 0; i < count; i++)
         {
-            var command = new SimulatedCommand(++_writes, [(key, KeyOperation.Put)]);
-            var before = World.Oracle.CaptureClientKnowledge(key);
-            var machine = World.GetMachine(to);
-            machine.Propose(
-                command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
+            Submit(to, CreateCommand(key, KeyOperation.Put));
             Wait(0.1);
         }
     }
 
-    /// <summary>Some clients increment the same counter, each before it knows of the others.</summary>
-    /// <param name="isExpensive">Whether that takes each of them long.</param>
+    /// <summary>Increments one key from several clients at the same instant, and waits for 1 s.</summary>
+    /// <param name="isExpensive">Whether the commands are too expensive to execute on the replication loop.</param>
     public void IncrementConcurrently(string to, int clients, bool isExpensive = false)
     {
-        for (; clients > 0; clients--)
+        for (var i = 0; i < clients; i++)
         {
-            var command = new SimulatedCommand(++_writes, [("key", KeyOperation.Increment)], IsExpensive: isExpensive);
-            var before = World.Oracle.CaptureClientKnowledge("key");
-            var machine = World.GetMachine(to);
-            machine.Propose(
-                command.ToPendingCommand(), result => World.Oracle.OnWriteResult(machine, command, before, result));
+            Submit(to, CreateCommand(DefaultKey, KeyOperation.Increment) with { IsExpensive = isExpensive });
         }
 
         Wait(1);
     }
 
-    /// <summary>AVAILABLE: a client that tries all nodes in turn has a write committed again soon.</summary>
-    /// <returns>After how many seconds.</returns>
+    /// <summary>Sends a command to a node, and has the oracle check its result.</summary>
+    public void Submit(string to, SimulatedCommand command, Action<WriteResult>? onResult = null)
+    {
+        var machine = World.GetMachine(to);
+        var knowledge = World.Oracle.CaptureClientKnowledge(command.Operations.Select(operation => operation.Key));
+        machine.Propose(command.ToPendingCommand(), result =>
+        {
+            World.Oracle.OnWriteResult(machine, command, knowledge, result);
+            onResult?.Invoke(result);
+        });
+    }
+
+    /// <summary>Checks Availability: a client that keeps trying all nodes soon gets a write committed.</summary>
+    /// <returns>The number of seconds until a write succeeded.</returns>
     public double AssertWritesResume()
     {
-        var isWritten = false;
-        var seconds = 0.0;
-        while (!isWritten)
+        const double RetrySeconds = 0.5;
+        var hasSucceeded = false;
+        var elapsedSeconds = 0.0;
+        while (!hasSucceeded)
         {
             foreach (var machine in World.Machines.Where(machine => machine.IsRunning))
             {
-                var command = new SimulatedCommand(++_writes, [("key", KeyOperation.Put)], MustCommit: true);
-                var before = World.Oracle.CaptureClientKnowledge("key");
-                machine.Propose(command.ToPendingCommand(), result =>
-                {
-                    World.Oracle.OnWriteResult(machine, command, before, result);
-                    isWritten |= result is WriteResult.Success;
-                });
+                var command = CreateCommand(DefaultKey, KeyOperation.Put) with { MustCommit = true };
+                Submit(machine.Name, command, result => hasSucceeded |= result is WriteResult.Success);
             }
 
-            Wait(0.5);
-            seconds += 0.5;
-            if (seconds > WritesWithinSeconds)
+            Wait(RetrySeconds);
+            elapsedSeconds += RetrySeconds;
+            if (elapsedSeconds > AvailabilityTimeoutSeconds)
             {
                 World.Oracle.Fail(
-                    $"AVAILABLE: nobody takes writes for {seconds} s, though some node hears a majority.");
+                    $"Availability: no write succeeded for {elapsedSeconds} s, although a node reaches a majority.");
             }
         }
 
-        return seconds;
+        return elapsedSeconds;
     }
 
-    /// <summary>AVAILABLE: whoever has asked has an answer soon.</summary>
+    /// <summary>Checks Availability: every pending write soon gets a result.</summary>
     public void AssertAllWritesComplete()
     {
-        Wait(WritesWithinSeconds);
-        if (World.Machines.Find(machine => machine.WaitingClients > 0) is { } silent)
+        Wait(AvailabilityTimeoutSeconds);
+        if (World.Machines.Find(machine => machine.PendingWriteCount > 0) is { } stuck)
         {
-            World.Oracle.Fail($"AVAILABLE: after {WritesWithinSeconds} s {silent.Name} has not answered all clients.");
+            World.Oracle.Fail($"Availability: {stuck.Name} has pending writes after {AvailabilityTimeoutSeconds} s.");
         }
     }
 
-    /// <summary>Somebody changes the settings, where the leader is.</summary>
-    public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) =>
-        World.Leader!.Propose(
-            new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
-            World.Oracle.OnSettingsResult);
+    /// <summary>Submits a change of the cluster settings to the leader.</summary>
+    public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => World.Leader!.ChangeSettings(change);
 
-    /// <summary>A client asks for the latest value, and waits for a second.</summary>
+    /// <summary>Sends a linearizable read to a node, and waits for 1 s.</summary>
     public void ReadLatest(string from)
     {
-        var before = World.Oracle.CaptureClientKnowledge("key");
+        var knowledge = World.Oracle.CaptureClientKnowledge(DefaultKey);
         var machine = World.GetMachine(from);
         machine.Post(replica =>
         {
-            var read = machine.Store!.LogTail.Read("key"u8);
-            replica.ConfirmLatest(default, read.Position, outcome =>
-                World.Oracle.OnLatestRead(before, "key", replica.NowMs, outcome, read));
+            var read = machine.Store!.LogTail.Read(Encoding.UTF8.GetBytes(DefaultKey));
+            replica.ConfirmLatest(
+                default,
+                read.Position,
+                outcome => World.Oracle.OnLatestRead(knowledge, DefaultKey, replica.NowMs, outcome, read));
         });
         Wait(1);
+    }
+
+    private SimulatedCommand CreateCommand(string key, KeyOperation operation)
+    {
+        _lastCommandId++;
+        return new SimulatedCommand(_lastCommandId, [(key, operation)]);
+    }
+
+    private void BlockLinksExcept(Func<string, string, bool> isKept, bool isSilent)
+    {
+        foreach (var a in World.Machines)
+        {
+            foreach (var b in World.Machines.Skip(a.Index + 1).Where(b => !isKept(a.Name, b.Name)))
+            {
+                World.Network.BlockLink(a.Name, b.Name, isSilent);
+            }
+        }
     }
 }

@@ -3,18 +3,18 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>What people do with a cluster, as short stories.</summary>
+/// <summary>Operational scenarios and regression tests on a simulated cluster.</summary>
 public sealed class ScenarioTests
 {
     [Fact]
-    public void A_restored_snapshot_founds_a_cluster_with_five_empty_nodes()
+    public void A_restored_snapshot_bootstraps_a_cluster_with_five_empty_nodes()
     {
-        // Of six nodes two are left. follower1 has an entry that was never committed; the snapshot keeps it.
-        var old = new Scenario();
-        old.Write("leader", count: 5);
-        old.Partition("leader follower1 | follower2 follower3 follower4 follower5");
-        old.Write("leader");
-        var disk = old.World.GetMachine("follower1").Disk;
+        // Only two of six nodes survive. follower1 has an uncommitted entry, which its backup includes.
+        var oldCluster = new Scenario();
+        oldCluster.Write("leader", count: 5);
+        oldCluster.Partition("leader follower1 | follower2 follower3 follower4 follower5");
+        oldCluster.Write("leader");
+        var disk = oldCluster.World.GetMachine("follower1").Disk;
         var restored = new MemoryDisk();
         using (var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1)))
         using (var backup = store.OpenBackup(store.Bounds.TimeMs))
@@ -23,352 +23,374 @@ public sealed class ScenarioTests
             empty.Restore([backup.ReadChunk()]);
         }
 
-        var it = new Scenario(restored: restored, seed: 2); // Another cluster has other ids.
-        it.Write("leader");
-        Simulation.AssertConvergence(it.World);
+        var cluster = new Scenario(restored: restored, seed: 2); // A different seed gives different IDs.
+        cluster.Write("leader");
+        Simulation.AssertConvergence(cluster.World);
 
-        var core = it.World.GetMachine("follower5").Replica!.Raft;
-        Assert.NotEqual(old.World.GetMachine("leader").Replica!.Raft.ClusterId, core.ClusterId);
-        Assert.Equal(old.LastIndexOf("leader") + 2, core.LastIndex); // The new leader's CONFIG, and the write.
+        var follower = cluster.GetRaft("follower5");
+        Assert.NotEqual(oldCluster.GetRaft("leader").ClusterId, follower.ClusterId);
+
+        // The new entries are the leader's configuration entry and the write.
+        Assert.Equal(oldCluster.LastIndexOf("leader") + 2, follower.LastIndex);
     }
 
     [Fact]
-    public void A_node_of_another_cluster_is_refused_in_words()
+    public void A_node_from_another_cluster_rejects_the_leader_with_an_explanation()
     {
-        var one = new Scenario();
-        one.Write("leader");
-        var other = new Scenario(seed: 2);
-        other.Write("leader");
-        other.Crash("follower3");
-        other.World.GetMachine("follower3").Disk = one.World.GetMachine("follower3").Disk;
-        other.Start("follower3");
-        other.Wait(2);
+        var otherCluster = new Scenario();
+        otherCluster.Write("leader");
+        var cluster = new Scenario(seed: 2);
+        cluster.Write("leader");
+        cluster.Crash("follower3");
+        cluster.World.GetMachine("follower3").Disk = otherCluster.World.GetMachine("follower3").Disk;
+        cluster.Start("follower3");
+        cluster.Wait(2);
 
-        var refusal =
-            other.World.GetMachine("leader").Replica!.Raft.Peers.Single(peer => peer.Id == "follower3").RejectionReason;
-        Assert.Contains("start it with an empty DATA_DIR", refusal);
+        var peer = cluster.GetRaft("leader").Peers.Single(peer => peer.Id == "follower3");
+        Assert.Contains("start it with an empty DATA_DIR", peer.RejectionReason);
     }
 
     [Fact]
-    public void An_old_copy_of_a_disk_counts_as_a_new_one_and_gets_what_it_lacks()
+    public void A_stale_store_gets_a_new_ID_catches_up_and_becomes_a_voter_again()
     {
-        var it = new Scenario();
-        it.Write("leader", count: 2);
-        var follower = it.World.GetMachine("follower1");
-        var copy = follower.Disk.Copy();
-        var storeId = follower.Replica!.Status.StoreId;
-        it.Write("leader", count: 5);
-        it.Crash("follower1");
-        follower.Disk = copy;
+        var cluster = new Scenario();
+        cluster.Write("leader", count: 2);
+        var follower = cluster.World.GetMachine("follower1");
+        var staleCopy = follower.Disk.Copy();
+        var oldStoreId = follower.Replica!.Status.StoreId;
+        cluster.Write("leader", count: 5);
+        cluster.Crash("follower1");
+        follower.Disk = staleCopy;
         follower.HasNewDisk = true;
-        it.Start("follower1");
-        it.Wait(10);
+        cluster.Start("follower1");
+        cluster.Wait(10);
 
-        Assert.NotEqual(storeId, follower.Replica!.Status.StoreId);
-        Assert.Equal(it.LastIndexOf("leader"), it.LastIndexOf("follower1"));
+        Assert.NotEqual(oldStoreId, follower.Replica!.Status.StoreId);
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf("follower1"));
         Assert.True(follower.Replica.Raft.IsVoter);
         Assert.Null(follower.Replica.Status.Problem);
     }
 
     [Fact]
-    public void Two_settings_that_are_changed_at_once_both_hold()
+    public void Two_concurrent_settings_changes_both_take_effect()
     {
-        var it = new Scenario();
-        it.ChangeSettings(settings => settings with { WriteQuorum = 5 });
-        it.ChangeSettings(settings => settings with { MaxDelayMs = 7 });
-        it.Wait(2);
+        var cluster = new Scenario();
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 5 });
+        cluster.ChangeSettings(settings => settings with { MaxDelayMs = 7 });
+        cluster.Wait(2);
 
-        Assert.True(it.World.GetMachine("leader").Replica!.Status.Settings is { WriteQuorum: 5, MaxDelayMs: 7 });
+        var settings = cluster.World.GetMachine("leader").Replica!.Status.Settings!;
+        Assert.Equal(5, settings.WriteQuorum);
+        Assert.Equal(7, settings.MaxDelayMs);
     }
 
     [Fact]
-    public void The_preferred_leader_leads_again_within_seconds_after_its_start()
+    public void The_preferred_leader_regains_leadership_within_seconds_of_its_restart()
     {
-        var it = new Scenario();
-        it.Write("leader", count: 3);
-        it.Crash("leader");
-        it.Wait(7);
-        Assert.NotEqual("leader", it.Leader);
-        it.Write(it.Leader, count: 3);
+        var cluster = new Scenario();
+        cluster.Write("leader", count: 3);
+        cluster.Crash("leader");
+        cluster.Wait(7);
+        Assert.NotEqual("leader", cluster.Leader);
+        cluster.Write(cluster.Leader, count: 3);
 
-        it.Start("leader");
-        it.Wait(8);
+        cluster.Start("leader");
+        cluster.Wait(8);
 
-        Assert.Equal("leader", it.Leader);
-        Simulation.AssertConvergence(it.World);
-        Assert.Equal(Role.Leader, it.World.GetMachine("leader").Replica!.Raft.Role);
+        Assert.Equal("leader", cluster.Leader);
+        Simulation.AssertConvergence(cluster.World);
+        Assert.Equal(Role.Leader, cluster.GetRaft("leader").Role);
     }
 
     [Fact]
-    public void A_preferred_leader_that_keeps_dying_waits_longer_each_time_unless_a_person_asks_for_it()
+    public void Failback_to_a_crash_looping_preferred_leader_backs_off_until_the_operator_resets_it()
     {
-        var it = new Scenario();
-        for (var death = 0; death < 5; death++)
+        var cluster = new Scenario();
+        for (var crash = 0; crash < 5; crash++)
         {
-            it.Wait(40);
-            Assert.Equal("leader", it.Leader);
-            it.Crash("leader");
-            it.Wait(7);
-            it.Start("leader");
+            cluster.Wait(40);
+            Assert.Equal("leader", cluster.Leader);
+            cluster.Crash("leader");
+            cluster.Wait(7);
+            cluster.Start("leader");
         }
 
-        it.Wait(15);
-        Assert.NotEqual("leader", it.Leader);
+        cluster.Wait(15);
+        Assert.NotEqual("leader", cluster.Leader);
 
-        it.World.Leader!.Post(replica => replica.Raft.ResetFailbackBackoff());
-        it.Wait(2);
-        Assert.Equal("leader", it.Leader);
+        cluster.World.Leader!.Post(replica => replica.Raft.ResetFailbackBackoff());
+        cluster.Wait(2);
+        Assert.Equal("leader", cluster.Leader);
     }
 
     [Fact]
-    public void A_leader_that_is_to_stop_tries_a_third_follower_when_two_do_not_take_over()
+    public void A_leader_that_shuts_down_tries_a_third_follower_if_two_transfers_fail()
     {
-        var it = new Scenario();
-        var deaf = new HashSet<string>();
-        it.World.Network.Filter =
-            (_, to, message) => message is not TimeoutNow || !(deaf.Contains(to) || (deaf.Count < 2 && deaf.Add(to)));
+        var cluster = new Scenario();
+        var unresponsive = new HashSet<string>();
+        cluster.World.Network.Filter = (_, to, message) =>
+        {
+            if (message is not TimeoutNow)
+            {
+                return true;
+            }
 
-        it.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
-        it.Wait(2.5);
+            if (unresponsive.Count < 2)
+            {
+                unresponsive.Add(to);
+            }
 
-        Assert.Equal(2, deaf.Count);
-        Assert.DoesNotContain(it.Leader, deaf.Append("leader"));
+            return !unresponsive.Contains(to);
+        };
+
+        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.Wait(2.5);
+
+        Assert.Equal(2, unresponsive.Count);
+        Assert.DoesNotContain(cluster.Leader, unresponsive.Append("leader"));
     }
 
-    // Else every lock would be free so much too early.
+    // A jump would make every lock with a TTL expire early by the same amount.
     [Fact]
-    public void The_time_does_not_jump_ahead_when_the_questions_of_the_next_leader_are_late()
+    public void The_cluster_time_does_not_jump_ahead_when_pre_votes_are_delayed()
     {
-        var it = new Scenario();
-        it.World.Network.Filter = (from, to, message) =>
+        var cluster = new Scenario();
+        var world = cluster.World;
+        world.Network.Filter = (from, to, message) =>
         {
             if (message is PreVote && to != "leader")
             {
-                it.World.Time.Schedule(TimeSpan.FromSeconds(2), () =>
-                    it.World.GetMachine(to).Post(replica => replica.Receive(from, message)));
+                world.Time.Schedule(
+                    TimeSpan.FromSeconds(2),
+                    () => world.GetMachine(to).Post(replica => replica.Receive(from, message)));
             }
 
             return message is not PreVote;
         };
 
-        it.Crash("leader");
-        it.Wait(10);
+        cluster.Crash("leader");
+        cluster.Wait(10);
 
-        Assert.InRange(it.World.Leader!.Replica!.NowMs - it.World.Time.NowMs, -50, 50);
+        Assert.InRange(world.Leader!.Replica!.NowMs - world.Time.NowMs, -50, 50);
     }
 
     [Fact]
-    public void A_late_copy_of_the_answer_to_a_probe_costs_no_vote()
+    public void A_late_duplicate_of_a_probe_response_is_not_taken_for_a_stale_store()
     {
-        var it = new Scenario();
-        var answer = (Message?)null;
-        it.World.Network.Filter = (from, _, message) =>
+        var cluster = new Scenario();
+        Message? probeResponse = null;
+        cluster.World.Network.Filter = (from, _, message) =>
         {
-            answer = from == "follower1" && message is AppendResponse { ProbeNumber: > 0 } ? message : answer;
+            if (from == "follower1" && message is AppendResponse { ProbeNumber: > 0 })
+            {
+                probeResponse = message;
+            }
+
             return true;
         };
-        it.Crash("follower1");
-        it.Start("follower1");
-        it.Wait(1);
-        it.Write("leader", count: 3);
+        cluster.Crash("follower1");
+        cluster.Start("follower1");
+        cluster.Wait(1);
+        cluster.Write("leader", count: 3);
 
-        // By now it has more than it said then, as if its disk were an old copy.
-        it.World.Leader!.Post(replica =>
+        // The duplicate reports a lower match index than the follower has acknowledged since.
+        cluster.World.Leader!.Post(replica =>
         {
             replica.SetConnected("follower1", false);
-            replica.Receive("follower1", answer!);
+            replica.Receive("follower1", probeResponse!);
         });
-        it.Wait(1);
+        cluster.Wait(1);
 
-        Assert.Equal(0, it.World.Counts.Get("DiskRenewed"));
+        Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.StaleStoreDetected)));
     }
 
     [Fact]
-    public void No_write_is_logged_with_an_earlier_time_than_it_has_decided_at_while_the_clock_drifts_back()
+    public void An_entry_is_never_timestamped_before_its_execution_while_the_clock_slews_back()
     {
-        var it = new Scenario();
-        var early = new List<long>();
-        var leader = it.World.GetMachine("leader");
-        it.World.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.FromHours(-1));
-        it.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(3));
+        var cluster = new Scenario();
+        var store = cluster.World.GetMachine("leader").Store!;
+        var backdatedByMs = new List<long>();
+        cluster.World.Machines.ForEach(machine => machine.WallClockSkew = TimeSpan.FromHours(-1));
+        cluster.World.Machines.ForEach(machine => machine.SyncTime = TimeSpan.FromMilliseconds(3));
         for (var id = 1UL; id < 4_000; id++)
         {
             var command = new SimulatedCommand(id, [("key", KeyOperation.Put)]);
-            var before = it.World.Oracle.CaptureClientKnowledge("key");
-            leader.Propose(command.ToPendingCommand(), result =>
+            cluster.Submit("leader", command, result =>
             {
-                it.World.Oracle.OnWriteResult(leader, command, before, result);
-                early.Add(
-                    command.ExecutedAtMs - leader.Store!.ReadEntry(((WriteResult.Success)result).Version)!.TimeMs);
+                var entry = store.ReadEntry(((WriteResult.Success)result).Version)!;
+                backdatedByMs.Add(command.ExecutedAtMs - entry.TimeMs);
             });
-            it.Wait(0.001);
+            cluster.Wait(0.001);
         }
 
-        Assert.Equal(0, early.Max());
+        Assert.Equal(0, backdatedByMs.Max());
     }
 
     [Fact]
-    public void A_write_waits_for_its_whole_quorum_though_it_is_repeated_after_the_log_has_lost_it()
+    public void A_retry_of_a_compacted_write_waits_for_the_original_write_quorum()
     {
-        var it = new Scenario(writeQuorum: 5, logBytes: 200);
-        var answers = new List<WriteResult>();
-        var leader = it.World.GetMachine("leader");
+        var cluster = new Scenario(writeQuorum: 5, retainedLogBytes: 200);
+        var leader = cluster.World.GetMachine("leader");
         var command = new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true);
-        it.Crash("follower1");
-        leader.Propose(command.ToPendingCommand(), answers.Add);
-        it.Write("leader", count: 30);
+        var results = new List<WriteResult>();
+        cluster.Crash("follower1");
+        leader.Propose(command.ToPendingCommand(), results.Add);
+        cluster.Write("leader", count: 30);
         Assert.True(leader.Replica!.Raft.FirstIndex > 2);
 
-        it.ChangeSettings(settings => settings with { WriteQuorum = 1 });
-        it.Wait(1);
-        leader.Propose(command.ToPendingCommand(), answers.Add);
-        it.Wait(1);
-        Assert.Empty(answers);
+        cluster.ChangeSettings(settings => settings with { WriteQuorum = 1 });
+        cluster.Wait(1);
+        leader.Propose(command.ToPendingCommand(), results.Add);
+        cluster.Wait(1);
+        Assert.Empty(results);
 
-        it.Start("follower1");
-        it.Wait(5);
-        Assert.Equal([5, 5], answers.Select(answer => Assert.IsType<WriteResult.Success>(answer).ReplicatedTo));
+        cluster.Start("follower1");
+        cluster.Wait(5);
+        Assert.Equal([5, 5], results.Select(result => Assert.IsType<WriteResult.Success>(result).ReplicatedTo));
     }
 
     [Fact]
-    public void A_repetition_of_what_the_log_has_lost_waits_for_the_quorum_as_a_new_write_would()
+    public void A_retry_of_a_compacted_write_that_has_timed_out_waits_for_the_quorum_again()
     {
-        var it = new Scenario(writeQuorum: 5, logBytes: 200);
-        var answers = new List<WriteResult>();
-        var leader = it.World.GetMachine("leader");
+        var cluster = new Scenario(writeQuorum: 5, retainedLogBytes: 200);
+        var leader = cluster.World.GetMachine("leader");
         var command = new SimulatedCommand(99, [("once", KeyOperation.Put)], IsIdempotent: true);
-        it.Crash("follower1");
-        leader.Propose(command.ToPendingCommand(), answers.Add);
-        it.Write("leader", count: 30);
-        it.Wait(60);
+        var results = new List<WriteResult>();
+        cluster.Crash("follower1");
+        leader.Propose(command.ToPendingCommand(), results.Add);
+        cluster.Write("leader", count: 30);
+        cluster.Wait(60);
 
-        leader.Propose(command.ToPendingCommand(), answers.Add);
-        it.Wait(61);
+        leader.Propose(command.ToPendingCommand(), results.Add);
+        cluster.Wait(61);
 
-        Assert.Equal(
-            [(4, 5), (4, 5)],
-            answers.Select(Assert.IsType<WriteResult.Unknown>).Select(one => (one.ReplicatedTo, one.WriteQuorum)));
+        var timeouts = results.Select(Assert.IsType<WriteResult.Unknown>);
+        Assert.Equal([(4, 5), (4, 5)], timeouts.Select(timeout => (timeout.ReplicatedTo, timeout.WriteQuorum)));
     }
 
     [Fact]
-    public void Settings_in_the_environment_count_until_the_log_has_them()
+    public void Changed_startup_settings_are_proposed_again_until_they_are_committed()
     {
-        var it = new Scenario();
-        it.Crash("leader");
-        it.Wait(7);
-        it.World.Options = it.World.Options with { WriteQuorum = 4 };
-        it.DropEntriesAbove(it.LastIndexOf(it.Leader));
-        it.Start("leader");
-        it.Wait(8);
-        Assert.Equal("leader", it.Leader); // Its first entry, which has them, gets nowhere.
-        it.Crash("leader");
-        it.Heal();
-        it.Wait(10);
+        var cluster = new Scenario();
+        cluster.Crash("leader");
+        cluster.Wait(7);
+        cluster.World.Options = cluster.World.Options with { WriteQuorum = 4 };
+        cluster.DropEntriesAbove(cluster.LastIndexOf(cluster.Leader));
+        cluster.Start("leader");
+        cluster.Wait(8);
+        Assert.Equal("leader", cluster.Leader); // Its first entry has the new settings, but reaches no follower.
+        cluster.Crash("leader");
+        cluster.Heal();
+        cluster.Wait(10);
 
-        it.Start("leader");
-        it.Wait(10);
+        cluster.Start("leader");
+        cluster.Wait(10);
 
-        Assert.Equal(("leader", 4), (it.Leader, it.World.Leader!.Replica!.Status.Settings!.WriteQuorum));
+        Assert.Equal("leader", cluster.Leader);
+        Assert.Equal(4, cluster.World.Leader!.Replica!.Status.Settings!.WriteQuorum);
     }
 
     [Fact]
-    public void Whoever_is_named_leads_within_seconds_however_often_that_changes()
+    public void Each_new_preferred_leader_takes_over_within_seconds()
     {
-        var it = new Scenario();
-        foreach (var name in (string[])["follower2", "leader", "follower4", "leader"])
+        var cluster = new Scenario();
+        foreach (var name in new[] { "follower2", "leader", "follower4", "leader" })
         {
-            it.ChangeSettings(settings => settings with { PreferredLeader = name });
-            it.Wait(6);
+            cluster.ChangeSettings(settings => settings with { PreferredLeader = name });
+            cluster.Wait(6);
 
-            Assert.Equal(name, it.Leader);
+            Assert.Equal(name, cluster.Leader);
         }
     }
 
     [Fact]
-    public void A_leader_whose_disk_is_slow_gives_the_lead_to_a_faster_one_and_does_not_take_it_back()
+    public void A_leader_with_a_slow_disk_gives_up_leadership_until_the_disk_recovers()
     {
-        var it = new Scenario();
-        it.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(3.5);
-        it.Write("leader");
-        it.Wait(5);
-        Assert.Equal("leader", it.Leader); // One that hangs is no slow disk.
-        it.Write("leader", count: 3);
-        it.Wait(20);
+        var cluster = new Scenario();
+        var slowMachine = cluster.World.GetMachine("leader");
+        slowMachine.SyncTime = TimeSpan.FromSeconds(3.5);
+        cluster.Write("leader");
+        cluster.Wait(5);
+        Assert.Equal("leader", cluster.Leader); // A single slow fsync is tolerated.
+        cluster.Write("leader", count: 3);
+        cluster.Wait(20);
 
-        Assert.NotEqual("leader", it.Leader);
-        it.Write(it.Leader, count: 5);
-        it.Wait(30);
-        Assert.NotEqual("leader", it.Leader);
+        Assert.NotEqual("leader", cluster.Leader);
+        cluster.Write(cluster.Leader, count: 5);
+        cluster.Wait(30);
+        Assert.NotEqual("leader", cluster.Leader);
 
-        it.World.GetMachine("leader").SyncTime = null;
-        it.Write(it.Leader, count: 5);
-        it.Wait(100);
-        Assert.Equal("leader", it.Leader);
+        slowMachine.SyncTime = null;
+        cluster.Write(cluster.Leader, count: 5);
+        cluster.Wait(100);
+        Assert.Equal("leader", cluster.Leader);
     }
 
     [Fact]
-    public void What_a_command_reads_is_read_before_its_turn_and_the_loop_reads_nothing()
+    public void A_command_reads_from_disk_before_it_reaches_the_replication_loop()
     {
-        var it = new Scenario();
-        it.Write("leader", count: 3);
-        it.Wait(2); // Until it is in the state.
-        var leader = it.World.GetMachine("leader");
-        var answer = (WriteResult?)null;
-        var before = leader.Disk.ReadCount;
+        var cluster = new Scenario();
+        cluster.Write("leader", count: 3);
+        cluster.Wait(2); // Until the writes are applied.
+        var leader = cluster.World.GetMachine("leader");
+        var readsBefore = leader.Disk.ReadCount;
+        var command = new SimulatedCommand(
+            99, [("cold", KeyOperation.PutIfAbsent), ("cold too", KeyOperation.PutIfAbsent)]);
+        var results = new List<WriteResult>();
 
-        leader.Propose(
-            new SimulatedCommand(99, [("cold", KeyOperation.PutIfAbsent), ("cold too", KeyOperation.PutIfAbsent)])
-                .ToPendingCommand(),
-            result => answer = result);
-        leader.Pause(TimeSpan.FromSeconds(1)); // Its loop alone.
-        it.Wait(0.5);
+        leader.Propose(command.ToPendingCommand(), results.Add);
+        leader.Pause(TimeSpan.FromSeconds(1)); // Worker threads keep running.
+        cluster.Wait(0.5);
 
-        Assert.Equal(before + 2, leader.Disk.ReadCount);
-        Assert.Null(answer);
-        it.Wait(2);
-        Assert.IsType<WriteResult.Success>(answer);
-        Assert.Equal(before + 2, leader.Disk.ReadCount);
+        Assert.Equal(readsBefore + 2, leader.Disk.ReadCount);
+        Assert.Empty(results);
+        cluster.Wait(2);
+        Assert.IsType<WriteResult.Success>(Assert.Single(results));
+        Assert.Equal(readsBefore + 2, leader.Disk.ReadCount);
     }
 
     [Theory]
     [InlineData(0)]
     [InlineData(4_000)]
-    public void A_leader_that_is_about_to_stop_hands_over_and_its_writes_succeed(int lagMs)
+    public void Pending_writes_succeed_across_a_leadership_transfer(int lagMs)
     {
-        var it = new Scenario(lagMs: lagMs);
-        it.Write("leader", count: 5);
-        var writes = it.World.Counts.Get("write Success");
-        it.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
-        it.Wait(0.5);
+        var cluster = new Scenario(lagMs: lagMs);
+        var counts = cluster.World.Counts;
+        cluster.Write("leader", count: 5);
+        Assert.InRange(counts.Get("write Success"), 0, 5);
+        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.Wait(0.5);
 
-        Assert.NotEqual("leader", it.Leader);
-        it.Write(it.Leader);
-        it.Wait(10);
-        Assert.Equal(6, it.World.Counts.Get("write Success"));
-        Assert.True(writes <= 5);
-        Assert.Equal(0, it.World.Counts.Get("write Unknown"));
+        Assert.NotEqual("leader", cluster.Leader);
+        cluster.Write(cluster.Leader);
+        cluster.Wait(10);
+        Assert.Equal(6, counts.Get("write Success"));
+        Assert.Equal(0, counts.Get("write Unknown"));
     }
 
     [Fact]
-    public void What_an_old_leader_cannot_know_it_does_not_say()
+    public void A_deposed_leader_does_not_report_an_entry_as_lost_until_it_knows()
     {
-        // The others have committed a write that it lacks, in the place of one of its own.
-        var it = new Scenario();
-        it.Partition("leader | follower1 follower2 follower3 follower4 follower5");
-        it.Write("leader", count: 3);
-        it.Wait(10);
-        it.Write(it.Leader, count: 3);
-        var old = it.World.GetMachine("leader").Replica!.Raft;
-        var now = it.World.Leader!.Replica!.Raft;
-        var lost = new LogPosition(1, old.LastIndex);
-        var kept = new LogPosition(now.Term, now.LastIndex);
+        // The majority commits different entries at the indexes of the isolated leader's writes.
+        var cluster = new Scenario();
+        cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
+        cluster.Write("leader", count: 3);
+        cluster.Wait(10);
+        cluster.Write(cluster.Leader, count: 3);
+        var oldLeader = cluster.GetRaft("leader");
+        var newLeader = cluster.GetRaft(cluster.Leader);
+        var lost = new LogPosition(1, oldLeader.LastIndex);
+        var committed = new LogPosition(newLeader.Term, newLeader.LastIndex);
 
-        Assert.Equal((true, null), (old.ContainsEntry(lost), old.ContainsEntry(kept)));
-        Assert.Equal((false, true), (now.ContainsEntry(lost), now.ContainsEntry(kept)));
-        Assert.True(old.IsIsolated);
+        Assert.True(oldLeader.ContainsEntry(lost));
+        Assert.Null(oldLeader.ContainsEntry(committed));
+        Assert.False(newLeader.ContainsEntry(lost));
+        Assert.True(newLeader.ContainsEntry(committed));
+        Assert.True(oldLeader.IsIsolated);
 
-        it.Heal();
-        it.Wait(3);
-        Assert.Equal((false, true), (old.ContainsEntry(lost), old.ContainsEntry(kept)));
+        cluster.Heal();
+        cluster.Wait(3);
+        Assert.False(oldLeader.ContainsEntry(lost));
+        Assert.True(oldLeader.ContainsEntry(committed));
     }
 }

@@ -1,46 +1,49 @@
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Runs many seeds side by side, on threads of their own: the thread pool is for whoever waits for something.
+/// Runs seeds in parallel. It uses dedicated threads, because CPU-bound work on the thread pool would starve the
+/// asynchronous tests that run at the same time.
 /// </summary>
 internal static class SeedRunner
 {
-    /// <summary>Runs seeds, as many at once as there are processors.</summary>
-    /// <param name="next">The next seed; null when there are no more. Called by one thread at a time.</param>
-    /// <param name="run">Runs a seed. Called by many threads.</param>
-    /// <param name="threadCount">How many at once.</param>
-    public static void Run(Func<int?> next, Action<int> run, int threadCount)
+    /// <summary>Runs all seeds, and returns when they have finished.</summary>
+    /// <param name="seeds">Enumerated lazily, by one thread at a time.</param>
+    /// <param name="run">Runs one seed. Called concurrently.</param>
+    /// <param name="threadCount">The number of seeds to run at once.</param>
+    /// <exception cref="InvalidOperationException"><paramref name="run"/> has thrown an exception.</exception>
+    public static void Run(IEnumerable<int> seeds, Action<int> run, int threadCount)
     {
         var gate = new Lock();
-        Exception? fault = null;
-        var threads = Enumerable.Range(0, threadCount).Select(_ => new Thread(RunAll)).ToList();
+        using var enumerator = seeds.GetEnumerator();
+        Exception? failure = null;
+        var threads = Enumerable.Range(0, threadCount).Select(_ => new Thread(RunSeeds)).ToList();
         threads.ForEach(thread => thread.Start());
         threads.ForEach(thread => thread.Join());
-        if (fault is not null)
+        if (failure is not null)
         {
-            throw new InvalidOperationException($"A seed could not be run: {fault.Message}", fault);
+            throw new InvalidOperationException($"A seed could not be run: {failure.Message}", failure);
         }
 
-        void RunAll()
+        void RunSeeds()
         {
             try
             {
-                while (Next() is { } seed)
+                while (NextSeed() is { } seed)
                 {
                     run(seed);
                 }
             }
             catch (Exception e)
             {
-                fault ??= e;
+                failure ??= e;
             }
         }
 
-        int? Next()
+        int? NextSeed()
         {
             lock (gate)
             {
-                return fault is null ? next() : null;
+                return failure is null && enumerator.MoveNext() ? enumerator.Current : null;
             }
         }
     }

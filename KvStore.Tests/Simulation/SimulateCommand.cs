@@ -1,96 +1,124 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>
-/// Runs seeds from the console: for a while, from a seed on, or one seed with everything that happens in it.
-/// </summary>
-internal static class SimulateCommand
+/// <summary>The <c>simulate</c> command, which runs a range of seeds or replays one seed with a full trace.</summary>
+internal sealed class SimulateCommand
 {
-    public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--mistake NAME] [--verbose]";
+    public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--bug NAME] [--verbose]";
 
-    /// <summary>The command that shows one seed in full.</summary>
-    public static string FormatReplayCommand(int seed, InjectedBug mistake = InjectedBug.None) =>
-        $"dotnet run --project KvStore.Tests -- simulate --seed {seed} --seeds 1"
-            + $"{(mistake == InjectedBug.None ? "" : $" --mistake {mistake}")} --verbose";
+    private const int DefaultSeedCount = 1000;
 
-    /// <summary>Runs the command.</summary>
-    /// <returns>0 when every promise was kept.</returns>
-    public static int Run(string[] args)
+    private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(10);
+
+    private readonly Stopwatch _stopwatch = new();
+    private readonly SimulationCounts _totals = new();
+    private double _minutes; // 0 for no time limit.
+    private int _seedCount; // 0 for no limit.
+    private int _firstSeed = Random.Shared.Next(1 << 30);
+    private InjectedBug _bug;
+    private bool _isVerbose;
+    private volatile bool _isCanceled;
+    private long _completedCount;
+    private long _failedCount;
+    private long _committedEntries;
+    private TimeSpan _lastProgressAt;
+
+    /// <summary>Returns the command line that replays a seed with a full trace.</summary>
+    public static string FormatReplayCommand(int seed, InjectedBug bug = InjectedBug.None)
     {
-        var minutes = 0.0;
-        var seeds = 0;
-        var first = Random.Shared.Next(1 << 30);
-        var mistake = InjectedBug.None;
-        var isVerbose = false;
-        for (var i = 0; i < args.Length; i++)
-        {
-            var value = i + 1 < args.Length ? args[i + 1] : "";
-            var isRight = args[i] switch
-            {
-                "--minutes" => double.TryParse(value, CultureInfo.InvariantCulture, out minutes) && minutes > 0,
-                "--seeds" => int.TryParse(value, out seeds) && seeds > 0,
-                "--seed" => int.TryParse(value, out first) && first >= 0,
-                "--mistake" => Enum.TryParse(value, ignoreCase: true, out mistake),
-                "--verbose" => isVerbose = true,
-                _ => false,
-            };
-            if (!isRight)
-            {
-                Console.Error.WriteLine($"'{args[i]} {value}' is not understood. simulate takes: {Arguments}; "
-                    + $"mistakes: {string.Join(", ", Enum.GetNames<InjectedBug>())}");
-                return 1;
-            }
-
-            i += args[i] == "--verbose" ? 0 : 1;
-        }
-
-        return Run(first, seeds == 0 && minutes == 0 ? 1000 : seeds, minutes, mistake, isVerbose);
+        var bugOption = bug == InjectedBug.None ? "" : $" --bug {bug}";
+        return $"dotnet run --project KvStore.Tests -- simulate --seed {seed} --seeds 1{bugOption} --verbose";
     }
 
-    private static int Run(int first, int seeds, double minutes, InjectedBug mistake, bool isVerbose)
+    /// <summary>Runs the command.</summary>
+    /// <returns>The exit code: 0 if all seeds passed, and 1 if a seed failed or an argument is invalid.</returns>
+    public static int Run(string[] args)
     {
-        var watch = Stopwatch.StartNew();
-        long done = 0, entries = 0, broken = 0, reported = 0;
-        var sums = new SimulationCounts();
-        using var cancel = new CancellationTokenSource();
-        Console.CancelKeyPress += (_, e) => (e.Cancel, _) = (true, Task.Run(cancel.Cancel));
-        var taken = 0;
-        SeedRunner.Run(Next, RunSeed, isVerbose ? 1 : Environment.ProcessorCount);
-        Console.WriteLine(
-            $"{done} seeds from {first} on in {watch.Elapsed.TotalSeconds:0} s: {broken} broken. {entries} entries; {sums}.");
-        return broken == 0 ? 0 : 1;
+        var command = new SimulateCommand();
+        return command.TryParse(args) && command.RunSeeds() ? 0 : 1;
+    }
 
-        int? Next()
+    private bool TryParse(string[] args)
+    {
+        var remaining = new Queue<string>(args);
+        while (remaining.TryDequeue(out var option))
         {
-            var isOver = cancel.IsCancellationRequested
-                || (seeds > 0 && taken >= seeds) || (minutes > 0 && watch.Elapsed.TotalMinutes >= minutes);
-            return isOver ? null : first + taken++;
+            if (option == "--verbose")
+            {
+                _isVerbose = true;
+                continue;
+            }
+
+            var value = remaining.TryDequeue(out var next) ? next : "";
+            var isValid = option switch
+            {
+                "--minutes" => double.TryParse(value, CultureInfo.InvariantCulture, out _minutes) && _minutes > 0,
+                "--seeds" => int.TryParse(value, out _seedCount) && _seedCount > 0,
+                "--seed" => int.TryParse(value, out _firstSeed) && _firstSeed >= 0,
+                "--bug" => Enum.TryParse(value, ignoreCase: true, out _bug),
+                _ => false,
+            };
+            if (!isValid)
+            {
+                Console.Error.WriteLine($"Invalid argument '{option} {value}'. Usage: simulate {Arguments}");
+                Console.Error.WriteLine($"Bugs: {string.Join(", ", Enum.GetNames<InjectedBug>())}");
+                return false;
+            }
         }
 
-        void RunSeed(int seed)
+        if (_seedCount == 0 && _minutes == 0)
         {
-            var result = Simulation.Run(seed, mistake, isVerbose);
-            Interlocked.Increment(ref done);
-            Interlocked.Add(ref entries, result.CommittedEntries);
-            lock (sums)
+            _seedCount = DefaultSeedCount;
+        }
+
+        return true;
+    }
+
+    // Returns whether all seeds passed.
+    private bool RunSeeds()
+    {
+        Console.CancelKeyPress += (_, e) =>
+        {
+            e.Cancel = true; // Finish the running seeds and print the summary.
+            _isCanceled = true;
+        };
+        _stopwatch.Start();
+        var seeds = Enumerable.InfiniteSequence(_firstSeed, 1).TakeWhile((_, startedCount) => !IsDone(startedCount));
+        SeedRunner.Run(seeds, RunSeed, _isVerbose ? 1 : Environment.ProcessorCount);
+        Console.WriteLine(
+            $"Ran {_completedCount} seeds starting at {_firstSeed} in {_stopwatch.Elapsed.TotalSeconds:0} s: "
+            + $"{_failedCount} failed. {_committedEntries} entries; {_totals}.");
+        return _failedCount == 0;
+    }
+
+    private bool IsDone(int startedCount) => _isCanceled
+        || (_seedCount > 0 && startedCount >= _seedCount)
+        || (_minutes > 0 && _stopwatch.Elapsed.TotalMinutes >= _minutes);
+
+    private void RunSeed(int seed)
+    {
+        var result = Simulation.Run(seed, _bug, isTracing: _isVerbose);
+        lock (_totals)
+        {
+            _completedCount++;
+            _committedEntries += result.CommittedEntries;
+            _totals.Add(result.Counts);
+            if (_stopwatch.Elapsed - _lastProgressAt > ProgressInterval)
             {
-                sums.Add(result.Counts);
-                if (watch.Elapsed.TotalSeconds > reported + 10)
-                {
-                    reported = (long)watch.Elapsed.TotalSeconds;
-                    Console.WriteLine($"{done} seeds, {broken} broken, {reported} s");
-                }
+                _lastProgressAt = _stopwatch.Elapsed;
+                Console.WriteLine(
+                    $"{_completedCount} seeds, {_failedCount} failed, {_lastProgressAt.TotalSeconds:0} s");
+            }
 
-                foreach (var note in isVerbose ? result.Trace : [])
-                {
-                    Console.WriteLine(note);
-                }
+            foreach (var line in result.Trace)
+            {
+                Console.WriteLine(line);
+            }
 
-                if (result.Failure is not null)
-                {
-                    broken++;
-                    Console.WriteLine(
-                        $"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {FormatReplayCommand(result.Seed, mistake)}");
-                }
+            if (result.Failure is not null)
+            {
+                _failedCount++;
+                Console.WriteLine($"Seed {seed}: {result.Failure}");
+                Console.WriteLine($"  {FormatReplayCommand(seed, _bug)}");
             }
         }
     }

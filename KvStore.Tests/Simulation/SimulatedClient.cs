@@ -3,18 +3,22 @@ using KvStore.Node.Replication;
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// A client that does one thing after the other in one session: it writes and asks for the latest value where it takes
-/// somebody for the leader, and reads in its session anywhere.
+/// A client that issues one random request at a time within a session. It sends writes and linearizable reads to the
+/// node that it believes to be the leader, and session reads to any node.
 /// </summary>
-internal sealed class SimulatedClient(World world, int number)
+internal sealed class SimulatedClient(World world, int clientId)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(6);
+    private const int MaxAttempts = 5;
 
-    private uint _writes;
-    private string? _leader;
-    private LogPosition _seen;
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
+    private static readonly TimeSpan ResponseLatency = TimeSpan.FromMilliseconds(1);
+    private static readonly KeyOperation[] AllOperations = Enum.GetValues<KeyOperation>();
 
-    /// <summary>Goes on until the world is told to stop.</summary>
+    private uint _writeCount;
+    private string? _leaderId;
+    private LogPosition _sessionToken;
+
+    /// <summary>Issues a request, and then further ones until <see cref="World.IsStopping"/> is set.</summary>
     public void Start()
     {
         if (world.IsStopping)
@@ -22,158 +26,174 @@ internal sealed class SimulatedClient(World world, int number)
             return;
         }
 
-        var what = world.Random.Next(6);
-        if (what < 2)
+        switch (world.Random.Next(6))
         {
-            Read(AnyKey, isLatest: what == 0);
-        }
-        else
-        {
-            var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => AnyKey).Distinct();
-            Write(new SimulatedCommand(
-                ((ulong)number << 32) + ++_writes,
-                [.. keys.Select(key => (key, world.Pick(Enum.GetValues<KeyOperation>())))],
-                world.Pick(0, 0, 0, 50, 2_000, 15_000),
-                world.Random.Next(4) == 0,
-                world.Random.Next(3) == 0,
-                world.Random.Next(8) == 0),
-                attempt: 1);
+            case 0:
+                Read(PickKey(), isLatest: true);
+                break;
+            case 1:
+                Read(PickKey(), isLatest: false);
+                break;
+            default:
+                Write(CreateRandomCommand(), attempt: 1);
+                break;
         }
     }
 
-    private string AnyKey => $"k{world.Random.Next(world.KeyCount)}";
+    private SimulatedCommand CreateRandomCommand()
+    {
+        _writeCount++;
+        var maxKeyCount = world.Pick(1, 1, 1, 2, 4);
+        var keys = Enumerable.Range(0, maxKeyCount).Select(_ => PickKey()).Distinct();
+        return new SimulatedCommand(
+            Id: ((ulong)clientId << 32) + _writeCount,
+            Operations: [.. keys.Select(key => (key, world.Pick(AllOperations)))],
+            TtlMs: world.Pick(0, 0, 0, 50, 2_000, 15_000),
+            IsIdempotent: world.OneIn(4),
+            MustCommit: world.OneIn(3),
+            IsExpensive: world.OneIn(8));
+    }
 
     private void Write(SimulatedCommand command, int attempt)
     {
-        var before = world.Oracle.CaptureClientKnowledge([.. command.Operations.Select(act => act.Key)]);
-        var isEnded = false;
-        var machine = LeaderOrAny;
-        world.Time.Schedule(Patience, () => End(null));
+        var knowledge = world.Oracle.CaptureClientKnowledge(command.Operations.Select(operation => operation.Key));
+        var machine = PickLeader();
         if (!machine.IsRunning)
         {
-            _leader = null;
-            Rest();
-            isEnded = true;
+            _leaderId = null;
+            ScheduleNextRequest();
             return;
         }
 
-        var seen = _seen;
-        machine.Propose(command.ToPendingCommand(seen), result =>
+        var isFinished = false;
+        var token = _sessionToken;
+        world.Time.Schedule(RequestTimeout, () => Finish(result: null));
+        machine.Propose(command.ToPendingCommand(token), result =>
         {
-            world.Oracle.OnWriteResult(machine, command, before, result);
+            world.Oracle.OnWriteResult(machine, command, knowledge, result);
             if (result is WriteResult.SessionLost)
             {
-                world.Oracle.OnSessionLost(seen);
+                world.Oracle.OnSessionLost(token);
             }
 
-            world.Time.Schedule(TimeSpan.FromMilliseconds(1), () => End(result));
+            world.Time.Schedule(ResponseLatency, () => Finish(result));
         });
 
-        void End(WriteResult? result)
+        void Finish(WriteResult? result)
         {
-            if (isEnded)
+            if (!isFinished)
+            {
+                isFinished = true;
+                OnWriteFinished(machine, command, attempt, result);
+            }
+        }
+    }
+
+    // A null result means that the request has timed out.
+    private void OnWriteFinished(Machine machine, SimulatedCommand command, int attempt, WriteResult? result)
+    {
+        _sessionToken = result switch
+        {
+            WriteResult.Success success => _sessionToken.Max(new LogPosition(success.Term, success.Version)),
+            WriteResult.Unknown unknown => _sessionToken.Max(new LogPosition(unknown.Term, unknown.Version)),
+            WriteResult.Unchanged unchanged => _sessionToken.Max(unchanged.At),
+            WriteResult.SessionLost => default,
+            _ => _sessionToken,
+        };
+        _leaderId = result switch
+        {
+            WriteResult.NotLeader redirect => redirect.LeaderId,
+            null => null,
+            _ => _leaderId ?? machine.Name,
+        };
+
+        var isRetriable = result is null or WriteResult.Unknown or WriteResult.NotLeader;
+        if (isRetriable && command.IsIdempotent && attempt < MaxAttempts && !world.IsStopping)
+        {
+            var retry = command.CreateRetry();
+            world.Time.Schedule(world.PickDuration(maxMs: 500), () => Write(retry, attempt + 1));
+        }
+        else
+        {
+            ScheduleNextRequest();
+        }
+    }
+
+    private void Read(string key, bool isLatest)
+    {
+        var knowledge = world.Oracle.CaptureClientKnowledge(key);
+        var keyBytes = Encoding.UTF8.GetBytes(key);
+        var token = _sessionToken;
+        var machine = isLatest ? PickLeader() : world.PickMachine();
+        var isFinished = false;
+        world.Time.Schedule(RequestTimeout, Finish);
+        machine.Post(isLatest ? ReadLatest : ReadInSession);
+
+        void ReadLatest(Replica replica)
+        {
+            var readAtMs = replica.NowMs;
+            var read = machine.Store!.LogTail.Read(keyBytes).AsOf(readAtMs);
+            replica.ConfirmLatest(token, read.Position, outcome =>
+            {
+                world.Oracle.OnLatestRead(knowledge, key, readAtMs, outcome, read);
+                OnResponse(outcome, token.Max(read.Position));
+            });
+        }
+
+        void ReadInSession(Replica replica) => replica.ReadAfter(token, outcome =>
+        {
+            world.Count($"session read {outcome}");
+            var newToken = token;
+            if (outcome == ReadOutcome.Ready)
+            {
+                var read = machine.Store!.Visible.Read(keyBytes).AsOf(replica.NowMs);
+                newToken = world.Oracle.OnSessionRead(token, key, replica.NowMs, read);
+            }
+
+            OnResponse(outcome, newToken);
+        });
+
+        void OnResponse(ReadOutcome outcome, LogPosition newToken)
+        {
+            if (outcome == ReadOutcome.SessionLost)
+            {
+                world.Oracle.OnSessionLost(token);
+            }
+
+            if (isFinished)
             {
                 return;
             }
 
-            isEnded = true;
-            _seen = result switch
+            switch (outcome)
             {
-                WriteResult.Success success => _seen.Max(new LogPosition(success.Term, success.Version)),
-                WriteResult.Unknown unknown => _seen.Max(new LogPosition(unknown.Term, unknown.Version)),
-                WriteResult.Unchanged unchanged => _seen.Max(unchanged.At),
-                WriteResult.SessionLost => default,
-                _ => _seen,
-            };
-            _leader = result switch
-            {
-                WriteResult.NotLeader other => other.LeaderId,
-                null => null,
-                _ => _leader ?? machine.Name
-            };
-            if (result is null or WriteResult.Unknown or WriteResult.NotLeader
-                && command.IsIdempotent
-                && attempt < 5
-                && !world.IsStopping)
-            {
-                var again = new SimulatedCommand(
-                    command.Id, command.Operations, command.TtlMs, true, command.MustCommit, command.IsExpensive);
-                world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(500)), () => Write(again, attempt + 1));
+                case ReadOutcome.Ready:
+                    _sessionToken = newToken;
+                    break;
+                case ReadOutcome.SessionLost:
+                    _sessionToken = default;
+                    break;
+                case ReadOutcome.NotLeader when isLatest:
+                    _leaderId = null;
+                    break;
             }
-            else
+
+            world.Time.Schedule(ResponseLatency, Finish);
+        }
+
+        void Finish()
+        {
+            if (!isFinished)
             {
-                Rest();
+                isFinished = true;
+                ScheduleNextRequest();
             }
         }
     }
 
-    private Machine LeaderOrAny => world.Machines.Find(machine => machine.Name == _leader) ?? Any;
+    private string PickKey() => $"k{world.Random.Next(world.KeyCount)}";
 
-    private Machine Any => world.Machines[world.Random.Next(world.Machines.Count)];
+    private Machine PickLeader() => _leaderId is null ? world.PickMachine() : world.GetMachine(_leaderId);
 
-    private void Read(string key, bool isLatest)
-    {
-        var before = world.Oracle.CaptureClientKnowledge(key);
-        var bytes = Encoding.UTF8.GetBytes(key);
-        var seen = _seen;
-        var machine = isLatest ? LeaderOrAny : Any;
-        var isEnded = false;
-        world.Time.Schedule(Patience, End);
-        machine.Post(replica =>
-        {
-            if (isLatest)
-            {
-                var readAtMs = replica.NowMs;
-                var read = machine.Store!.LogTail.Read(bytes).AsOf(replica.NowMs);
-                replica.ConfirmLatest(seen, read.Position, outcome =>
-                {
-                    world.Oracle.OnLatestRead(before, key, readAtMs, outcome, read);
-                    if (outcome == ReadOutcome.SessionLost)
-                    {
-                        world.Oracle.OnSessionLost(seen);
-                    }
-
-                    Learn(outcome, seen.Max(read.Position));
-                });
-            }
-            else
-            {
-                replica.ReadAfter(seen, outcome =>
-                {
-                    world.Count($"session read {outcome}");
-                    if (outcome == ReadOutcome.SessionLost)
-                    {
-                        world.Oracle.OnSessionLost(seen);
-                    }
-
-                    Learn(outcome, outcome == ReadOutcome.Ready
-                        ? world.Oracle.OnSessionRead(
-                            seen, key, replica.NowMs, machine.Store!.Visible.Read(bytes).AsOf(replica.NowMs))
-                        : default);
-                });
-            }
-        });
-
-        void Learn(ReadOutcome outcome, LogPosition token)
-        {
-            if (!isEnded)
-            {
-                _seen = outcome switch { ReadOutcome.Ready => token, ReadOutcome.SessionLost => default, _ => _seen };
-                _leader = isLatest && outcome == ReadOutcome.NotLeader ? null : _leader;
-                world.Time.Schedule(TimeSpan.FromMilliseconds(1), End);
-            }
-        }
-
-        void End()
-        {
-            if (!isEnded)
-            {
-                isEnded = true;
-                Rest();
-            }
-        }
-    }
-
-    private void Rest() =>
-        world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(world.MaxThinkTimeMs)), Start);
+    private void ScheduleNextRequest() => world.Time.Schedule(world.PickDuration(world.MaxThinkTimeMs), Start);
 }

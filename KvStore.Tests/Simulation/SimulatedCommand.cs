@@ -5,132 +5,149 @@ using KvStore.Storage.Types;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>What a command does with one key.</summary>
-internal enum KeyOperation
-{
-    Put,
-    PutIfExists,
-    PutIfAbsent,
-    Increment,
-    Delete,
-    Push,
-    Pop,
-    SetField,
-}
-
-/// <summary>
-/// A client's write: it does something with some keys at once, and remembers what it read and what it changed.
-/// </summary>
-/// <param name="Id">Tells it from all others; the same at each attempt.</param>
-/// <param name="Operations">What it does, each with another key.</param>
-/// <param name="TtlMs">How long what it writes lives; 0 for ever.</param>
-/// <param name="IsIdempotent">Whether the client may send it again.</param>
-/// <param name="MustCommit">Whether less than a committed write is no success for it.</param>
-/// <param name="IsExpensive">Whether it takes so long to decide that the loop does not do it.</param>
+/// <summary>An atomic write to one or more keys, which records its reads and changes for the oracle.</summary>
+/// <param name="Id">Unique per write, and the same for all retries of that write.</param>
+/// <param name="Operations">The operations, each on a different key.</param>
+/// <param name="TtlMs">The TTL of the written keys; 0 for none.</param>
+/// <param name="IsIdempotent">Whether the write has an idempotency key, so that the client may retry it.</param>
+/// <param name="MustCommit">Whether only a committed write counts as a success.</param>
+/// <param name="IsExpensive">Whether the command is too expensive to execute on the replication loop.</param>
 internal sealed record SimulatedCommand(
     ulong Id,
-    IReadOnlyList<(string Key, KeyOperation Act)> Operations,
+    IReadOnlyList<(string Key, KeyOperation Operation)> Operations,
     long TtlMs = 0,
     bool IsIdempotent = false,
     bool MustCommit = false,
     bool IsExpensive = false)
 {
-    /// <summary>What it read when it was decided last, by key; null before that.</summary>
+    /// <summary>What the last execution read, by key; null before the first execution.</summary>
     public Dictionary<string, ReadResult>? Reads { get; private set; }
 
-    /// <summary>When it was decided, in the cluster's time.</summary>
+    /// <summary>The cluster time of the last execution.</summary>
     public long ExecutedAtMs { get; private set; }
 
-    /// <summary>What is to stand in the log, by key; null for a deletion.</summary>
+    /// <summary>What the last execution wrote, by key. A null value is a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
-    public PendingCommand ToPendingCommand(LogPosition after = default) => new(
-        Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
-    {
-        Execute = Decide,
-        SessionPosition = after,
-        IdempotencyKey = IsIdempotent ? $"{Id}" : null,
-        Fingerprint = Id,
-        RequiresCommit = MustCommit,
-    };
+    /// <summary>Creates the same write without the recorded results.</summary>
+    public SimulatedCommand CreateRetry() => new(Id, Operations, TtlMs, IsIdempotent, MustCommit, IsExpensive);
 
-    private void Decide(Transaction transaction)
+    public PendingCommand ToPendingCommand(LogPosition sessionToken = default) =>
+        new(Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
+        {
+            Execute = Execute,
+            SessionPosition = sessionToken,
+            IdempotencyKey = IsIdempotent ? $"{Id}" : null,
+            Fingerprint = Id,
+            RequiresCommit = MustCommit,
+        };
+
+    private static string? GetText(ReadResult read) =>
+        read.Value is { } value ? Encoding.UTF8.GetString(value.Span) : null;
+
+    private void Execute(Transaction txn)
     {
         Reads = [];
         Changes = [];
-        ExecutedAtMs = transaction.NowMs;
-        transaction.Steps += IsExpensive ? CommandQueue.MaxShortSteps + 1 : 0;
-        foreach (var (key, act) in Operations)
+        ExecutedAtMs = txn.NowMs;
+        if (IsExpensive)
         {
-            var bytes = Encoding.UTF8.GetBytes(key);
-            if (act != KeyOperation.Put)
-            {
-                Reads[key] = transaction.Read(bytes);
-            }
+            txn.Steps += CommandExecutor.MaxShortSteps + 1;
+        }
 
-            var before = Reads.GetValueOrDefault(key).Value is { } value ? Encoding.UTF8.GetString(value.Span) : null;
-            if (act == KeyOperation.Delete && transaction.Delete(bytes))
-            {
-                Changes[key] = null;
-            }
-            else if (act == KeyOperation.Put || act == KeyOperation.Increment
-                || (act == KeyOperation.PutIfExists && before is not null)
-                || (act == KeyOperation.PutIfAbsent && before is null))
-            {
-                _ = int.TryParse(before, NumberStyles.None, CultureInfo.InvariantCulture, out var number);
-                Changes[key] = act == KeyOperation.Increment ? $"{number + 1}" : $"w{Id}";
-                transaction.Put(bytes, Encoding.UTF8.GetBytes(Changes[key]!), EndsAtMs(transaction));
-            }
-            else if (act >= KeyOperation.Push && ChangeElements(transaction, bytes, act))
-            {
-                Changes[key] = transaction.Read(bytes).Value is { } head ? Encoding.UTF8.GetString(head.Span) : null;
-            }
+        foreach (var (key, operation) in Operations)
+        {
+            ExecuteOperation(txn, key, operation);
         }
 
         if (Id % 3 == 0)
         {
-            transaction.PackWrites(minRows: 1); // As if it had changed many rows.
+            txn.PackWrites(minRows: 1); // Exercises the block format, which normally takes many rows.
         }
     }
 
-    private long EndsAtMs(Transaction transaction) => TtlMs > 0 ? transaction.NowMs + TtlMs : 0;
-
-    // Of a list or a hash; not when the key holds something else.
-    private bool ChangeElements(Transaction transaction, byte[] key, KeyOperation act)
+    private void ExecuteOperation(Transaction txn, string key, KeyOperation operation)
     {
-        var kind = act == KeyOperation.SetField ? DataType.Hash : DataType.List;
-        var found = transaction.Read(key);
-        if (found.Value is null ? act == KeyOperation.Pop : found.Type != kind)
+        var keyBytes = Encoding.UTF8.GetBytes(key);
+        string? current = null;
+        if (operation != KeyOperation.Put)
+        {
+            Reads![key] = txn.Read(keyBytes);
+            current = GetText(Reads[key]);
+        }
+
+        switch (operation)
+        {
+            case KeyOperation.Put:
+            case KeyOperation.PutIfExists when current is not null:
+            case KeyOperation.PutIfAbsent when current is null:
+                Put($"w{Id}");
+                break;
+            case KeyOperation.Increment:
+                _ = int.TryParse(current, NumberStyles.None, CultureInfo.InvariantCulture, out var number);
+                Put($"{number + 1}");
+                break;
+            case KeyOperation.Delete:
+                if (txn.Delete(keyBytes))
+                {
+                    Changes[key] = null;
+                }
+
+                break;
+            case KeyOperation.Push or KeyOperation.Pop or KeyOperation.SetField:
+                if (TryChangeCollection(txn, keyBytes, operation))
+                {
+                    Changes[key] = GetText(txn.Read(keyBytes)); // The collection's metadata.
+                }
+
+                break;
+        }
+
+        void Put(string value)
+        {
+            Changes[key] = value;
+            txn.Put(keyBytes, Encoding.UTF8.GetBytes(value), GetExpiresAtMs(txn));
+        }
+    }
+
+    // Returns false if the key has another type, or if there is no list to pop from.
+    private bool TryChangeCollection(Transaction txn, byte[] key, KeyOperation operation)
+    {
+        var type = operation == KeyOperation.SetField ? DataType.Hash : DataType.List;
+        var existing = txn.Read(key);
+        if (existing.Value is null ? operation == KeyOperation.Pop : existing.Type != type)
         {
             return false;
         }
 
-        if (act == KeyOperation.SetField)
+        if (operation == KeyOperation.SetField)
         {
-            var hash = StoredCollection.FindOrCreate(transaction, key, kind);
+            var hash = StoredCollection.FindOrCreate(txn, key, type);
             hash.Put(BitConverter.GetBytes(Id % 5), BitConverter.GetBytes(Id));
             hash.Flush();
         }
         else
         {
-            var list = RedisList.FindOrCreate(transaction, key);
-            if (act == KeyOperation.Push)
+            var list = RedisList.FindOrCreate(txn, key);
+            if (operation == KeyOperation.Push)
             {
                 list.Push(BitConverter.GetBytes(Id), isLeft: Id % 2 == 0);
             }
             else
             {
-                list.Trim(from: (long)(Id % 2), list.Count - 1);
+                list.Trim((long)(Id % 2), list.Count - 1);
             }
 
             list.Flush();
         }
 
-        if (TtlMs > 0 && act != KeyOperation.Pop)
+        if (TtlMs > 0 && operation != KeyOperation.Pop)
         {
-            transaction.SetExpiry(key, transaction.Read(key), EndsAtMs(transaction));
+            txn.SetExpiry(key, txn.Read(key), GetExpiresAtMs(txn));
         }
 
         return true;
     }
+
+    private long GetExpiresAtMs(Transaction txn) => TtlMs > 0 ? txn.NowMs + TtlMs : 0;
 }

@@ -1,145 +1,171 @@
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// What lies between the machines: a connection between each pair, on which messages keep their order, take their time
-/// and get lost when a queue is full; some arrive a second time much later. Either direction can be cut.
+/// A connection between each pair of machines. Messages arrive in order after a random delay, but some are lost and
+/// some arrive a second time much later. Each direction can be blocked separately.
 /// </summary>
 internal sealed class SimulatedNetwork(World world)
 {
-    private readonly HashSet<(string From, string To)> _cut = [];
-    private readonly HashSet<(string From, string To)> _connected = []; // Both directions of each connection.
-    private readonly Dictionary<(string From, string To), TimeSpan> _lastArrivals = [];
+    private readonly Link[,] _links = new Link[World.MachineCount, World.MachineCount];
 
-    /// <summary>The share of messages that get lost.</summary>
+    /// <summary>The probability that a message is lost.</summary>
     public double LossRate { get; set; }
 
-    /// <summary>The share of messages that arrive a second time.</summary>
+    /// <summary>The probability that a message is delivered a second time.</summary>
     public double DuplicationRate { get; set; }
 
-    /// <summary>The longest way of a message.</summary>
+    /// <summary>The maximum latency of a message.</summary>
     public double MaxDelayMs { get; set; } = 1;
 
-    /// <summary>Decides what becomes of a message: false drops it. For fixed schedules.</summary>
-    public Func<string, string, Message, bool> Filter { get; set; } = (_, _, _) => true;
+    /// <summary>Called with the sender, the receiver and each message; returns false to drop the message.</summary>
+    public Func<string, string, Message, bool>? Filter { get; set; }
 
-    /// <summary>
-    /// Nothing gets from one machine to another until <see cref="Heal"/>; the connection may close after a while.
-    /// </summary>
+    /// <summary>Blocks one direction until <see cref="Heal"/>. The connection times out after 1 to 12 s.</summary>
     public void BlockOneWay(string from, string to)
     {
-        if (_cut.Add((from, to)))
+        ref var link = ref GetLink(from, to);
+        if (link.IsBlocked)
         {
-            world.Trace($"{from} does not reach {to} any more");
-            world.Count("cut");
-            world.Time.Schedule(TimeSpan.FromSeconds(1 + (world.Random.NextDouble() * 11)), () =>
-            {
-                if (_cut.Contains((from, to)))
-                {
-                    Disconnect(from, to);
-                }
-            });
+            return;
         }
+
+        link.IsBlocked = true;
+        world.Trace($"{from} can no longer reach {to}");
+        world.Count("partition");
+        world.Time.Schedule(TimeSpan.FromSeconds(1 + (world.Random.NextDouble() * 11)), () =>
+        {
+            if (GetLink(from, to).IsBlocked)
+            {
+                CloseConnection(from, to);
+            }
+        });
     }
 
-    /// <summary>Neither of two machines reaches the other.</summary>
-    /// <param name="isSilent">Whether the connection stays open; else both notice at once.</param>
+    /// <summary>Blocks both directions between two machines until <see cref="Heal"/>.</summary>
+    /// <param name="isSilent">Whether the connection stays open. Otherwise both sides see it close at once.</param>
     public void BlockLink(string a, string b, bool isSilent)
     {
-        _cut.Add((a, b));
-        _cut.Add((b, a));
+        GetLink(a, b).IsBlocked = true;
+        GetLink(b, a).IsBlocked = true;
         if (!isSilent)
         {
-            Disconnect(a, b);
+            CloseConnection(a, b);
         }
     }
 
-    /// <summary>A machine reaches nobody, and nobody reaches it.</summary>
-    public void Isolate(string machine)
+    /// <summary>Blocks all traffic to and from a machine until <see cref="Heal"/>.</summary>
+    public void Isolate(string name)
     {
-        foreach (var other in world.Machines.Where(other => other.Name != machine))
+        foreach (var other in world.Machines.Where(other => other.Name != name))
         {
-            BlockOneWay(machine, other.Name);
-            BlockOneWay(other.Name, machine);
+            BlockOneWay(name, other.Name);
+            BlockOneWay(other.Name, name);
         }
     }
 
-    /// <summary>Everything gets through again.</summary>
+    /// <summary>Unblocks all links and reconnects the running machines.</summary>
     public void Heal()
     {
-        _cut.Clear();
+        for (var from = 0; from < World.MachineCount; from++)
+        {
+            for (var to = 0; to < World.MachineCount; to++)
+            {
+                _links[from, to].IsBlocked = false;
+            }
+        }
+
         world.Machines.ForEach(Connect);
     }
 
-    /// <summary>A machine that runs connects to all others that do.</summary>
+    /// <summary>Connects a running machine to every running machine that it can reach in both directions.</summary>
     public void Connect(Machine machine)
     {
         foreach (var other in world.Machines.Where(other => other != machine && other.IsRunning && machine.IsRunning))
         {
-            var a = machine.Name;
-            var b = other.Name;
-            if (!_cut.Contains((a, b)) && !_cut.Contains((b, a)) && _connected.Add((a, b)))
+            ref var outgoing = ref _links[machine.Index, other.Index];
+            ref var incoming = ref _links[other.Index, machine.Index];
+            if (!outgoing.IsBlocked && !incoming.IsBlocked && !outgoing.IsConnected)
             {
-                _connected.Add((b, a));
-                machine.Post(replica => replica.SetConnected(b, true, other.Format));
-                other.Post(replica => replica.SetConnected(a, true, machine.Format));
+                outgoing.IsConnected = true;
+                incoming.IsConnected = true;
+                machine.Post(replica => replica.SetConnected(other.Name, true, other.Format));
+                other.Post(replica => replica.SetConnected(machine.Name, true, machine.Format));
             }
         }
     }
 
-    /// <summary>A machine's process has ended: the others see their connections close.</summary>
-    public void Disconnect(Machine machine) =>
-        world.Machines.Where(other => other != machine).ToList().ForEach(other => Disconnect(machine.Name, other.Name));
-
-    /// <summary>Sends a message.</summary>
-    /// <param name="from">The sender.</param>
-    /// <param name="to">The receiver.</param>
-    /// <param name="message">The message.</param>
-    /// <param name="after">When the sender's step comes to it.</param>
-    public void Send(string from, string to, Message message, TimeSpan after)
+    /// <summary>Closes all connections of a machine whose process has exited.</summary>
+    public void Disconnect(Machine machine)
     {
-        if (!_connected.Contains((from, to)) || !Filter(from, to, message))
+        foreach (var other in world.Machines)
+        {
+            CloseConnection(machine.Name, other.Name);
+        }
+    }
+
+    /// <summary>Sends a message if the machines are connected.</summary>
+    /// <param name="sendDelay">How much later the message leaves, because the sender is waiting for an fsync.</param>
+    public void Send(string from, string to, Message message, TimeSpan sendDelay)
+    {
+        var sender = world.GetMachine(from);
+        var receiver = world.GetMachine(to);
+        ref var link = ref _links[sender.Index, receiver.Index];
+        if (!link.IsConnected || Filter?.Invoke(from, to, message) == false)
         {
             return;
         }
 
         if (world.Random.NextDouble() < LossRate)
         {
-            world.Count("lost");
+            world.Count("lost message");
             return;
         }
 
-        var arrival = world.Time.Now + after + TimeSpan.FromMilliseconds(world.Random.NextDouble() * MaxDelayMs);
-        arrival = _lastArrivals.TryGetValue((from, to), out var last) && last > arrival ? last : arrival;
-        _lastArrivals[(from, to)] = arrival;
-        world.Time.Schedule(arrival - world.Time.Now, () => Deliver(from, to, message, isLate: false));
+        var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(world.Random.NextDouble() * MaxDelayMs);
+        if (arrivalAt > link.LastArrivalAt)
+        {
+            link.LastArrivalAt = arrivalAt;
+        }
+
+        var delay = link.LastArrivalAt - world.Time.Now; // A message never overtakes an earlier one.
+        world.Time.Schedule(delay, () => Deliver(sender, receiver, message, isDuplicate: false));
         if (world.Random.NextDouble() < DuplicationRate)
         {
-            // No connection is that slow. The cluster's clock relies on that, and nothing else does.
-            var lateMs = world.Random.Next(15_000);
-            var late = message is AppendEntries entries
-                ? entries with { ClusterTimeMs = entries.ClusterTimeMs + lateMs }
+            // Real connections are never this slow. Only the cluster time relies on that, so it is adjusted here.
+            var extraDelayMs = world.Random.Next(15_000);
+            var duplicate = message is AppendEntries entries
+                ? entries with { ClusterTimeMs = entries.ClusterTimeMs + extraDelayMs }
                 : message;
-            world.Time.Schedule(arrival - world.Time.Now + TimeSpan.FromMilliseconds(lateMs), () =>
-                Deliver(from, to, late, isLate: true));
+            world.Time.Schedule(
+                delay + TimeSpan.FromMilliseconds(extraDelayMs),
+                () => Deliver(sender, receiver, duplicate, isDuplicate: true));
         }
     }
 
-    private void Disconnect(string a, string b)
+    private ref Link GetLink(string from, string to) =>
+        ref _links[world.GetMachine(from).Index, world.GetMachine(to).Index];
+
+    private void CloseConnection(string a, string b)
     {
-        if (_connected.Remove((a, b)))
+        if (GetLink(a, b).IsConnected)
         {
-            _connected.Remove((b, a));
+            GetLink(a, b).IsConnected = false;
+            GetLink(b, a).IsConnected = false;
             world.GetMachine(a).Post(replica => replica.SetConnected(b, false));
             world.GetMachine(b).Post(replica => replica.SetConnected(a, false));
         }
     }
 
-    private void Deliver(string from, string to, Message message, bool isLate)
+    private void Deliver(Machine sender, Machine receiver, Message message, bool isDuplicate)
     {
-        if (!_cut.Contains((from, to)) && (isLate || _connected.Contains((from, to))))
+        var link = _links[sender.Index, receiver.Index];
+        if (!link.IsBlocked && (isDuplicate || link.IsConnected))
         {
-            world.Count(isLate ? "late duplicate" : "message");
-            world.GetMachine(to).Post(replica => replica.Receive(from, message));
+            world.Count(isDuplicate ? "late duplicate" : "message");
+            receiver.Post(replica => replica.Receive(sender.Name, message));
         }
     }
+
+    /// <summary>One direction between two machines.</summary>
+    private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt);
 }

@@ -2,41 +2,45 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>What came of one seed.</summary>
-/// <param name="Seed">The seed.</param>
-/// <param name="Failure">The promise that was broken, in words; null when all were kept.</param>
-/// <param name="CommittedEntries">How many entries were committed.</param>
-/// <param name="Counts">How often what happened.</param>
-/// <param name="Trace">What happened, when it was noted.</param>
-internal sealed record SimulationResult(
-    int Seed, string? Failure, long CommittedEntries, SimulationCounts Counts, IReadOnlyList<string> Trace);
-
-/// <summary>Runs a cluster under faults, ends the faults, and requires that all is as promised.</summary>
+/// <summary>
+/// Runs a cluster with random clients and faults, then repairs all faults and checks that the nodes converge.
+/// </summary>
+/// <remarks>
+/// Regression tests pin seeds. Changing the order of random draws, here or in the product, makes those seeds run
+/// different schedules.
+/// </remarks>
 internal static class Simulation
 {
-    private static readonly TimeSpan FaultsUntil = TimeSpan.FromSeconds(60);
-    private static readonly TimeSpan StuckAfter = TimeSpan.FromSeconds(90);
-    private const long EndedKeptMs = 5_000;
+    private const long MaxExpiredKeyAgeMs = 5_000;
 
-    /// <summary>Runs one seed. The same seed does the same again.</summary>
-    /// <param name="seed">The seed.</param>
-    /// <param name="mistake">A mistake that the product is to make.</param>
-    /// <param name="isTracing">Whether to note what happens.</param>
-    public static SimulationResult Run(int seed, InjectedBug mistake = InjectedBug.None, bool isTracing = false)
+    private static readonly TimeSpan FaultPhaseDuration = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan ConvergencePollInterval = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Runs one seed. The same seed always produces the same run.</summary>
+    /// <param name="bug">A bug to inject into the product.</param>
+    /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
+    public static SimulationResult Run(int seed, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
         var world = new World(seed, isTracing);
-        var fault = CaptureFailure(mistake, () => Run(world, hasShortLog: seed % 5 == 0));
-        return new SimulationResult(seed, fault, world.Oracle.CommitIndex, world.Counts, world.TraceLines);
+        var failure = CaptureFailure(bug, () =>
+        {
+            var hasShortLog = seed % 5 == 0;
+            RandomizeParameters(world, hasShortLog);
+            RunFaultPhase(world, hasShortLog);
+            RunRecoveryPhase(world);
+        });
+        return new SimulationResult(failure, world.Oracle.CommitIndex, world.Counts, world.TraceLines);
     }
 
-    /// <summary>Does something while the product makes a mistake.</summary>
-    /// <returns>The promise that was broken, in words; null when all were kept.</returns>
-    public static string? CaptureFailure(InjectedBug mistake, Action run)
+    /// <summary>Runs an action with a bug injected on the current thread.</summary>
+    /// <returns>A description of the violated guarantee or unhandled exception; null on success.</returns>
+    public static string? CaptureFailure(InjectedBug bug, Action action)
     {
-        Make(mistake);
+        Inject(bug);
         try
         {
-            run();
+            action();
             return null;
         }
         catch (GuaranteeViolationException e)
@@ -45,43 +49,40 @@ internal static class Simulation
         }
         catch (Exception e) when (e is not OutOfMemoryException)
         {
-            return $"The code fails: {e}";
+            return $"Unhandled exception: {e}";
         }
         finally
         {
-            Make(InjectedBug.None);
+            Inject(InjectedBug.None);
         }
     }
 
-    /// <summary>SAME END: nodes that hear one leader become equal.</summary>
+    /// <summary>Checks Convergence: runs until all nodes follow the preferred leader and have equal state.</summary>
     public static void AssertConvergence(World world)
     {
-        var deadline = world.Time.Now + StuckAfter;
-        while (Difference(world) is { } difference)
+        var deadline = world.Time.Now + ConvergenceTimeout;
+        while ((FindReplicationDivergence(world) ?? FindStateDivergence(world)) is { } divergence)
         {
             if (world.Time.Now >= deadline)
             {
-                world.Oracle.Fail($"SAME END: after {StuckAfter.TotalSeconds} s without faults {difference}.");
+                world.Oracle.Fail(
+                    $"Convergence: after {ConvergenceTimeout.TotalSeconds} s without faults, {divergence}.");
             }
 
-            var until = world.Time.Now + TimeSpan.FromMilliseconds(500);
-            while (world.Time.Step(until))
-            {
-                // They come closer.
-            }
+            world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
     }
 
-    private static void Make(InjectedBug mistake)
+    private static void Inject(InjectedBug bug)
     {
 #if FAULT_POINTS
-        BugInjection.Inject(mistake);
+        BugInjection.Inject(bug);
 #else
-        Assert.Equal(InjectedBug.None, mistake);
+        Assert.Equal(InjectedBug.None, bug);
 #endif
     }
 
-    private static void Run(World world, bool hasShortLog)
+    private static void RandomizeParameters(World world, bool hasShortLog)
     {
         world.Options = world.Options with
         {
@@ -89,27 +90,34 @@ internal static class Simulation
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
-        (world.KeyCount, world.MaxThinkTimeMs, world.MaxSyncMs) =
-            (world.Pick(1, 5, 30), world.Pick(40, 200, 1000), world.Pick(1, 5, 100));
+        world.KeyCount = world.Pick(1, 5, 30);
+        world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
+        world.MaxSyncMs = world.Pick(1, 5, 100);
         world.Network.LossRate = world.Pick(0, 0, 0.01, 0.1);
         world.Network.DuplicationRate = world.Pick(0, 0.01, 0.1);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);
         if (hasShortLog)
         {
-            // Whoever was away needs a snapshot: one part, so that several come at once, or so many that faults come
-            // between them.
-            var limits =
-                world.Options.Limits with { RetainedLogBytes = 200, MaxMessageBytes = world.Pick(30, 400, 1_500) };
-            (world.Options, world.MaxBackgroundWorkMs) = (world.Options with { Limits = limits }, world.Pick(20, 200));
+            // Any node that was down needs a snapshot. With a single chunk, several snapshots can arrive in one step;
+            // with many chunks, faults can interrupt the transfer.
+            var maxMessageBytes = world.Pick(30, 400, 1_500);
+            var limits = world.Options.Limits with { RetainedLogBytes = 200, MaxMessageBytes = maxMessageBytes };
+            world.Options = world.Options with { Limits = limits };
+            world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
-        // An upgrade has begun.
+        // The cluster starts in the middle of a rolling upgrade.
         world.Machines.ForEach(machine => machine.Format = world.Pick(0, FormatVersions.Latest));
-        world.Machines.ForEach(machine =>
-            world.Time.Schedule(TimeSpan.FromMilliseconds(world.Random.Next(2_000)), machine.Start));
-        for (var client = 1; client <= world.Pick(1, 3, 8); client++)
+    }
+
+    private static void RunFaultPhase(World world, bool hasShortLog)
+    {
+        world.Machines.ForEach(machine => world.Time.Schedule(world.PickDuration(maxMs: 2_000), machine.Start));
+
+        // The bound is redrawn in each iteration, which gives 1 to 8 clients.
+        for (var clientId = 1; clientId <= world.Pick(1, 3, 8); clientId++)
         {
-            new SimulatedClient(world, client).Start();
+            new SimulatedClient(world, clientId).Start();
         }
 
         var faults = new FaultInjector(world);
@@ -119,97 +127,122 @@ internal static class Simulation
             faults.TargetSnapshotTransfers();
         }
 
-        while (world.Time.Step(FaultsUntil))
-        {
-            // Faults, and the invariants that hold at every moment.
-        }
+        world.Time.RunUntil(FaultPhaseDuration);
+    }
 
+    private static void RunRecoveryPhase(World world)
+    {
         world.IsStopping = true;
         world.Network.LossRate = 0;
         world.Network.DuplicationRate = 0;
         world.Network.MaxDelayMs = 1;
         world.Machines.ForEach(machine => machine.Start());
         world.Network.Heal();
-        world.Machines.ForEach(
-            machine => machine.Post(replica =>
-                world.Machines.ForEach(other => replica.Raft.SetReplicationPaused(other.Name, isPaused: false))));
+        world.Machines.ForEach(machine => machine.Post(replica => ResumeReplication(replica.Raft)));
         AssertConvergence(world);
 
-        // What is only in memory does not count.
+        // Restart all nodes, to check that the state is durable.
         world.Machines.ForEach(machine => machine.Upgrade());
         AssertConvergence(world);
-        if (world.Counts.Get("DiskRenewed") > 0)
+        if (world.Counts.Get(nameof(RaftEvent.StaleStoreDetected)) > 0)
         {
-            world.Oracle.Fail("AVAILABLE: a disk was taken for an old copy, and lost its vote.");
+            world.Oracle.Fail("Availability: an intact store was treated as a stale copy and lost its vote.");
         }
     }
 
-    private static string? Difference(World world)
+    private static void ResumeReplication(RaftNode raft)
     {
-        if (world.Machines.Find(machine => !machine.IsRunning) is { } down)
+        foreach (var peer in raft.Peers)
         {
-            return $"{down.Name} is down";
+            raft.SetReplicationPaused(peer.Id, isPaused: false);
+        }
+    }
+
+    // Returns null if all nodes are idle, follow the preferred leader and have applied the whole log.
+    private static string? FindReplicationDivergence(World world)
+    {
+        if (world.Machines.Find(machine => !machine.IsRunning) is { } stopped)
+        {
+            return $"{stopped.Name} is down";
         }
 
-        if (world.Machines.Find(machine => machine.WaitingClients > 0) is { } silent)
+        if (world.Machines.Find(machine => machine.PendingWriteCount > 0) is { } busy)
         {
-            return $"{silent.WaitingClients} clients wait for an answer of {silent.Name}";
+            return $"{busy.Name} has {busy.PendingWriteCount} pending writes";
         }
 
-        var cores = world.Machines.ConvertAll(machine => machine.Replica!.Raft);
-        var leader = cores.MaxBy(core => core.Term)!;
-        if (leader.LeaderId is null || cores.Exists(core => core.LeaderId != leader.LeaderId))
+        var nodes = world.Machines.ConvertAll(machine => machine.Replica!.Raft);
+        var latest = nodes.MaxBy(node => node.Term)!;
+        if (latest.LeaderId is null || nodes.Exists(node => node.LeaderId != latest.LeaderId))
         {
-            return "they follow " + string.Join(", ", cores.Select(core =>
-                $"{core.LeaderId ?? "nobody"} (log {core.Terms.LastTerm}/{core.LastIndex}, committed {core.CommitIndex}"
-                + $"{(core.IsVoter ? "" : ", new disk")})"));
+            return $"the nodes follow {string.Join(", ", nodes.Select(DescribeLeader))}";
         }
 
-        if (leader.LeaderId != leader.Settings?.PreferredLeader)
+        if (latest.LeaderId != latest.Settings?.PreferredLeader)
         {
-            return $"{leader.LeaderId} leads, and {leader.Settings?.PreferredLeader} is preferred";
+            return $"the leader is {latest.LeaderId}, but the preferred leader is {latest.Settings?.PreferredLeader}";
         }
 
-        var applied = world.Machines.ConvertAll(machine => machine.Replica!.Status.AppliedIndex);
-        if (applied.Exists(index => index != cores.Max(core => core.LastIndex)))
+        var lastIndexes = nodes.ConvertAll(node => node.LastIndex);
+        var appliedIndexes = world.Machines.ConvertAll(machine => machine.Replica!.Status.AppliedIndex);
+        if (appliedIndexes.Exists(index => index != lastIndexes.Max()))
         {
-            return $"the log ends at {string.Join(", ", cores.Select(core => core.LastIndex))}, "
-                + $"and they have applied {string.Join(", ", applied)}";
+            return $"the last indexes are {string.Join(", ", lastIndexes)}, "
+                + $"but the applied indexes are {string.Join(", ", appliedIndexes)}";
         }
 
-        string? elements = null;
-        var expected = string.Join(
-            ' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Version}"));
+        return null;
+    }
+
+    // Returns null if every state machine has the expected keys, the same collection elements and no expired keys.
+    private static string? FindStateDivergence(World world)
+    {
+        var expectedKeys = string.Join(
+            ' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Index}"));
+        string? expectedElements = null;
         foreach (var machine in world.Machines)
         {
             using var view = machine.Replica!.OpenAppliedView();
-            var state = string.Join(' ', view.Rows().Select(row =>
-                $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}"));
-            if (state != expected)
+            var keyRows = view.Rows().ToList();
+            var keys = string.Join(' ', keyRows.Select(DescribeKey));
+            if (keys != expectedKeys)
             {
-                return $"{machine.Name} holds {state} in place of {expected}";
+                return $"{machine.Name} has the keys {keys} instead of {expectedKeys}";
             }
 
-            var own = string.Join(' ', view.AllRows().Where(row => ElementRow.IsElementKey(row.Key.Span)).Select(row =>
-                $"{Convert.ToHexString(row.Key.Span)}={Convert.ToHexString(row.Value.Span)}@{row.Index}"));
-            if (own != (elements ??= own))
+            var elementRows = view.AllRows().Where(row => ElementRow.IsElementKey(row.Key.Span)).ToList();
+            var elements = string.Join(' ', elementRows.Select(DescribeElement));
+            expectedElements ??= elements;
+            if (elements != expectedElements)
             {
-                return $"{machine.Name} holds the elements {own} in place of {elements}";
+                return $"{machine.Name} has the elements {elements} instead of {expectedElements}";
             }
 
-            var count = view.Rows().Where(row => row.Type != DataType.String)
+            var elementCount = keyRows
+                .Where(row => row.Type != DataType.String)
                 .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count);
-            if (count != view.AllRows().Count(row => ElementRow.IsElementKey(row.Key.Span)))
+            if (elementCount != elementRows.Count)
             {
-                return $"{machine.Name} counts {count} elements, and holds {own}";
+                return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }
 
-            if (view.Rows().Any(row => row.ExpiresAtMs > 0 && row.ExpiresAtMs < machine.Replica!.NowMs - EndedKeptMs))
+            var cutoffMs = machine.Replica.NowMs - MaxExpiredKeyAgeMs;
+            if (keyRows.Exists(row => row.ExpiresAtMs > 0 && row.ExpiresAtMs < cutoffMs))
             {
-                return $"{machine.Name} keeps values that have ended long ago: {state}";
+                return $"{machine.Name} has not deleted keys that expired long ago: {keys}";
             }
         }
 
         return null;
     }
+
+    private static string DescribeLeader(RaftNode node) =>
+        $"{node.LeaderId ?? "no leader"} (last entry {node.Log.LastPosition}, commit index {node.CommitIndex}"
+        + (node.IsVoter ? ")" : ", learner)");
+
+    private static string DescribeKey(StateRow row) =>
+        $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
+
+    private static string DescribeElement(StateRow row) =>
+        $"{Convert.ToHexString(row.Key.Span)}={Convert.ToHexString(row.Value.Span)}@{row.Index}";
 }

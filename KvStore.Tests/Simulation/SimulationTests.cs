@@ -1,59 +1,89 @@
+using KvStore.Node.Replication;
 using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Six nodes on one thread under faults of every kind; see docs/replication.md.</summary>
+/// <summary>Deterministic simulation of six nodes under random faults. See docs/replication.md.</summary>
 public sealed class SimulationTests(ITestOutputHelper output)
 {
-    private const int SeedsMin = 150;
-    private const int SeedsMax = 3_000; // The rarest of what must happen does so once in a hundred seeds.
+    private const int MinSeeds = 150;
+    private const int MaxSeeds = 3_000; // The rarest required event occurs in about one seed out of 100.
 
-    private static readonly string[] MustHappen =
+    // A run proves nothing about an event that never occurred, so seeds are added until each of these has.
+    private static readonly string[] RequiredEvents =
     [
-        "write Success", "write Unknown", "write NotLeader", "write SessionLost", "write Unchanged",
+        $"write {nameof(WriteResult.Success)}",
+        $"write {nameof(WriteResult.Unknown)}",
+        $"write {nameof(WriteResult.NotLeader)}",
+        $"write {nameof(WriteResult.SessionLost)}",
+        $"write {nameof(WriteResult.Unchanged)}",
+        $"latest read {ReadOutcome.Ready}",
+        $"latest read {ReadOutcome.TimedOut}",
+        $"latest read {ReadOutcome.NotLeader}",
+        $"session read {ReadOutcome.Ready}",
+        $"session read {ReadOutcome.TimedOut}",
         "success without commit",
-        "latest read Ready", "latest read Late", "latest read NotLeader", "session read Ready", "session read Late",
-        "value had ended", "ended value deleted", "settings changed", "decided elsewhere",
-        "crash", "wipe", "freeze", "cut", "lost", "late duplicate", "died in an fsync", "clock jumps",
-        "election", "StoppedLeading", "Truncated", "SnapshotInstalled", "VoterNamed", "Transferring", "Fetching",
-        "ClockSet",
-        "FormatRaised", "harm in a snapshot",
+        "expired key read",
+        "expired key deleted",
+        "settings changed",
+        "expensive command",
+        "crash",
+        "crash during fsync",
+        "wipe",
+        "process pause",
+        "partition",
+        "lost message",
+        "late duplicate",
+        "clock jump",
+        "fault during snapshot",
+        "election",
+        nameof(RaftEvent.SteppedDown),
+        nameof(RaftEvent.LogTruncated),
+        nameof(RaftEvent.SnapshotInstalled),
+        nameof(RaftEvent.LearnerPromoted),
+        nameof(RaftEvent.LeadershipTransferStarted),
+        nameof(RaftEvent.LogFetchStarted),
+        nameof(RaftEvent.ClusterTimeInitialized),
+        nameof(RaftEvent.FormatUpgraded),
     ];
 
     [Fact]
-    public void A_leader_elected_by_a_late_vote_may_lack_what_a_newer_term_has_committed() =>
+    public void A_leader_elected_by_a_delayed_vote_may_lack_entries_committed_in_a_later_term() =>
         Assert.Null(Simulation.Run(464606582).Failure);
 
     [Fact]
-    public void A_node_that_stands_still_right_after_its_start_does_not_believe_the_time_that_has_waited_for_it() =>
+    public void A_node_that_pauses_right_after_its_start_ignores_the_time_in_queued_messages() =>
         Assert.Null(Simulation.Run(864010904).Failure);
 
     [Fact]
-    public void Every_invariant_holds_under_every_seed()
+    public void All_guarantees_hold_for_random_seeds()
     {
-        var isGiven = int.TryParse(Environment.GetEnvironmentVariable("KVSTORE_SIMULATION_SEED"), out var given);
-        var first = isGiven ? given : Random.Shared.Next(1 << 30);
-        output.WriteLine($"Seeds from {first} on.");
-        var counts = new SimulationCounts();
-        var faults = new List<string>();
-        var begun = 0;
-        SeedRunner.Run(() => IsEnough() ? null : first + begun++, Run, Environment.ProcessorCount);
-        output.WriteLine($"{counts}");
-        Assert.True(faults.Count == 0, string.Join(Environment.NewLine, faults.Take(10)));
-        Assert.All(MustHappen, what =>
-            Assert.True(counts.Get(what) > 0, $"No {what} in {begun} seeds: they prove nothing about it."));
+        if (!int.TryParse(Environment.GetEnvironmentVariable("KVSTORE_SIMULATION_SEED"), out var firstSeed))
+        {
+            firstSeed = Random.Shared.Next(1 << 30);
+        }
 
-        bool IsEnough()
+        output.WriteLine($"First seed: {firstSeed}.");
+        var counts = new SimulationCounts();
+        var failures = new List<string>();
+        var seeds = Enumerable.Range(firstSeed, MaxSeeds).TakeWhile((_, startedCount) => !IsDone(startedCount));
+
+        SeedRunner.Run(seeds, RunSeed, Environment.ProcessorCount);
+
+        output.WriteLine($"{counts}");
+        Assert.True(failures.Count == 0, string.Join(Environment.NewLine, failures.Take(10)));
+        Assert.All(RequiredEvents, name => Assert.True(counts.Get(name) > 0, $"No '{name}' in {MaxSeeds} seeds."));
+
+        bool IsDone(int startedCount)
         {
             lock (counts)
             {
-                return faults.Count > 0
-                    || begun >= SeedsMax
-                    || (begun >= SeedsMin && MustHappen.All(what => counts.Get(what) > 0));
+                return failures.Count > 0
+                    || (startedCount >= MinSeeds && RequiredEvents.All(name => counts.Get(name) > 0));
             }
         }
 
-        void Run(int seed)
+        void RunSeed(int seed)
         {
             var result = Simulation.Run(seed);
             lock (counts)
@@ -61,15 +91,15 @@ public sealed class SimulationTests(ITestOutputHelper output)
                 counts.Add(result.Counts);
                 if (result.Failure is not null)
                 {
-                    faults.Add(
-                        $"Seed {result.Seed}: {result.Failure}{Environment.NewLine}  {SimulateCommand.FormatReplayCommand(result.Seed)}");
+                    var replayCommand = SimulateCommand.FormatReplayCommand(seed);
+                    failures.Add($"Seed {seed}: {result.Failure}{Environment.NewLine}  {replayCommand}");
                 }
             }
         }
     }
 
     [Fact]
-    public void The_same_seed_does_the_same_again()
+    public void The_same_seed_produces_the_same_trace()
     {
         var first = Simulation.Run(7, isTracing: true);
         var second = Simulation.Run(7, isTracing: true);

@@ -1,90 +1,95 @@
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
-/// Snapshots that take seconds: each row is a part of its own, and the log reaches back a few entries.
+/// Scenarios in which follower1 needs a snapshot. Each key is a separate chunk, so the transfer takes several seconds.
 /// </summary>
 public sealed class SnapshotScenarioTests
 {
-    private const int Keys = 60;
+    private const int KeyCount = 60;
 
-    private readonly Scenario _it = new(logBytes: 200);
-    private readonly List<(string From, InstallSnapshot Part)> _parts = [];
+    private readonly Scenario _cluster = new(retainedLogBytes: 200);
+    private readonly List<(string From, InstallSnapshot Chunk)> _sentChunks = [];
 
     public SnapshotScenarioTests()
     {
-        _it.Crash("follower1");
-        for (var key = 0; key < Keys; key++)
+        _cluster.Crash("follower1");
+        for (var i = 0; i < KeyCount; i++)
         {
-            _it.Write("leader", key: $"key {key}");
+            _cluster.Write("leader", key: $"key {i}");
         }
 
-        _it.Wait(2);
-        _it.Write("leader"); // With its fsync the state is on disk, and the log can go.
-        _it.World.MaxBackgroundWorkMs = 200;
-        _it.World.Network.Filter = (from, _, message) =>
+        _cluster.Wait(2);
+        _cluster.Write("leader"); // This write's fsync persists the state machine, which allows log compaction.
+        _cluster.World.MaxBackgroundWorkMs = 200;
+        _cluster.World.Network.Filter = (from, _, message) =>
         {
-            _parts.AddRange(message is InstallSnapshot part ? [(from, part)] : []);
+            if (message is InstallSnapshot chunk)
+            {
+                _sentChunks.Add((from, chunk));
+            }
+
             return true;
         };
     }
 
     [Fact]
-    public void The_only_node_that_can_be_elected_fetches_one_to_its_end()
+    public void The_only_electable_node_fetches_a_complete_snapshot_and_becomes_leader()
     {
-        _it.Crash("leader");
-        _it.Start("follower1");
-        _it.KeepOnlyLinks(
+        _cluster.Crash("leader");
+        _cluster.Start("follower1");
+        _cluster.KeepOnlyLinks(
             isSilent: false, ("follower1", "follower2"), ("follower1", "follower3"), ("follower1", "follower4"));
-        _it.Wait(20);
+        _cluster.Wait(20);
 
-        Assert.Equal("follower1", _it.Leader);
-        Assert.InRange(_parts.Count, Keys, 2 * Keys);
+        Assert.Equal("follower1", _cluster.Leader);
+        Assert.InRange(_sentChunks.Count, KeyCount, 2 * KeyCount);
     }
 
     [Fact]
-    public void The_parts_of_a_leader_that_dies_are_told_from_those_of_the_next()
+    public void Snapshots_from_a_crashed_leader_and_its_successor_have_different_IDs()
     {
-        _it.Start("follower1");
-        _it.Wait(2);
-        _it.Crash("leader");
-        _it.Wait(20);
-        _it.Start("leader");
-        Simulation.AssertConvergence(_it.World);
+        _cluster.Start("follower1");
+        _cluster.Wait(2);
+        _cluster.Crash("leader");
+        _cluster.Wait(20);
+        _cluster.Start("leader");
+        Simulation.AssertConvergence(_cluster.World);
 
-        var snapshots = _parts.Select(sent => (sent.From, Id: sent.Part.SnapshotId)).Distinct().ToList();
+        var snapshots = _sentChunks.Select(sent => (sent.From, sent.Chunk.SnapshotId)).Distinct().ToList();
         Assert.Equal(2, snapshots.Count);
-        Assert.NotEqual(snapshots[0].Id, snapshots[1].Id);
+        Assert.NotEqual(snapshots[0].SnapshotId, snapshots[1].SnapshotId);
     }
 
     [Fact]
-    public void A_newer_one_that_nobody_sends_any_more_does_not_keep_the_leaders_out()
+    public void An_abandoned_newer_snapshot_does_not_block_an_older_one_from_the_leader()
     {
-        var isBegun = false;
-        _it.World.Network.Filter = (from, to, message) =>
+        var network = _cluster.World.Network;
+        var hasSentNewerChunk = false;
+        network.Filter = (from, to, message) =>
         {
-            if (isBegun || message is not InstallSnapshot first)
+            if (hasSentNewerChunk || message is not InstallSnapshot chunk)
             {
                 return true;
             }
 
-            isBegun = true;
-            _it.World.Network.Send(from, to, first with { Index = first.Index + 1_000, SnapshotId = 1 }, TimeSpan.Zero);
+            hasSentNewerChunk = true;
+            network.Send(from, to, chunk with { Index = chunk.Index + 1_000, SnapshotId = 1 }, TimeSpan.Zero);
             return false;
         };
 
-        _it.Start("follower1");
-        _it.Wait(30);
+        _cluster.Start("follower1");
+        _cluster.Wait(30);
 
-        Assert.True(isBegun);
-        Assert.Equal(_it.LastIndexOf("leader"), _it.LastIndexOf("follower1"));
+        Assert.True(hasSentNewerChunk);
+        Assert.Equal(_cluster.LastIndexOf("leader"), _cluster.LastIndexOf("follower1"));
     }
 
     [Fact]
-    public void A_node_that_stops_lets_go_of_the_state_that_it_was_sending()
+    public void A_node_that_shuts_down_releases_the_snapshot_that_it_is_sending()
     {
-        var leader = _it.World.GetMachine("leader");
-        _it.Start("follower1");
-        _it.Wait(2);
+        var leader = _cluster.World.GetMachine("leader");
+        _cluster.Start("follower1");
+        _cluster.Wait(2);
         Assert.Equal(1, leader.Disk.OpenViewCount);
 
         leader.Replica!.CloseSnapshots();

@@ -1,18 +1,21 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>A clock that stands still between events, and the queue of what is to happen when.</summary>
+/// <summary>The simulation's event queue, and a clock that jumps from one event to the next.</summary>
 internal sealed class VirtualTime : TimeProvider
 {
-    private const int EventsAtOnceMax = 10_000;
+    private const int MaxEventsPerInstant = 10_000;
 
-    private readonly PriorityQueue<Action, (TimeSpan At, long Order)> _events = new();
-    private long _order;
-    private int _eventsNow;
+    private static readonly DateTimeOffset StartTime = DateTimeOffset.UnixEpoch.AddYears(50);
 
-    /// <summary>The time since the beginning.</summary>
+    // The sequence number makes simultaneous events run in the order in which they were scheduled.
+    private readonly PriorityQueue<Action, (long Ticks, long Sequence)> _events = new();
+    private long _nextSequence;
+    private int _eventsAtThisInstant;
+
+    /// <summary>The time since the start of the simulation.</summary>
     public TimeSpan Now { get; private set; }
 
-    /// <summary>The same in milliseconds since 1970.</summary>
+    /// <summary>The true time in Unix milliseconds.</summary>
     public long NowMs => GetUtcNow().ToUnixTimeMilliseconds();
 
     /// <inheritdoc />
@@ -22,51 +25,29 @@ internal sealed class VirtualTime : TimeProvider
     public override long GetTimestamp() => Now.Ticks;
 
     /// <inheritdoc />
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch.AddYears(50) + Now;
+    public override DateTimeOffset GetUtcNow() => StartTime + Now;
 
-    /// <summary>Does something after a pause.</summary>
-    public void Schedule(TimeSpan pause, Action action) => _events.Enqueue(action, (Now + pause, _order++));
+    /// <summary>Schedules an action to run after a delay.</summary>
+    public void Schedule(TimeSpan delay, Action action) =>
+        _events.Enqueue(action, ((Now + delay).Ticks, _nextSequence++));
 
-    /// <summary>Does what comes next.</summary>
-    /// <returns>
-    /// False when nothing is left before <paramref name="end"/>; the time is then <paramref name="end"/>.
-    /// </returns>
-    public bool Step(TimeSpan end)
+    /// <summary>Runs all events up to and including a time, and then sets the clock to that time.</summary>
+    /// <exception cref="InvalidOperationException">Events keep scheduling others without any delay.</exception>
+    public void RunUntil(TimeSpan end)
     {
-        if (!_events.TryPeek(out _, out var next) || next.At > end)
+        while (_events.TryPeek(out var action, out var due) && due.Ticks <= end.Ticks)
         {
-            Now = end;
-            return false;
+            _events.Dequeue();
+            _eventsAtThisInstant = due.Ticks == Now.Ticks ? _eventsAtThisInstant + 1 : 0;
+            if (_eventsAtThisInstant > MaxEventsPerInstant)
+            {
+                throw new InvalidOperationException($"Livelock: virtual time does not advance beyond {Now}.");
+            }
+
+            Now = TimeSpan.FromTicks(due.Ticks);
+            action();
         }
 
-        var action = _events.Dequeue();
-        _eventsNow = next.At == Now ? _eventsNow + 1 : 0;
-        if (_eventsNow > EventsAtOnceMax)
-        {
-            throw new InvalidOperationException(
-                $"The time stands still at {Now}: somebody has always something to do.");
-        }
-
-        Now = next.At;
-        action();
-        return true;
+        Now = end;
     }
-}
-
-/// <summary>The clocks of one machine: elapsed time is right, and the wall clock may be wrong.</summary>
-internal sealed class MachineTime(VirtualTime time) : TimeProvider
-{
-    /// <summary>How long the fsync of the step has taken that is under way. The others come to that later.</summary>
-    public TimeSpan SyncDelay { get; set; }
-
-    public TimeSpan WallClockSkew { get; set; }
-
-    /// <inheritdoc />
-    public override long TimestampFrequency => time.TimestampFrequency;
-
-    /// <inheritdoc />
-    public override long GetTimestamp() => time.GetTimestamp() + SyncDelay.Ticks;
-
-    /// <inheritdoc />
-    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew;
 }

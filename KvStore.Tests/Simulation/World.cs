@@ -2,33 +2,13 @@ using KvStore.Node.Configuration;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>How often what happened: a simulation in which nothing happens proves nothing.</summary>
-internal sealed class SimulationCounts
-{
-    private readonly SortedDictionary<string, long> _counts = new(StringComparer.Ordinal);
-
-    /// <summary>How often something happened.</summary>
-    public long Get(string what) => _counts.GetValueOrDefault(what);
-
-    public void Increment(string what, long times = 1) => _counts[what] = Get(what) + times;
-
-    public void Add(SimulationCounts other)
-    {
-        foreach (var (what, times) in other._counts)
-        {
-            Increment(what, times);
-        }
-    }
-
-    /// <inheritdoc />
-    public override string ToString() => string.Join(", ", _counts.Select(count => $"{count.Key} {count.Value}"));
-}
-
-/// <summary>Six machines, a network and a clock, all on one thread and all out of one seed.</summary>
+/// <summary>Six machines, a network and a clock, which run on one thread and are determined by one seed.</summary>
 internal sealed class World
 {
+    public const int MachineCount = 6;
+
     private static readonly string[] Names =
-        ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
+        ["leader", .. Enumerable.Range(1, MachineCount - 1).Select(number => $"follower{number}")];
 
     public World(int seed, bool isTracing)
     {
@@ -36,9 +16,10 @@ internal sealed class World
         IsTracing = isTracing;
         Network = new SimulatedNetwork(this);
         Oracle = new Oracle(this);
-        Machines = [.. Names.Select(name => new Machine(this, name))];
+        Machines = [.. Names.Select((name, index) => new Machine(this, name, index))];
     }
 
+    /// <summary>The source of all randomness in the simulation.</summary>
     public Random Random { get; }
 
     public VirtualTime Time { get; } = new();
@@ -51,18 +32,18 @@ internal sealed class World
 
     public SimulationCounts Counts { get; } = new();
 
-    /// <summary>What happened, when it is noted.</summary>
+    /// <summary>The faults and log messages so far; empty unless <see cref="IsTracing"/> is set.</summary>
     public List<string> TraceLines { get; } = [];
 
     public bool IsTracing { get; }
 
-    /// <summary>The cluster that was founded last.</summary>
+    /// <summary>The ID of the most recently bootstrapped cluster.</summary>
     public string ClusterId { get; set; } = "";
 
-    /// <summary>Clients and faults begin nothing new.</summary>
+    /// <summary>Whether clients and the fault injector must stop starting new work.</summary>
     public bool IsStopping { get; set; }
 
-    /// <summary>What every node is started with.</summary>
+    /// <summary>The options with which nodes start. The limits are small, so that short runs reach them.</summary>
     public ReplicaOptions Options { get; set; } = new()
     {
         NodeId = "",
@@ -76,35 +57,47 @@ internal sealed class World
             MaxPendingBytes = 20_000,
             MaxInflightBytes = 1_500,
             MaxMessageBytes = 400,
-            RetainedLogBytes = 4_000
+            RetainedLogBytes = 4_000,
         },
     };
 
+    /// <summary>The number of distinct keys that clients use.</summary>
     public int KeyCount { get; set; } = 5;
 
+    /// <summary>The maximum time between a response and the client's next request.</summary>
     public int MaxThinkTimeMs { get; set; } = 100;
 
+    /// <summary>The maximum duration of an fsync.</summary>
     public double MaxSyncMs { get; set; } = 1;
 
-    /// <summary>How long work on another thread takes at most, such as to read a part of a snapshot.</summary>
+    /// <summary>The maximum duration of work on a worker thread, such as reading a snapshot chunk.</summary>
     public int MaxBackgroundWorkMs { get; set; } = 20;
 
-    /// <summary>Who leads the newest term, as far as a running node says so.</summary>
+    /// <summary>The running leader with the highest term; null if there is none.</summary>
     public Machine? Leader => Machines.Where(machine => machine.IsLeader).MaxBy(machine => machine.Replica!.Raft.Term);
 
-    public ReplicaOptions GetOptions(string name) => Options with { NodeId = name };
+    public Machine GetMachine(string name) => Machines[Array.IndexOf(Names, name)];
 
-    public Machine GetMachine(string name) => Machines.Find(machine => machine.Name == name)!;
-
+    /// <summary>Returns one of the choices at random.</summary>
     public T Pick<T>(params ReadOnlySpan<T> choices) => choices[Random.Next(choices.Length)];
 
-    public void Count(string what) => Counts.Increment(what);
+    public Machine PickMachine() => Machines[Random.Next(Machines.Count)];
 
-    public void Trace(string what)
+    /// <summary>Returns a random whole number of milliseconds below a limit.</summary>
+    public TimeSpan PickDuration(int maxMs) => TimeSpan.FromMilliseconds(Random.Next(maxMs));
+
+    /// <summary>Returns true with a probability of 1 / <paramref name="n"/>.</summary>
+    public bool OneIn(int n) => Random.Next(n) == 0;
+
+    /// <summary>Adds one occurrence of an event to <see cref="Counts"/>.</summary>
+    public void Count(string name) => Counts.Increment(name);
+
+    /// <summary>Adds a timestamped line to <see cref="TraceLines"/> if tracing is enabled.</summary>
+    public void Trace(string message)
     {
         if (IsTracing)
         {
-            TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {what}");
+            TraceLines.Add($"{Time.Now.TotalSeconds,9:0.0000}  {message}");
         }
     }
 }

@@ -1,9 +1,9 @@
 namespace KvStore.Tests.Storage;
 
-/// <summary>A folder that is gone after the test.</summary>
+/// <summary>A new temporary directory that is deleted with its contents on disposal.</summary>
 public sealed class TemporaryFolder : IDisposable
 {
-    /// <summary>The folder, which exists.</summary>
+    /// <summary>The full path of the directory.</summary>
     public string Path { get; } = Directory.CreateTempSubdirectory("kvstore-test-").FullName;
 
     /// <inheritdoc />

@@ -1,33 +1,34 @@
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
 
-/// <summary>What a command has decided is looked at again when its turn comes.</summary>
+/// <summary>Tests validation, the step budget and cache-only reads of transactions.</summary>
 public sealed class TransactionTests : IDisposable
 {
     private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
 
-    private IKeySource Keys => _store.LogTail;
+    private IKeySource Source => _store.LogTail;
 
     public void Dispose() => _store.Dispose();
 
     [Fact]
-    public void A_lifetime_counts_from_when_the_write_is_logged()
+    public void A_transaction_that_read_the_time_fails_validation_once_the_time_is_stale()
     {
-        var txn = new Transaction(Keys);
+        var txn = new Transaction(Source);
         txn.Begin(nowMs: 10_000);
         txn.Put("k"u8.ToArray(), "v"u8.ToArray(), txn.NowMs + 1_000);
 
         Assert.True(txn.Validate(nowMs: 10_001));
-        Assert.False(txn.Validate(nowMs: 11_000)); // It would have ended.
+        Assert.False(txn.Validate(nowMs: 11_000)); // The key would be logged already expired.
     }
 
     [Fact]
-    public void What_takes_too_long_is_given_up_before_it_is_read()
+    public void A_scan_stops_reading_as_soon_as_it_exceeds_the_step_budget()
     {
-        var source = new ManyRows();
+        var source = new EndlessCollection();
         var txn = new Transaction(source) { StepBudget = 10 };
         txn.Begin(nowMs: 10_000);
 
@@ -37,9 +38,9 @@ public sealed class TransactionTests : IDisposable
     }
 
     [Fact]
-    public void Its_own_changes_count_among_what_it_reads()
+    public void Reading_own_writes_counts_against_the_step_budget()
     {
-        var txn = new Transaction(Keys) { StepBudget = 100 };
+        var txn = new Transaction(Source) { StepBudget = 100 };
         txn.Begin(nowMs: 10_000);
         var value = new byte[1 << 20];
         var collection = ElementRow.GetRange(new byte[ElementRow.IdBytes]);
@@ -49,8 +50,8 @@ public sealed class TransactionTests : IDisposable
         txn.Begin(nowMs: 10_000);
         for (var i = 0; i < 10_000; i++)
         {
-            txn.PutRow(
-                (byte[])[.. collection.Start.Span, .. BitConverter.GetBytes(i)], value.AsMemory(0, 1), DataType.String);
+            byte[] elementKey = [.. collection.Start.Span, .. BitConverter.GetBytes(i)];
+            txn.PutRow(elementKey, value.AsMemory(0, 1), DataType.String);
         }
 
         Assert.Throws<OffloadRequiredException>(() =>
@@ -58,28 +59,45 @@ public sealed class TransactionTests : IDisposable
     }
 
     [Fact]
-    public void A_read_of_one_key_that_is_on_disk_ends_without_an_exception_and_does_not_count()
+    public void A_single_key_cache_miss_fails_validation_instead_of_throwing()
     {
-        var txn = new Transaction(Keys, isSingleKey: true) { IsCacheOnly = true };
+        var txn = new Transaction(Source, isSingleKey: true) { IsCacheOnly = true };
         txn.Begin(nowMs: 10_000);
 
+        // MemoryEngine reports a cache miss for every key of even length.
         Assert.Null(txn.Read("disk"u8).Value);
         Assert.False(txn.Validate(10_000));
-        Assert.Throws<OffloadRequiredException>(() => txn.Read("disk"u8)); // Nor does it begin to search.
+        Assert.Throws<OffloadRequiredException>(() => txn.Read("disk"u8)); // Only the first miss is tolerated.
     }
 
     [Fact]
-    public void What_does_not_ask_for_the_time_does_not_grow_old()
+    public void A_transaction_that_never_read_the_time_stays_valid()
     {
-        var txn = new Transaction(Keys);
+        var txn = new Transaction(Source);
         txn.Begin(nowMs: 10_000);
         txn.Put("k"u8.ToArray(), "v"u8.ToArray());
 
         Assert.True(txn.Validate(nowMs: 1_000_000));
     }
 
-    // A collection that is larger than anybody can read.
-    private sealed class ManyRows : IKeySource
+    [Fact]
+    public void Collection_metadata_is_written_when_collections_are_flushed()
+    {
+        var txn = new Transaction(Source);
+        txn.Begin(nowMs: 10_000);
+        var key = "set"u8.ToArray();
+        var set = RedisSet.FindOrCreate(txn, key);
+        set.Add("a"u8.ToArray());
+        set.Add("b"u8.ToArray());
+        Assert.Null(RedisSet.Find(txn, key));
+
+        txn.FlushCollections();
+
+        Assert.Equal(2, RedisSet.Find(txn, key)!.Count);
+    }
+
+    // Returns as many rows as a scan asks for.
+    private sealed class EndlessCollection : IKeySource
     {
         public int RowsRead { get; private set; }
 

@@ -8,17 +8,20 @@ using Microsoft.Extensions.Logging;
 
 namespace KvStore.Tests.Telemetry;
 
-/// <summary>
-/// Receives OTLP over gRPC in the test's own process, on a free port. Keeps everything until it is disposed.
-/// </summary>
+/// <summary>An in-process OTLP/gRPC collector on a free port. It keeps all received telemetry in memory.</summary>
 public sealed class OtlpReceiver : IAsyncDisposable
 {
+    // A gRPC message is prefixed with a one-byte compression flag and a four-byte big-endian length.
+    private const int GrpcPrefixLength = 5;
+
     private readonly WebApplication _app;
     private readonly Lock _lock = new();
     private readonly List<ReceivedSpan> _spans = [];
     private readonly List<ReceivedMetric> _metrics = [];
     private readonly List<ReceivedLog> _logs = [];
-    private TaskCompletionSource _arrival = NewArrival();
+
+    // Completed and replaced after each export request.
+    private TaskCompletionSource _nextExport = CreateSignal();
 
     private OtlpReceiver()
     {
@@ -27,24 +30,24 @@ public sealed class OtlpReceiver : IAsyncDisposable
         builder.WebHost.ConfigureKestrel(
             kestrel => kestrel.Listen(IPAddress.Loopback, 0, listen => listen.Protocols = HttpProtocols.Http2));
         _app = builder.Build();
-        Map("trace.v1.TraceService", body => _spans.AddRange(OtlpDecoder.Spans(body)));
-        Map("metrics.v1.MetricsService", body => _metrics.AddRange(OtlpDecoder.Metrics(body)));
-        Map("logs.v1.LogsService", body => _logs.AddRange(OtlpDecoder.Logs(body)));
+        MapExport("trace.v1.TraceService", message => _spans.AddRange(OtlpDecoder.DecodeSpans(message)));
+        MapExport("metrics.v1.MetricsService", message => _metrics.AddRange(OtlpDecoder.DecodeMetrics(message)));
+        MapExport("logs.v1.LogsService", message => _logs.AddRange(OtlpDecoder.DecodeLogs(message)));
     }
 
-    /// <summary>What OTEL_EXPORTER_OTLP_ENDPOINT is to be.</summary>
+    /// <summary>The value to use for <c>OTEL_EXPORTER_OTLP_ENDPOINT</c>.</summary>
     public string GrpcEndpoint => _app.Urls.First();
 
-    /// <summary>The spans so far, in the order of their arrival.</summary>
-    public IReadOnlyList<ReceivedSpan> Spans => Snapshot(_spans);
+    /// <summary>The spans received so far, in order of arrival.</summary>
+    public IReadOnlyList<ReceivedSpan> Spans => Copy(_spans);
 
-    /// <summary>The metrics so far; one that was exported twice is there twice.</summary>
-    public IReadOnlyList<ReceivedMetric> Metrics => Snapshot(_metrics);
+    /// <summary>The metrics received so far. A metric appears once for each time that it was exported.</summary>
+    public IReadOnlyList<ReceivedMetric> Metrics => Copy(_metrics);
 
-    /// <summary>The log records so far.</summary>
-    public IReadOnlyList<ReceivedLog> Logs => Snapshot(_logs);
+    /// <summary>The log records received so far.</summary>
+    public IReadOnlyList<ReceivedLog> Logs => Copy(_logs);
 
-    /// <summary>Starts a receiver, which listens when the task completes.</summary>
+    /// <summary>Starts a receiver and waits until it is listening.</summary>
     public static async Task<OtlpReceiver> StartAsync()
     {
         var receiver = new OtlpReceiver();
@@ -52,42 +55,38 @@ public sealed class OtlpReceiver : IAsyncDisposable
         return receiver;
     }
 
-    /// <summary>
-    /// Waits for a trace whose spans so far, sorted by their start, satisfy <paramref name="predicate"/>.
-    /// </summary>
-    /// <returns>Those spans.</returns>
-    /// <exception cref="TimeoutException">
-    /// There was none within <paramref name="deadline"/>; the message lists what there was.
-    /// </exception>
+    /// <summary>Waits for a trace whose spans, sorted by start time, satisfy <paramref name="predicate"/>.</summary>
+    /// <returns>The spans of that trace.</returns>
+    /// <exception cref="TimeoutException">No trace matched. The message lists the received spans.</exception>
     public async Task<IReadOnlyList<ReceivedSpan>> WaitForTraceAsync(
-        Func<IReadOnlyList<ReceivedSpan>, bool> predicate, TimeSpan deadline)
+        Func<IReadOnlyList<ReceivedSpan>, bool> predicate, TimeSpan timeout)
     {
-        IReadOnlyList<ReceivedSpan>? found = null;
-        await WaitForAsync(
-            () =>
-            {
-                found = Spans.GroupBy(s => s.TraceId)
-                    .Select(g => g.OrderBy(s => s.Start).ToList())
-                    .FirstOrDefault(predicate);
-                return found is not null;
-            },
-            deadline);
-        return found!;
+        IReadOnlyList<ReceivedSpan>? match = null;
+        await WaitForAsync(TryFindTrace, timeout);
+        return match!;
+
+        bool TryFindTrace()
+        {
+            match = Spans
+                .GroupBy(span => span.TraceId)
+                .Select(trace => trace.OrderBy(span => span.Start).ToList())
+                .FirstOrDefault(predicate);
+            return match is not null;
+        }
     }
 
-    /// <summary>Waits until <paramref name="condition"/>, looked at after every arrival, holds.</summary>
-    /// <exception cref="TimeoutException">
-    /// It did not within <paramref name="deadline"/>; the message lists what there was.
-    /// </exception>
-    public async Task WaitForAsync(Func<bool> condition, TimeSpan deadline)
+    /// <summary>Waits until <paramref name="condition"/> is true, evaluating it after each export request.</summary>
+    /// <exception cref="TimeoutException">The condition stayed false. The message lists the received spans.</exception>
+    public async Task WaitForAsync(Func<bool> condition, TimeSpan timeout)
     {
-        using var timeout = new CancellationTokenSource(deadline);
+        using var deadline = new CancellationTokenSource(timeout);
         while (true)
         {
-            Task next;
+            // Captured before evaluating the condition, so that an export in between is not missed.
+            Task nextExport;
             lock (_lock)
             {
-                next = _arrival.Task;
+                nextExport = _nextExport.Task;
             }
 
             if (condition())
@@ -97,51 +96,45 @@ public sealed class OtlpReceiver : IAsyncDisposable
 
             try
             {
-                await next.WaitAsync(timeout.Token);
+                await nextExport.WaitAsync(deadline.Token);
             }
             catch (OperationCanceledException)
             {
-                var spans = Spans.Select(s =>
-                    $"{s.TraceId} {s.SpanId} under {s.ParentSpanId ?? "nothing"}: {s.ServiceName} {s.Name}");
-                throw new TimeoutException(
-                    $"Not received within {deadline.TotalSeconds} s. There was:\n{string.Join('\n', spans)}");
+                var spans = string.Join('\n', Spans.Select(Describe));
+                throw new TimeoutException($"Timed out after {timeout.TotalSeconds} s. Received spans:\n{spans}");
             }
         }
     }
 
-    /// <inheritdoc/>
     public ValueTask DisposeAsync() => _app.DisposeAsync();
 
-    private static TaskCompletionSource NewArrival() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private static TaskCompletionSource CreateSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    private void Map(string service, Action<byte[]> add) =>
-        _app.MapPost($"/opentelemetry.proto.collector.{service}/Export", async (HttpContext context) =>
+    private static string Describe(ReceivedSpan span) =>
+        $"{span.TraceId} {span.SpanId} (parent {span.ParentSpanId ?? "none"}): {span.ServiceName} {span.Name}";
+
+    private void MapExport(string service, Action<byte[]> store) =>
+        _app.MapPost($"/opentelemetry.proto.collector.{service}/Export", context => HandleExportAsync(context, store));
+
+    private async Task HandleExportAsync(HttpContext context, Action<byte[]> store)
     {
         using var body = new MemoryStream();
         await context.Request.Body.CopyToAsync(body, context.RequestAborted);
-
-        // A gRPC frame: one byte for compression, four for the length, the message.
         var frame = body.ToArray();
-        Add(frame[5..(5 + BinaryPrimitives.ReadInt32BigEndian(frame.AsSpan(1)))], add);
-        context.Response.ContentType = "application/grpc";
-        await context.Response.Body.WriteAsync(new byte[5]); // An empty message.
-        context.Response.AppendTrailer("grpc-status", "0");
-    });
-
-    private void Add(byte[] body, Action<byte[]> add)
-    {
-        TaskCompletionSource arrival;
+        var messageLength = BinaryPrimitives.ReadInt32BigEndian(frame.AsSpan(1));
         lock (_lock)
         {
-            add(body);
-            arrival = _arrival;
-            _arrival = NewArrival();
+            store(frame[GrpcPrefixLength..(GrpcPrefixLength + messageLength)]);
+            _nextExport.SetResult();
+            _nextExport = CreateSignal();
         }
 
-        arrival.SetResult();
+        context.Response.ContentType = "application/grpc";
+        await context.Response.Body.WriteAsync(new byte[GrpcPrefixLength]); // An empty message.
+        context.Response.AppendTrailer("grpc-status", "0");
     }
 
-    private List<T> Snapshot<T>(List<T> list)
+    private List<T> Copy<T>(List<T> list)
     {
         lock (_lock)
         {

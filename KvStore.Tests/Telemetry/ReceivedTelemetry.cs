@@ -1,8 +1,8 @@
 namespace KvStore.Tests.Telemetry;
 
-/// <summary>A span as it arrived over OTLP. Ids are lower-case hexadecimal, times exact to 100 ns.</summary>
-/// <param name="ParentSpanId">Null for a root.</param>
-/// <param name="Attributes">Values are string, bool, long or double.</param>
+/// <summary>A span received over OTLP. IDs are lowercase hexadecimal, and times have a resolution of 100 ns.</summary>
+/// <param name="ParentSpanId">The parent's ID, or null for a root span.</param>
+/// <param name="Attributes">Each value is a string, bool, long or double, or null for any other type.</param>
 public sealed record ReceivedSpan(
     string TraceId,
     string SpanId,
@@ -17,11 +17,11 @@ public sealed record ReceivedSpan(
     ActivityStatusCode Status,
     string StatusMessage);
 
-/// <summary>A span that another span points to.</summary>
+/// <summary>The target of a span link.</summary>
 public sealed record ReceivedLink(string TraceId, string SpanId);
 
-/// <summary>A metric.</summary>
+/// <summary>A metric received over OTLP, without its data points.</summary>
 public sealed record ReceivedMetric(string ServiceName, string Name);
 
-/// <summary>A log record; the trace id is empty when it was written outside a span.</summary>
+/// <summary>A log record received over OTLP. The trace ID is empty if it was logged outside any span.</summary>
 public sealed record ReceivedLog(string ServiceName, string Category, string Body, string TraceId);

@@ -5,28 +5,35 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Transport;
 
+/// <summary>Tests that the accept loop survives failures.</summary>
 public sealed class AcceptTests
 {
+    private const string FailsToAccept = "fails to accept";
+    private const string FailsToServe = "fails to serve";
+
     [Fact]
-    public async Task A_client_that_cannot_be_accepted_keeps_out_no_other()
+    public async Task A_failure_to_accept_or_serve_one_client_does_not_affect_later_clients()
     {
         var served = new List<string>();
-        List<DefaultConnectionContext> clients = [new("first"), new("unknown"), new("broken"), new("last")];
+        var listener = new FakeListener([new("first"), new(FailsToAccept), new(FailsToServe), new("last")]);
 
-        await ClientConnections.AcceptAsync(
-            new Listener(clients),
-            client => served.Add(
-                client.ConnectionId != "broken"
-                    ? client.ConnectionId
-                    : throw new InvalidOperationException("It is gone.")),
-            NullLogger.Instance,
-            CancellationToken.None);
+        await ClientConnections.AcceptAsync(listener, Serve, NullLogger.Instance, CancellationToken.None);
 
         Assert.Equal(["first", "last"], served);
+
+        void Serve(ConnectionContext client)
+        {
+            if (client.ConnectionId == FailsToServe)
+            {
+                throw new InvalidOperationException("The client has disconnected.");
+            }
+
+            served.Add(client.ConnectionId);
+        }
     }
 
-    /// <summary>Accepts those clients one after another, without the one that is unknown.</summary>
-    private sealed class Listener(List<DefaultConnectionContext> clients) : IConnectionListener
+    /// <summary>Returns the given connections in order, and then reports that it is closed.</summary>
+    private sealed class FakeListener(List<DefaultConnectionContext> clients) : IConnectionListener
     {
         private int _next;
 
@@ -36,7 +43,7 @@ public sealed class AcceptTests
         {
             await Task.Yield();
             var client = _next < clients.Count ? clients[_next++] : null;
-            return client?.ConnectionId == "unknown" ? throw new IOException("Too many open files") : client;
+            return client?.ConnectionId == FailsToAccept ? throw new IOException("Too many open files") : client;
         }
 
         public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => ValueTask.CompletedTask;

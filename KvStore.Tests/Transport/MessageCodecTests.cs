@@ -4,7 +4,7 @@ using KvStore.Node.Peers;
 
 namespace KvStore.Tests.Transport;
 
-/// <summary>What one node tells another arrives as it was said.</summary>
+/// <summary>Tests the wire format of the messages between nodes.</summary>
 public sealed class MessageCodecTests
 {
     private static readonly Message[] Messages =
@@ -14,7 +14,7 @@ public sealed class MessageCodecTests
             Round = 2,
             HasMajority = true,
             ClusterTimeMs = 1_760_000_000_000,
-            VisibleIndexes = [4, 6]
+            VisibleIndexes = [4, 6],
         },
         new AppendEntries(7, 0, [new TermStart(3, 7)], null, null) { Round = 9, ClusterTimeMs = 5 },
         new AppendResponse(8, 5, [7, 8])
@@ -32,21 +32,22 @@ public sealed class MessageCodecTests
         new Rejected("No.", IsStaleStore: true),
     ];
 
-    public static TheoryData<int> Numbers => [.. Enumerable.Range(0, Messages.Length)];
+    public static TheoryData<int> MessageIndexes => [.. Enumerable.Range(0, Messages.Length)];
 
     [Theory]
-    [MemberData(nameof(Numbers))]
-    public void Every_field_arrives(int number)
+    [MemberData(nameof(MessageIndexes))]
+    public void Every_field_survives_a_round_trip(int index)
     {
-        var message = Messages[number] with { ClusterId = "c", Term = 3, StoreId = "s", CommitIndex = 5 };
+        var message = Messages[index] with { ClusterId = "c", Term = 3, StoreId = "s", CommitIndex = 5 };
         var buffer = new ArrayBufferWriter<byte>();
         MessageCodec.Write(message, buffer);
 
         var bytes = new ReadOnlySequence<byte>(buffer.WrittenMemory);
-        Assert.True(MessageCodec.TryRead(ref bytes, out var read));
-        Assert.Equal(Text(message), Text(read!));
+        Assert.True(MessageCodec.TryRead(ref bytes, out var decoded));
+        Assert.Equal(ToJson(message), ToJson(decoded!));
         Assert.True(bytes.IsEmpty);
     }
 
-    private static string Text(Message message) => JsonSerializer.Serialize(message, message.GetType());
+    // Record equality would compare the lists in a message by reference.
+    private static string ToJson(Message message) => JsonSerializer.Serialize(message, message.GetType());
 }

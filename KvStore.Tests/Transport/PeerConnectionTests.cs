@@ -1,16 +1,18 @@
+using System.Collections.Concurrent;
 using KvStore.Node.Peers;
 
 namespace KvStore.Tests.Transport;
 
+/// <summary>Tests the send buffering of a peer connection.</summary>
 public sealed class PeerConnectionTests
 {
     [Fact]
-    public async Task What_waits_behind_a_slow_write_leaves_as_soon_as_that_is_done()
+    public async Task Data_buffered_during_a_slow_write_is_sent_when_that_write_completes()
     {
         var stream = new SlowStream();
         PeerConnection connection = null!;
-        connection =
-            new PeerConnection(new StreamPipe(stream), (_, _) => { }, () => connection.Flush(), TimeProvider.System);
+        connection = new PeerConnection(
+            new StreamPipe(stream), (_, _) => { }, onWritable: () => connection.Flush(), TimeProvider.System);
 
         connection.Publish([1]);
         connection.Flush();
@@ -18,30 +20,29 @@ public sealed class PeerConnectionTests
         connection.Flush();
         Assert.Equal([[1]], stream.Writes);
 
-        stream.Finish();
-        await Eventually.IsTrueAsync(
-            "the second has left", async () => await Task.FromResult(stream.Writes.Count == 2));
-        Assert.Equal([2], stream.Writes[1]);
+        stream.CompleteWrite();
+        await Eventually.IsTrueAsync("the second write has started", () => Task.FromResult(stream.Writes.Count == 2));
+        Assert.Equal([[1], [2]], stream.Writes);
     }
 
-    /// <summary>Takes what is written when it is told to.</summary>
+    /// <summary>A stream whose writes stay pending until the test completes them.</summary>
     private sealed class SlowStream : MemoryStream
     {
-        private TaskCompletionSource _write = new();
+        private TaskCompletionSource _pendingWrite = new();
 
-        public List<byte[]> Writes { get; } = [];
+        public ConcurrentQueue<byte[]> Writes { get; } = new();
 
         public override async ValueTask WriteAsync(
             ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
         {
-            Writes.Add(buffer.ToArray());
-            await _write.Task;
+            Writes.Enqueue(buffer.ToArray());
+            await _pendingWrite.Task;
         }
 
-        public void Finish()
+        public void CompleteWrite()
         {
-            var write = _write;
-            _write = new();
+            var write = _pendingWrite;
+            _pendingWrite = new TaskCompletionSource();
             write.SetResult();
         }
     }

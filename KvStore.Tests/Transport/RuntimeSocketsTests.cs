@@ -4,10 +4,11 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Transport;
 
+/// <summary>Tests <c>SOCKETS=runtime</c>, the alternative to the epoll transport.</summary>
 public sealed class RuntimeSocketsTests
 {
     [Fact]
-    public async Task A_cluster_works_the_same_with_them()
+    public async Task A_cluster_serves_both_protocols_and_replicates_with_the_runtime_sockets()
     {
         await using var cluster =
             await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["SOCKETS"] = "runtime" } });

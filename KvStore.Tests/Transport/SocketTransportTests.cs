@@ -6,10 +6,10 @@ using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Tests.Transport;
 
-/// <summary>The node's side of a connection, with a plain socket on the other side.</summary>
+/// <summary>Tests the server side of an epoll connection against a plain client socket.</summary>
 public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryPoolFactory<byte>
 {
-    private const int UnreadBytesMax = 10_000;
+    private const int MaxUnsentBytes = 10_000;
 
     private readonly SocketThreads _threads = new(isEnabled: OperatingSystem.IsLinux());
     private readonly Socket _client = new(SocketType.Stream, ProtocolType.Tcp) { ReceiveBufferSize = 10_000 };
@@ -18,7 +18,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     public async Task InitializeAsync()
     {
         await using var listener =
-            await new SocketTransport(_threads, UnreadBytesMax, this).BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
+            await new SocketTransport(_threads, MaxUnsentBytes, this).BindAsync(new IPEndPoint(IPAddress.Loopback, 0));
         var accepted = listener.AcceptAsync();
         await _client.ConnectAsync(listener.EndPoint);
         _connection = (await accepted)!;
@@ -35,17 +35,18 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     MemoryPool<byte> IMemoryPoolFactory<byte>.Create(MemoryPoolOptions? options) => MemoryPool<byte>.Shared;
 
     [Fact]
-    public async Task What_is_sent_comes_back_whatever_the_pieces()
+    public async Task Data_is_echoed_intact_regardless_of_chunk_sizes()
     {
         var sent = new byte[3_000_000];
         var random = new Random(1);
         random.NextBytes(sent);
-        var echo = EchoAsync(random);
+        var echo = EchoAsync(new Random(2)); // Random is not thread-safe, so each side has its own.
         var sending = Task.Run(async () =>
         {
-            for (var at = 0; at < sent.Length;)
+            for (var offset = 0; offset < sent.Length;)
             {
-                at += await _client.SendAsync(sent.AsMemory(at, Math.Min(random.Next(1, 100_000), sent.Length - at)));
+                var length = Math.Min(random.Next(1, 100_000), sent.Length - offset);
+                offset += await _client.SendAsync(sent.AsMemory(offset, length));
             }
 
             _client.Shutdown(SocketShutdown.Send);
@@ -58,7 +59,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     }
 
     [Fact]
-    public async Task A_flush_waits_for_who_does_not_read()
+    public async Task A_flush_waits_until_a_slow_client_reads()
     {
         ValueTask<System.IO.Pipelines.FlushResult> flush;
         var written = 0;
@@ -78,7 +79,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     }
 
     [Fact]
-    public async Task A_read_that_is_cancelled_loses_nothing()
+    public async Task Canceling_a_read_loses_no_data()
     {
         var input = _connection.Transport.Input;
         var read = input.ReadAsync();
@@ -89,7 +90,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
         await _client.SendAsync(new byte[] { 1, 2 });
         var received = await input.ReadAsync();
         Assert.False(received.IsCanceled);
-        input.AdvanceTo(received.Buffer.Start, received.Buffer.End); // It wants more than that.
+        input.AdvanceTo(received.Buffer.Start, received.Buffer.End); // Examined, but not consumed.
         input.CancelPendingRead();
         received = await input.ReadAsync();
         Assert.True(received.IsCanceled);
@@ -99,7 +100,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Whoever_waits_for_a_connection_hears_of_its_end(bool isAborted)
+    public async Task A_pending_read_completes_when_the_connection_is_closed(bool isAborted)
     {
         var read = _connection.Transport.Input.ReadAsync();
         if (isAborted)
@@ -116,14 +117,14 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
     }
 
     [Fact]
-    public async Task A_client_that_breaks_off_is_told_as_such()
+    public async Task A_reset_by_the_client_fails_the_pending_read()
     {
         var read = _connection.Transport.Input.ReadAsync();
-        _client.Close(timeout: 0); // A reset.
+        _client.Close(timeout: 0); // Sends a TCP reset.
 
         await Assert.ThrowsAsync<ConnectionResetException>(async () => await read);
-        await Eventually.IsTrueAsync("the connection is closed", async () =>
-            await Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
+        await Eventually.IsTrueAsync(
+            "the connection is closed", () => Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
     }
 
     private async Task EchoAsync(Random random)
@@ -136,13 +137,13 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
                 break;
             }
 
-            var part = result.Buffer.Slice(0, random.NextInt64(1, result.Buffer.Length + 1));
-            foreach (var chunk in part)
+            var consumed = result.Buffer.Slice(0, random.NextInt64(1, result.Buffer.Length + 1));
+            foreach (var segment in consumed)
             {
-                await _connection.Transport.Output.WriteAsync(chunk);
+                await _connection.Transport.Output.WriteAsync(segment);
             }
 
-            _connection.Transport.Input.AdvanceTo(part.End);
+            _connection.Transport.Input.AdvanceTo(consumed.End);
         }
 
         await _connection.DisposeAsync();

@@ -1,22 +1,16 @@
 using System.Net;
-using KvStore.Web;
-using Microsoft.Extensions.Configuration;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>Without the token nothing is shown and nothing can be done; and what the variables say of it.</summary>
+/// <summary>Tests that the cluster page reveals nothing and accepts no action without the token.</summary>
 public sealed class LoginTests : IAsyncLifetime
 {
-    private static readonly Dictionary<string, string?> Least =
-        new() { ["NODES"] = "leader=http://leader, follower1=http://follower1" };
-
-    private RunningWeb _web = null!;
+    private TestWebApp _web = null!;
     private HttpClient _client = null!;
 
     public async Task InitializeAsync()
     {
-        _web = await RunningWeb.StartAsync();
+        _web = await TestWebApp.StartAsync();
         _client = _web.CreateClient();
     }
 
@@ -33,35 +27,34 @@ public sealed class LoginTests : IAsyncLifetime
     [InlineData("GET", "/_blazor?id=x")]
     [InlineData("POST", "/_blazor/negotiate?negotiateVersion=1")]
     [InlineData("GET", "/login")]
-    [InlineData("GET", "/login?t=a-token-for-test")]
-    [InlineData("GET", "/", "kvstore-web=a-token-for-tests")]
-    public async Task Without_the_token_there_is_the_login_alone(string method, string path, string? cookie = null)
+    [InlineData("GET", "/login?t=a-token-for-test")] // A prefix of the token.
+    [InlineData("GET", "/", "kvstore-web=" + TestWebApp.Token)] // The token itself is not a valid cookie.
+    public async Task An_unauthenticated_request_gets_the_login_page(string method, string path, string? cookie = null)
     {
-        using var answer = await SendAsync(method, path, cookie);
+        using var response = await SendAsync(method, path, cookie);
 
-        Assert.Equal(HttpStatusCode.Unauthorized, answer.StatusCode);
-        Assert.False(answer.Headers.Contains("Set-Cookie"));
-        var page = await answer.Content.ReadAsStringAsync();
+        Assert.Equal(HttpStatusCode.Unauthorized, response.StatusCode);
+        Assert.False(response.Headers.Contains("Set-Cookie"));
+        var page = await response.Content.ReadAsStringAsync();
         Assert.Contains("Open the login link", page, StringComparison.Ordinal);
-        Assert.Equal(
-            path.Contains("t=", StringComparison.Ordinal),
-            page.Contains("This is not the token", StringComparison.Ordinal));
+        var hasToken = path.Contains("t=", StringComparison.Ordinal);
+        Assert.Equal(hasToken, page.Contains("The token is not valid", StringComparison.Ordinal));
     }
 
     [Fact]
-    public async Task The_link_opens_the_page_by_a_cookie_that_does_not_show_the_token()
+    public async Task The_login_link_sets_a_cookie_that_grants_access_without_revealing_the_token()
     {
-        using var login = await SendAsync("GET", $"/login?t={RunningWeb.Token}");
+        using var login = await SendAsync("GET", $"/login?t={TestWebApp.Token}");
 
         Assert.Equal((HttpStatusCode.Redirect, "/"), (login.StatusCode, login.Headers.Location!.OriginalString));
         var cookie = Assert.Single(login.Headers.GetValues("Set-Cookie"));
         Assert.Contains("httponly", cookie, StringComparison.OrdinalIgnoreCase);
-        Assert.DoesNotContain(RunningWeb.Token, cookie, StringComparison.Ordinal);
+        Assert.DoesNotContain(TestWebApp.Token, cookie, StringComparison.Ordinal);
 
         using var page = await SendAsync("GET", "/", cookie.Split(';')[0]);
         Assert.Equal(HttpStatusCode.OK, page.StatusCode);
-        Assert.Contains(
-            page.Headers.GetValues("Content-Security-Policy"), policy => policy.Contains("default-src 'self'"));
+        var policies = page.Headers.GetValues("Content-Security-Policy");
+        Assert.Contains(policies, policy => policy.Contains("default-src 'self'"));
     }
 
     [Theory]
@@ -69,42 +62,12 @@ public sealed class LoginTests : IAsyncLifetime
     [InlineData("/alive")]
     [InlineData("/app.css")]
     [InlineData("/favicon.svg")]
-    public async Task Probes_and_the_style_of_the_login_are_open(string path)
+    public async Task Probes_and_static_assets_need_no_authentication(string path)
     {
-        using var answer = await SendAsync("GET", path);
+        using var response = await SendAsync("GET", path);
 
-        Assert.Equal(HttpStatusCode.OK, answer.StatusCode);
+        Assert.Equal(HttpStatusCode.OK, response.StatusCode);
     }
-
-    [Fact]
-    public void The_cluster_is_all_that_must_be_named_and_a_token_is_made()
-    {
-        var options = Read(Least);
-
-        Assert.Equal(
-            ["leader=http://leader/", "follower1=http://follower1/"],
-            options.Nodes.Select(node => $"{node.Name}={node.Address}"));
-        Assert.Equal((false, null), (options.IsTokenGiven, options.AspireDashboard));
-        Assert.NotEqual(options.Token, Read(Least).Token);
-    }
-
-    [Theory]
-    [InlineData("NODES", "")]
-    [InlineData("NODES", "leader=http://leader")]
-    [InlineData("NODES", "leader=http://leader,http://follower1")]
-    [InlineData("NODES", "a=http://leader,a=http://follower1")]
-    [InlineData("WEB_TOKEN", "short")]
-    [InlineData("ASPIRE_DASHBOARD_URL", "here")]
-    public void A_wrong_variable_is_named_with_what_is_allowed(string name, string value)
-    {
-        var failure = Assert.Throws<OptionsValidationException>(() => Read(new(Least) { [name] = value }));
-
-        Assert.StartsWith(
-            $"{name} is '{value}', allowed is ", Assert.Single(failure.Failures), StringComparison.Ordinal);
-    }
-
-    private static WebOptions Read(Dictionary<string, string?> variables) =>
-        WebOptions.Read(new ConfigurationBuilder().AddInMemoryCollection(variables).Build());
 
     private async Task<HttpResponseMessage> SendAsync(string method, string path, string? cookie = null)
     {

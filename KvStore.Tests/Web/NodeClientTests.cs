@@ -3,18 +3,16 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>
-/// Any other exception than a <see cref="NodeException"/> would end the page's look at a node for good.
-/// </summary>
 public sealed class NodeClientTests
 {
+    // HttpClient throws a bare SocketException if the node is killed just after accepting the connection. Any exception
+    // other than NodeException would permanently stop the polling of that node.
     [Fact]
-    public async Task A_node_that_is_killed_as_it_takes_the_connection_does_not_answer()
+    public async Task A_bare_SocketException_is_reported_as_a_NodeException()
     {
-        // As HttpClient does then.
         using var nodes = new StubNodes((_, _) => throw new SocketException((int)SocketError.NotConnected));
 
-        await Assert.ThrowsAsync<NodeException>(() =>
-            nodes.Client.GetAsync<object>(new("http://leader"), "/replication", default));
+        await Assert.ThrowsAsync<NodeException>(
+            () => nodes.Client.GetAsync<object>(new Uri("http://leader"), "/replication", default));
     }
 }

@@ -7,36 +7,41 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>Nodes that answer what a test says, for what real ones do only when they are broken.</summary>
+/// <summary>Nodes with scripted HTTP responses, for behavior that is hard to provoke in real nodes.</summary>
 internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
 {
-    private static readonly JsonSerializerOptions Json =
-        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
-
-    private readonly Func<string, string, object?> _answer;
-
-    /// <param name="answer">
-    /// Gets a node's name, and method and path. What it gives is answered with 200; for null nobody answers.
-    /// </param>
-    public StubNodes(Func<string, string, object?> answer)
+    private static readonly JsonSerializerOptions Json = new()
     {
-        _answer = answer;
-        Client = new(this);
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+    };
+
+    private readonly Func<string, string, object?> _respond;
+
+    /// <summary>Creates the nodes.</summary>
+    /// <param name="respond">
+    /// Receives the node's name and a request such as <c>GET /keys/k</c>. Returns the body of a 200 response, or null
+    /// to refuse the connection.
+    /// </param>
+    public StubNodes(Func<string, string, object?> respond)
+    {
+        _respond = respond;
+        Client = new NodeClient(this);
     }
 
+    /// <summary>A view of a leader and two followers.</summary>
+    public static ClusterView View { get; } = new(
+        [CreateNode(0, "leader", "leader"), CreateNode(1, "follower1"), CreateNode(2, "follower2")]);
+
+    /// <summary>A client whose requests go to these nodes.</summary>
     public NodeClient Client { get; }
 
-    /// <summary>Three nodes, of which <c>leader</c> leads.</summary>
-    public ClusterView View { get; } = new([.. new[] { "leader", "follower1", "follower2" }.Select((name, index) =>
-        new NodeView(index, name, new($"http://{name}"), Says(index == 0 ? "leader" : "follower", "leader", 1, 0)))]);
-
-    /// <summary>The trace context of each call, by method and path.</summary>
+    /// <summary>The latest <c>traceparent</c> header of each request, keyed by method and path.</summary>
     public ConcurrentDictionary<string, string> TraceParents { get; } = [];
 
-    /// <summary>What a node answers to <c>GET /replication</c>, as far as tests look at it.</summary>
-    public static ReplicationInfo Says(string role, string? leader, long term, long lastIndex) => new(
+    /// <summary>Creates a response to <c>GET /replication</c> in which node "a" is the preferred leader.</summary>
+    public static ReplicationInfo CreateStatus(string role, string? leader, long term, long lastIndex) => new(
         role,
-        "",
+        Id: "",
         leader,
         LeaderSince: null,
         term,
@@ -57,11 +62,14 @@ internal sealed class StubNodes : HttpMessageHandler, IHttpClientFactory
     protected override Task<HttpResponseMessage> SendAsync(
         HttpRequestMessage request, CancellationToken cancellationToken)
     {
-        var call = $"{request.Method} {request.RequestUri!.PathAndQuery}";
-        TraceParents[call] = request.Headers.GetValues("traceparent").Single();
-        var body = _answer(request.RequestUri.Host, call)
+        var requestLine = $"{request.Method} {request.RequestUri!.PathAndQuery}";
+        TraceParents[requestLine] = request.Headers.GetValues("traceparent").Single();
+        var body = _respond(request.RequestUri.Host, requestLine)
             ?? throw new HttpRequestException(HttpRequestError.ConnectionError);
         var content = JsonContent.Create(body, body.GetType(), options: Json);
         return Task.FromResult(new HttpResponseMessage(HttpStatusCode.OK) { Content = content });
     }
+
+    private static NodeView CreateNode(int index, string name, string role = "follower") =>
+        new(index, name, new Uri($"http://{name}"), CreateStatus(role, "leader", term: 1, lastIndex: 0));
 }

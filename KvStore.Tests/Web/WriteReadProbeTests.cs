@@ -2,40 +2,40 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>
-/// The trial with nodes that answer what a test says; <see cref="LiveClusterTests"/> has it with real ones.
-/// </summary>
+/// <summary>Tests the probe against stub nodes. <see cref="LiveClusterTests"/> runs it against real ones.</summary>
 public sealed class WriteReadProbeTests
 {
     [Fact]
-    public async Task Its_write_is_always_traced_and_its_reads_never()
+    public async Task The_write_is_traced_and_the_reads_are_not()
     {
-        using var nodes =
-            new StubNodes((_, call) => call == "POST /keys" ? new { version = 1 } : new KeyInfo("k", "v", 1));
+        using var nodes = new StubNodes(
+            (_, request) => request == "POST /keys" ? new { version = 1 } : new KeyInfo("k", "v", 1));
 
-        var trial = await RunAsync(nodes);
+        var probe = await RunProbeAsync(nodes);
 
-        Assert.Matches($"^00-{trial.TraceId}-[0-9a-f]{{16}}-01$", nodes.TraceParents["POST /keys"]);
+        Assert.Matches($"^00-{probe.TraceId}-[0-9a-f]{{16}}-01$", nodes.TraceParents["POST /keys"]);
         Assert.EndsWith("-00", nodes.TraceParents["GET /keys/k"], StringComparison.Ordinal);
     }
 
     [Fact]
-    public async Task An_older_version_of_another_client_is_stale_and_a_newer_one_is_not()
+    public async Task A_read_is_stale_only_if_its_version_is_older_regardless_of_its_value()
     {
-        using var nodes = new StubNodes((node, call) => (node, call) switch
+        using var nodes = new StubNodes((node, request) => (node, request) switch
         {
             (_, "POST /keys") => new { version = 9 },
             ("follower1", _) => new KeyInfo("k", "v", 7),
-            _ => new KeyInfo("k", "another's", 11),
+            _ => new KeyInfo("k", "another client's value", 11),
         });
 
-        Assert.Equal([false, true, false], Stale(await RunAsync(nodes), ReadKind.Local));
+        var probe = await RunProbeAsync(nodes);
+
+        Assert.Equal([false, true, false], GetLocalStaleness(probe));
     }
 
     [Fact]
-    public async Task With_a_token_a_sessions_read_and_a_latest_one_stand_beside_a_stale_local_one()
+    public async Task Session_and_latest_reads_see_the_write_while_local_reads_are_stale()
     {
-        using var nodes = new StubNodes((_, call) => call switch
+        using var nodes = new StubNodes((_, request) => request switch
         {
             "POST /keys" => new { version = 9, token = "1-9" },
             "GET /keys/k" => new KeyInfo("k", "old", 7),
@@ -43,31 +43,34 @@ public sealed class WriteReadProbeTests
             _ => null,
         });
 
-        var trial = await RunAsync(nodes);
+        var probe = await RunProbeAsync(nodes);
 
-        Assert.Equal([true, true, true], Stale(trial, ReadKind.Local));
-        Assert.All(trial.Nodes, node => Assert.Equal("new", trial.Read(node, ReadKind.Session)!.Value!.Value));
-        Assert.All(trial.Nodes, node => Assert.Equal("new", trial.Read(node, ReadKind.Latest)!.Value!.Value));
+        Assert.Equal([true, true, true], GetLocalStaleness(probe));
+        foreach (var node in probe.Nodes)
+        {
+            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Session)!.Entry!.Value);
+            Assert.Equal("new", probe.GetRead(node, ReadConsistency.Latest)!.Entry!.Value);
+        }
     }
 
     [Fact]
-    public async Task Without_a_leader_it_ends_with_the_reason_and_judges_nobody()
+    public async Task If_the_write_fails_the_error_is_reported_and_no_read_is_stale()
     {
         using var nodes = new StubNodes((node, _) => node == "leader" ? null : new KeyInfo("k", "v", 5));
 
-        var trial = await RunAsync(nodes);
+        var probe = await RunProbeAsync(nodes);
 
-        Assert.Equal("Nobody listens at its address.", trial.Error);
-        Assert.Equal([false, false, false], Stale(trial, ReadKind.Local));
+        Assert.Equal("Cannot connect to the node.", probe.WriteError);
+        Assert.Equal([false, false, false], GetLocalStaleness(probe));
     }
 
-    private static IEnumerable<bool> Stale(WriteReadProbe trial, ReadKind kind) =>
-        trial.Nodes.Select(node => trial.IsStale(trial.Read(node, kind)));
+    private static IEnumerable<bool> GetLocalStaleness(WriteReadProbe probe) =>
+        probe.Nodes.Select(node => probe.IsStale(probe.GetRead(node, ReadConsistency.Local)));
 
-    private static async Task<WriteReadProbe> RunAsync(StubNodes nodes)
+    private static async Task<WriteReadProbe> RunProbeAsync(StubNodes nodes)
     {
-        var trial = new WriteReadProbe(nodes.Client, nodes.View, "k", "v");
-        await trial.RunAsync(() => { }, default);
-        return trial;
+        var probe = new WriteReadProbe(nodes.Client, StubNodes.View, "k", "v");
+        await probe.RunAsync(() => { }, default);
+        return probe;
     }
 }

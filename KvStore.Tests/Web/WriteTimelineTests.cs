@@ -3,31 +3,43 @@ using KvStore.Web.Cluster;
 
 namespace KvStore.Tests.Web;
 
-/// <summary>How a write is drawn, from what the leader tells of it.</summary>
+/// <summary>Tests the chart model of a write whose quorum is two followers.</summary>
 public sealed class WriteTimelineTests
 {
     [Fact]
-    public void The_quorum_is_at_the_confirmation_that_completed_it()
+    public void The_quorum_is_reached_at_the_second_fastest_acknowledgment()
     {
-        var write =
-            Write(("a", 0.9, 0.02, null), ("b", 0.4, 0.01, 0.41), ("c", 0.1, 0.02, 0.12), ("d", 0.5, 0.02, 0.52));
+        var write = CreateWrite(
+            new("a", LagSeconds: 0.9, StoredAfterSeconds: 0.02, ConfirmedAfterSeconds: null),
+            new("b", LagSeconds: 0.4, StoredAfterSeconds: 0.01, ConfirmedAfterSeconds: 0.41),
+            new("c", LagSeconds: 0.1, StoredAfterSeconds: 0.02, ConfirmedAfterSeconds: 0.12),
+            new("d", LagSeconds: 0.5, StoredAfterSeconds: 0.02, ConfirmedAfterSeconds: 0.52));
+
         var timeline = new WriteTimeline(write);
 
-        Assert.Equal("b", timeline.Last!.Follower);
-        Assert.Equal([0, 2, 1, 3], write.Followers!.Select(timeline.PlaceOf));
-        // The longest lag has its place too, behind the follower's disk.
-        Assert.NotEqual("100%", timeline.Axis.At(0.92));
-        Assert.StartsWith("2 of 4 followers had confirmed it after 410 ms. The last of these was b:", timeline.Summary);
+        Assert.Equal("b", timeline.QuorumFollower!.Follower);
+        Assert.Equal([0, 2, 1, 3], write.Followers!.Select(timeline.GetRank));
+        Assert.NotEqual("100%", timeline.Axis.ToPercent(0.92)); // The axis also covers the unfinished lag of a.
+        Assert.StartsWith(
+            "2 of 4 followers acknowledged the write within 410 ms. b completed the quorum:",
+            timeline.Summary,
+            StringComparison.Ordinal);
     }
 
     [Fact]
-    public void A_write_without_its_quorum_has_no_line_and_says_so()
+    public void The_summary_reports_an_incomplete_quorum()
     {
-        var timeline = new WriteTimeline(Write(("a", 0, 0.01, 0.01), ("b", 0, null, null)));
+        var write = CreateWrite(
+            new("a", LagSeconds: 0, StoredAfterSeconds: 0.01, ConfirmedAfterSeconds: 0.01),
+            new("b", LagSeconds: 0, StoredAfterSeconds: null, ConfirmedAfterSeconds: null));
 
-        Assert.Null(timeline.Last);
+        var timeline = new WriteTimeline(write);
+
+        Assert.Null(timeline.QuorumFollower);
         Assert.StartsWith(
-            "1 of 2 followers have confirmed it; success takes 2.", timeline.Summary, StringComparison.Ordinal);
+            "1 of 2 followers have acknowledged the write, and 2 are required.",
+            timeline.Summary,
+            StringComparison.Ordinal);
     }
 
     [Theory]
@@ -36,23 +48,22 @@ public sealed class WriteTimelineTests
     [InlineData(0.73)]
     [InlineData(1)]
     [InlineData(59)]
-    public void An_axis_has_a_few_marks_and_room_for_everything(double longest)
+    public void The_axis_has_a_few_ticks_and_extends_beyond_the_largest_value(double maxSeconds)
     {
-        var axis = new Axis(longest);
+        var axis = new TimeAxis(maxSeconds);
 
-        Assert.InRange(axis.Marks.Count, 3, 7);
-        Assert.Equal(0, axis.Marks[0]);
-        Assert.DoesNotContain("100%", axis.Marks.Append(longest).Select(mark => axis.At(mark)));
+        Assert.InRange(axis.Ticks.Count, 3, 7);
+        Assert.Equal(0, axis.Ticks[0]);
+        Assert.DoesNotContain("100%", axis.Ticks.Append(maxSeconds).Select(seconds => axis.ToPercent(seconds)));
     }
 
-    private static WriteStatusInfo Write(
-        params (string Name, double Lag, double? Stored, double? Confirmed)[] followers) => new(
-        7,
-        1,
-        "k",
-        0,
-        2,
-        true,
-        0.01,
-        [.. followers.Select(one => new WriteFollowerInfo(one.Name, one.Lag, one.Stored, one.Confirmed))]);
+    private static WriteStatusInfo CreateWrite(params WriteFollowerInfo[] followers) => new(
+        Version: 7,
+        Term: 1,
+        Key: "k",
+        ReplicatedTo: 0,
+        WriteQuorum: 2,
+        Committed: true,
+        StoredAfterSeconds: 0.01,
+        followers);
 }

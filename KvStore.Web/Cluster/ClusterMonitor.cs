@@ -1,76 +1,83 @@
 namespace KvStore.Web.Cluster;
 
-/// <summary>Asks every node again and again, and tells the page what is known.</summary>
-/// <param name="nodes">All nodes, before anybody was asked.</param>
-/// <param name="client">Asks them.</param>
+/// <summary>Polls every node in the background and publishes the results to the open pages.</summary>
+/// <param name="nodes">The nodes, in their state before the first poll.</param>
+/// <param name="client">The client that sends the requests.</param>
 internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient client) : BackgroundService
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan PauseWhileNobodyLooks = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
+
+    // Applies while no page is open.
+    private static readonly TimeSpan IdlePollInterval = TimeSpan.FromSeconds(2);
 
     private readonly NodeView[] _nodes = [.. nodes];
+    private readonly Lock _failoverLock = new();
 
-    /// <summary>Raised a few times a second, on a thread of the pool.</summary>
+    /// <summary>Raised on a thread-pool thread each time <see cref="Current"/> is replaced.</summary>
     public event Action? Changed;
 
-    /// <summary>What is known now.</summary>
+    /// <summary>The latest view of the cluster.</summary>
     public ClusterView Current { get; private set; } = new(nodes);
 
-    /// <summary>The newest failover.</summary>
-    public FailoverTimeline Story { get; } = new();
+    /// <summary>The timeline of the latest failover.</summary>
+    public FailoverTimeline Failover { get; } = new();
 
-    /// <summary>What each write quorum costs.</summary>
-    public QuorumCosts Costs { get; } = new();
+    /// <summary>The measured and expected latency of each write quorum.</summary>
+    public QuorumLatencyTracker Latencies { get; } = new();
 
-    /// <summary>Cuts a node off from the others, which begins a story.</summary>
-    /// <exception cref="NodeException">The node does not answer, or says no.</exception>
-    public async Task CutOffAsync(NodeView node, int seconds, CancellationToken cancellationToken)
+    /// <summary>Isolates a node from its peers and records that in the failover timeline.</summary>
+    /// <exception cref="NodeException">The node did not respond, or rejected the request.</exception>
+    public async Task IsolateAsync(NodeView node, int seconds, CancellationToken cancellationToken)
     {
-        await client.AdministerAsync(node.Address, $"/admin/cut/{seconds}", null, cancellationToken);
-        lock (Story)
+        await client.PostAdminAsync(node.Address, $"/admin/cut/{seconds}", body: null, cancellationToken);
+        lock (_failoverLock)
         {
-            Story.CutOff(node, seconds, DateTimeOffset.UtcNow);
+            Failover.RecordIsolation(node, seconds, DateTimeOffset.UtcNow);
         }
     }
 
-    // Each node in a loop of its own: one that hangs holds up nobody else.
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        Task.WhenAll(_nodes.Select(node => AskAsync(node.Index, stoppingToken)).Append(LookAsync(stoppingToken)));
+    // Each node has its own polling loop, so an unresponsive node does not delay updates from the others.
+    protected override Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        var pollers = _nodes.Select(node => PollNodeAsync(node.Index, stoppingToken));
+        return Task.WhenAll(pollers.Append(PublishViewsAsync(stoppingToken)));
+    }
 
-    private async Task LookAsync(CancellationToken stoppingToken)
+    private async Task PublishViewsAsync(CancellationToken stoppingToken)
     {
         while (true)
         {
-            await Task.Delay(Pause, stoppingToken);
-            Current = new([.. _nodes]);
-            Costs.Look(Current);
-            lock (Story)
+            await Task.Delay(PollInterval, stoppingToken);
+            Current = new ClusterView([.. _nodes]);
+            Latencies.Update(Current);
+            lock (_failoverLock)
             {
-                Story.Look(Current, DateTimeOffset.UtcNow);
+                Failover.Update(Current, DateTimeOffset.UtcNow);
             }
 
             Changed?.Invoke();
         }
     }
 
-    private async Task AskAsync(int index, CancellationToken stoppingToken)
+    private async Task PollNodeAsync(int index, CancellationToken stoppingToken)
     {
         while (true)
         {
             var node = _nodes[index];
             try
             {
-                var says = await client.GetAsync<ReplicationInfo>(node.Address, "/replication", stoppingToken);
-                var writes = says.Role != "leader" ? null
-                    : await client.GetAsync<WriteStatisticsInfo>(node.Address, "/replication/writes", stoppingToken);
-                _nodes[index] = node with { Says = says, Writes = writes, Error = null };
+                var status = await client.GetAsync<ReplicationInfo>(node.Address, "/replication", stoppingToken);
+                var writes = status.Role == "leader"
+                    ? await client.GetAsync<WriteStatisticsInfo>(node.Address, "/replication/writes", stoppingToken)
+                    : null;
+                _nodes[index] = node with { Status = status, Writes = writes, Error = null };
             }
             catch (NodeException e)
             {
-                _nodes[index] = node with { Says = null, Writes = null, Error = e.Message };
+                _nodes[index] = node with { Status = null, Writes = null, Error = e.Message };
             }
 
-            await Task.Delay(Changed is null ? PauseWhileNobodyLooks : Pause, stoppingToken);
+            await Task.Delay(Changed is null ? IdlePollInterval : PollInterval, stoppingToken);
         }
     }
 }

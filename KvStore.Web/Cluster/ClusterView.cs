@@ -1,45 +1,37 @@
 namespace KvStore.Web.Cluster;
 
-/// <summary>One node as it answers for itself.</summary>
-/// <param name="Index">Its place in <c>NODES</c>, and its colour.</param>
-/// <param name="Name">Its name there.</param>
-/// <param name="Address">Where this page reaches it.</param>
-/// <param name="Says">Its newest answer; null while it does not answer.</param>
-/// <param name="Writes">What it says of the writes that it has led; null when it does not lead.</param>
-/// <param name="Error">Why it does not answer now, in a sentence; null when it does.</param>
-public sealed record NodeView(
-    int Index,
-    string Name,
-    Uri Address,
-    ReplicationInfo? Says = null,
-    WriteStatisticsInfo? Writes = null,
-    string? Error = null)
-{
-    /// <summary>Whether it believes that it leads.</summary>
-    public bool Leads => Says?.Role == "leader";
-}
-
-/// <summary>What is known of the cluster at one moment.</summary>
-/// <param name="Nodes">All nodes, in the order of <c>NODES</c>.</param>
+/// <summary>An immutable snapshot of the latest poll of every node.</summary>
+/// <param name="Nodes">The nodes, in the order of <c>NODES</c>.</param>
 public sealed record ClusterView(IReadOnlyList<NodeView> Nodes)
 {
     /// <summary>
-    /// Who leads: of those that believe it, the one with the highest term (ONE LEADER). Null when nobody does.
+    /// The leader with the highest term, which Election Safety makes unique, or null if no node reports being leader.
     /// </summary>
-    public NodeView? Leader { get; } = Nodes.Where(node => node.Leads).MaxBy(node => node.Says!.Term);
+    public NodeView? Leader { get; } = Nodes.Where(node => node.IsLeader).MaxBy(node => node.Status!.Term);
 
-    /// <summary>The other nodes that hear a node as their leader.</summary>
-    public IEnumerable<NodeView> FollowersOf(NodeView leader) =>
-        Nodes.Where(node => !node.Leads && node.Says?.Leader == leader.Name);
+    /// <summary>Returns the nodes that report <paramref name="leader"/> as their leader.</summary>
+    public IEnumerable<NodeView> GetFollowers(NodeView leader) =>
+        Nodes.Where(node => !node.IsLeader && node.Status?.Leader == leader.Name);
 
-    /// <summary>A node as the leader sees it; null when nobody leads, and for the leader.</summary>
-    public FollowerInfo? StatusOf(NodeView follower) =>
-        Leader?.Says!.Followers?.FirstOrDefault(status => status.Id == follower.Name);
+    /// <summary>Returns whether any node reports <paramref name="leader"/> as its leader.</summary>
+    public bool HasFollowers(NodeView leader) => GetFollowers(leader).Any();
 
-    /// <summary>
-    /// Where a browser reaches a node, as another one tells that is connected to it; null when none is.
-    /// </summary>
-    public string? UrlOf(NodeView node) => StatusOf(node) is { State: not "unreachable" } status ? status.Address
-        : Nodes.SelectMany(other => other.Says?.Nodes ?? [])
-            .FirstOrDefault(other => other.Id == node.Name && other.Connected)?.Address;
+    /// <summary>Returns a follower's progress as seen by <see cref="Leader"/>.</summary>
+    /// <returns>Null if there is no leader, or if <paramref name="follower"/> is the leader.</returns>
+    public FollowerInfo? GetProgress(NodeView follower) =>
+        Leader?.Status!.Followers?.FirstOrDefault(progress => progress.Id == follower.Name);
+
+    /// <summary>Returns a node's browser-facing URL, as reported by a peer that is connected to it.</summary>
+    /// <returns>Null if no peer is connected to the node.</returns>
+    public string? GetPublicUrl(NodeView node)
+    {
+        if (GetProgress(node) is { State: not "unreachable" } progress)
+        {
+            return progress.Address;
+        }
+
+        return Nodes
+            .SelectMany(reporter => reporter.Status?.Nodes ?? [])
+            .FirstOrDefault(peer => peer.Id == node.Name && peer.Connected)?.Address;
+    }
 }

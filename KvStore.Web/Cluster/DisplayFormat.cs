@@ -3,12 +3,10 @@ using Microsoft.AspNetCore.Components;
 
 namespace KvStore.Web.Cluster;
 
-/// <summary>Numbers as the page writes them.</summary>
+/// <summary>Formats values for display on the page.</summary>
 internal static class DisplayFormat
 {
-    /// <summary>
-    /// A duration in the unit that suits it: <c>0.3 ms</c>, <c>41 ms</c>, <c>1.24 s</c>, <c>3 min 5 s</c>.
-    /// </summary>
+    /// <summary>Formats a duration: <c>0.3 ms</c>, <c>41 ms</c>, <c>1.24 s</c>, <c>3 min 5 s</c>.</summary>
     public static string Duration(double seconds) => seconds switch
     {
         0 => "0 ms",
@@ -18,23 +16,33 @@ internal static class DisplayFormat
         _ => $"{Math.Floor(seconds / 60):N0} min {seconds % 60:0} s",
     };
 
-    /// <summary>A number for a person: <c>1,204</c>, <c>3.2</c>.</summary>
+    /// <summary>Formats a number with thousands separators: <c>1,204</c>, <c>3.2</c>.</summary>
     public static string Number(double number) => $"{number:#,0.#}";
 
-    /// <summary>A count with its noun: <c>1 write</c>, <c>1,204 writes</c>.</summary>
-    public static string Count(long count, string one, string many) => $"{Number(count)} {(count == 1 ? one : many)}";
+    /// <summary>Formats a number of writes: <c>1 write</c>, <c>1,204 writes</c>.</summary>
+    public static string WriteCount(long count) => $"{Number(count)} {(count == 1 ? "write" : "writes")}";
 
-    /// <summary>A place: <c>1st</c>, <c>2nd</c>, <c>3rd</c>, <c>4th</c>.</summary>
-    public static string Place(int place) => place switch { 1 => "1st", 2 => "2nd", 3 => "3rd", _ => $"{place}th" };
+    /// <summary>Formats a rank from 1 to 20: <c>1st</c>, <c>2nd</c>, <c>3rd</c>, <c>4th</c>.</summary>
+    public static string Ordinal(int rank) => rank switch
+    {
+        1 => "1st",
+        2 => "2nd",
+        3 => "3rd",
+        _ => $"{rank}th",
+    };
 
-    /// <summary>A number as CSS and SVG want it.</summary>
-    public static string Css(double number) => $"{number:0.##}";
+    /// <summary>Formats a number for CSS or SVG: no separators, and at most two decimals.</summary>
+    public static string CssNumber(double number) => $"{number:0.##}";
 
     /// <summary>
-    /// A text in which names of nodes stand between backticks, since one of them may be called <c>leader</c>.
+    /// HTML-encodes text and renders the spans between backticks as code. Node names are marked this way because a node
+    /// named <c>leader</c> is not always the leader.
     /// </summary>
-    public static MarkupString Marked(string text) => new(string.Concat(
-        text.Split('`')
+    public static MarkupString WithCodeSpans(string text)
+    {
+        var segments = text.Split('`')
             .Select(HtmlEncoder.Default.Encode)
-            .Select((part, i) => i % 2 == 0 ? part : $"<code>{part}</code>")));
+            .Select((segment, index) => index % 2 == 0 ? segment : $"<code>{segment}</code>");
+        return new MarkupString(string.Concat(segments));
+    }
 }

@@ -1,197 +1,278 @@
 namespace KvStore.Web.Cluster;
 
-/// <summary>One step of a failover. In its texts names of nodes stand between backticks.</summary>
-/// <param name="Id">What it is about; a step that is told again in other words keeps its place and time.</param>
-/// <param name="After">Since the first step.</param>
-/// <param name="Node">The node that it is about.</param>
-/// <param name="Title">The step in a few words.</param>
-/// <param name="Text">What it means.</param>
-public sealed record FailoverEvent(string Id, TimeSpan After, NodeView Node, string Title, string Text);
-
-/// <summary>Tells a failover, from what the nodes' answers say. What none of them has said is not told.</summary>
+/// <summary>
+/// Reconstructs the latest failover from successive views of the cluster. It records only what the nodes reported, so a
+/// state that lasted less than one poll interval may be missing.
+/// </summary>
+/// <remarks>Callers must serialize updates. <see cref="Events"/> can be read from any thread.</remarks>
 public sealed class FailoverTimeline
 {
-    private const int StepsMax = 40;
+    private const int MaxEvents = 40;
 
-    private ClusterView? _seen;
+    private ClusterView? _previousView;
     private DateTimeOffset _now;
-    private DateTimeOffset _beganAt;
-    private NodeView? _leader; // As it was when it was first seen to lead.
-    private NodeView? _former; // The leader before it, if that was replaced while nobody heard it.
-    private long? _commonIndex; // Up to here the logs of the two are the same, if that is known,
-    private long? _lost; // and so many writes has the former leader beyond that.
+    private DateTimeOffset _startTime;
 
-    /// <summary>The steps of the newest failover, the first one first.</summary>
-    public IReadOnlyList<FailoverEvent> Steps { get; private set; } = [];
+    // The current leader, with the status that it had when it was first seen as leader.
+    private NodeView? _leader;
+
+    // The previous leader, if an election replaced it rather than a leadership transfer. Cleared when it rejoins.
+    private NodeView? _deposedLeader;
+
+    // The last index at which the logs of _leader and _deposedLeader match, or null if unknown.
+    private long? _lastCommonIndex;
+
+    // The number of entries that _deposedLeader has after _lastCommonIndex, or null if unknown.
+    private long? _divergentEntries;
+
+    /// <summary>The events of the latest failover, oldest first.</summary>
+    public IReadOnlyList<FailoverEvent> Events { get; private set; } = [];
 
     /// <summary>
-    /// Whether it has not come to its end: the preferred leader leads, and everybody who answers hears it.
+    /// Whether a failover is in progress. It is complete once every reachable node follows the preferred leader.
     /// </summary>
-    public bool IsGoingOn { get; private set; }
+    public bool IsInProgress { get; private set; }
 
-    /// <summary>This page has cut a node off.</summary>
-    public void CutOff(NodeView node, int seconds, DateTimeOffset at)
+    /// <summary>Records that the cluster page has isolated the leader.</summary>
+    public void RecordIsolation(NodeView node, int seconds, DateTimeOffset now)
     {
-        _now = at;
-        Tell($"cut {at.Ticks}", node, $"`{node.Name}` is cut off for {seconds} s",
-            "No other node hears it, and it hears none. Clients still reach it, and it still believes that it leads.");
+        _now = now;
+        Record(
+            FailoverEventKind.NodeIsolated,
+            now.Ticks,
+            node,
+            $"`{node.Name}` is isolated for {seconds} s",
+            "It cannot exchange messages with other nodes. Clients can still reach it, and it still acts as leader.");
     }
 
-    /// <summary>Takes in what is known now.</summary>
-    public void Look(ClusterView view, DateTimeOffset at)
+    /// <summary>Records the events that a new view of the cluster reveals.</summary>
+    public void Update(ClusterView view, DateTimeOffset now)
     {
-        _now = at;
-        if (_leader is { } leader)
+        _now = now;
+        if (_leader is { } knownLeader)
         {
-            TellLoss(view, leader);
-            TellReturn(view, leader);
+            DetectLeaderLoss(view, knownLeader);
+            DetectElection(view, knownLeader);
+            DetectRejoin(view, knownLeader);
         }
 
-        if (view.Leader is { } now && now.Says!.Term > (_leader?.Says!.Term ?? 0))
+        if (view.Leader is { } leader && leader.Status!.Term > (_leader?.Status!.Term ?? 0))
         {
-            TellNewLeader(now, now.Says);
+            HandleNewLeader(leader, leader.Status);
         }
 
-        if (IsGoingOn && _leader is not null)
+        if (IsInProgress && _leader is not null)
         {
-            TellTwoLeaders(view, _leader);
-            TellWrites(view, _leader);
+            DetectStaleLeader(view, _leader);
+            DetectResumedWrites(view, _leader);
         }
 
-        _seen = view;
-        IsGoingOn = IsGoingOn && !IsCalm(view);
+        _previousView = view;
+        IsInProgress = IsInProgress && !IsComplete(view);
     }
 
-    // Who is cut off has not been missed yet when that is the last step.
-    private bool IsCalm(ClusterView view) => view.Leader is { } leader
-        && leader.Name == leader.Says!.PreferredLeader && view.FollowersOf(leader).Any()
-        && view.Nodes.All(node => node.Says is null || node.Says.Leader == leader.Name)
-        && !Steps[^1].Id.StartsWith("cut", StringComparison.Ordinal);
-
-    private void TellLoss(ClusterView view, NodeView lost)
+    private bool IsComplete(ClusterView view)
     {
-        var term = lost.Says!.Term;
-        var missing = view.Nodes.Where(node => node.Name != lost.Name && node.Says is { Leader: null })
-            .Select(node => $"`{node.Name}`");
-        if (missing.Any()
-            && !view.FollowersOf(lost).Any()
-            && view.Nodes.All(node => node.Says is null || node.Says.Term <= term))
+        // Just after an isolation the cluster still looks healthy, because the followers have not noticed it yet.
+        if (Events[^1].Kind == FailoverEventKind.NodeIsolated)
         {
-            var isAlive = view.Nodes[lost.Index].Says is not null;
-            Tell($"loss {term}", lost, $"The followers miss `{lost.Name}`",
-                $"No leader is heard by {string.Join(", ", missing)}. "
-                + $"`{lost.Name}` {(isAlive ? "still answers this page, and its clients" : "does not answer this page either")}. "
-                + "A follower waits for 1.5 to 2.5 s, since the leader may come back; then it asks the others whether they miss it too.");
+            return false;
         }
 
-        if (view.Nodes.FirstOrDefault(node =>
-            node.Says is { Role: "candidate" } says && says.Term > term) is { } candidate)
-        {
-            Tell(
-                $"vote {candidate.Says!.Term}",
-                candidate,
-                $"`{candidate.Name}` stands for election in term {candidate.Says.Term}",
-                "It needs the votes of more than half of all nodes. "
-                + "Each has one vote a term, and gives it to nobody whose log is older than its own.");
-        }
+        return view.Leader is { } leader
+            && leader.Name == leader.Status!.PreferredLeader
+            && view.HasFollowers(leader)
+            && view.Nodes.All(node => node.Status is null || node.Status.Leader == leader.Name);
     }
 
-    private void TellNewLeader(NodeView leader, ReplicationInfo says)
+    private void DetectLeaderLoss(ClusterView view, NodeView leader)
     {
-        var old = _leader;
-        _leader = leader;
-        if (old is null)
-        {
-            return; // The page has just been started.
-        }
-
-        var wasMissed = Steps.Any(step => step.Id == $"loss {old.Says!.Term}");
-        var isHandedOver = !wasMissed && leader.Name == says.PreferredLeader && leader.Name != old.Name;
-        Tell($"lead {says.Term}", leader, $"`{leader.Name}` leads{(isHandedOver ? " again" : "")}, in term {says.Term}",
-            wasMissed ? "More than half of all nodes voted for it, so every committed write is in its log."
-            : isHandedOver
-                ? $"It is the preferred leader and has caught up, so `{old.Name}` handed over to it, without any time-out."
-            : $"Before it, `{old.Name}` led term {old.Says!.Term}.");
-
-        if (!isHandedOver && leader.Name != old.Name)
-        {
-            // While it heard no leader its log could not grow: so far the two logs are the same, and there its own term
-            // begins.
-            var before = _seen!.Nodes[leader.Index].Says;
-            _former = old;
-            _commonIndex = before is { Leader: null } ? before.LastIndex : null;
-            _lost = null;
-        }
-    }
-
-    private void TellTwoLeaders(ClusterView view, NodeView leader)
-    {
-        if (_former is { } former
-            && view.Nodes[former.Index] is { Leads: true, Says: { } says }
-            && says.Term == former.Says!.Term)
-        {
-            _lost = says.LastIndex - _commonIndex;
-            Tell($"two {says.Term}", former, $"Two nodes believe that they lead: `{former.Name}` and `{leader.Name}`",
-                $"Only `{leader.Name}` can commit, since that takes copies on half of all nodes, and `{former.Name}` reaches no other."
-                + (_lost is { } lost
-                    ? $" It has taken {DisplayFormat.Count(lost, "write", "writes")} that `{leader.Name}` does not have."
-                    : ""));
-        }
-    }
-
-    private void TellWrites(ClusterView view, NodeView leader)
-    {
-        var id = $"writes {leader.Says!.Term}";
-        var isNew = Steps.Any(step => step.Id == $"lead {leader.Says.Term}") && !Steps.Any(step => step.Id == id);
-        if (isNew && view.Leader?.Writes?.Last is { } last && last.Version > leader.Says.LastIndex)
-        {
-            Tell(
-                id,
-                leader,
-                "Writes go on",
-                $"`{leader.Name}` has answered a write with success, version {last.Version}, "
-                    + $"once {last.ConfirmedBy.Count} followers had confirmed it.");
-        }
-    }
-
-    private void TellReturn(ClusterView view, NodeView leader)
-    {
-        if (_former is not { } former
-            || view.Nodes[former.Index].Says is not { Leader: not null } says
-            || says.Term <= former.Says!.Term)
+        var term = leader.Status!.Term;
+        var leaderless = view.Nodes
+            .Where(node => node.Name != leader.Name && node.Status is { Leader: null })
+            .Select(node => $"`{node.Name}`")
+            .ToList();
+        var hasNewerTerm = view.Nodes.Any(node => node.Status?.Term > term);
+        if (leaderless.Count == 0 || view.HasFollowers(leader) || hasNewerTerm)
         {
             return;
         }
 
-        if (says.Leader == leader.Name)
-        {
-            Tell($"back {says.Term}", former, $"`{former.Name}` is back, and follows `{leader.Name}`",
-                $"It has heard of term {says.Term}, which is higher than its own {former.Says.Term}: so it leads no more.");
-        }
-
-        if (_lost is > 0 and var lost)
-        {
-            Tell($"lost {says.Term}", former, $"`{former.Name}` loses what nobody else had",
-                $"That is everything after version {_commonIndex}: {DisplayFormat.Count(lost, "write", "writes")} when it was asked last. "
-                + "None was committed, and no client was told that it was. What is cut from its log is kept in its folder 'cut'.");
-        }
-
-        _former = null;
+        var reachability = view.Nodes[leader.Index].Status is null
+            ? "This page cannot reach it either."
+            : "This page and other clients can still reach it.";
+        Record(
+            FailoverEventKind.LeaderLost,
+            term,
+            leader,
+            $"The followers lose contact with `{leader.Name}`",
+            $"Its heartbeats no longer reach {string.Join(", ", leaderless)}. {reachability} "
+            + "After an election timeout of 1.5 to 2.5 s, a follower starts a pre-vote.");
     }
 
-    private void Tell(string id, NodeView node, string title, string text)
+    private void DetectElection(ClusterView view, NodeView leader)
     {
-        if (!IsGoingOn)
+        var candidate = view.Nodes.FirstOrDefault(
+            node => node.Status is { Role: "candidate" } && node.Status.Term > leader.Status!.Term);
+        if (candidate is null)
         {
-            Steps = [];
-            _beganAt = _now;
-            IsGoingOn = true;
-            _former = null;
+            return;
         }
 
-        var told = Steps.FirstOrDefault(step => step.Id == id);
-        Steps = told is null
-            ? [.. Steps.TakeLast(StepsMax - 1), new(id, _now - _beganAt, node, title, text)]
-            : [.. Steps.Select(step => step == told ? step with { Text = text } : step)];
+        var term = candidate.Status!.Term;
+        Record(
+            FailoverEventKind.ElectionStarted,
+            term,
+            candidate,
+            $"`{candidate.Name}` starts an election for term {term}",
+            "It needs votes from a majority. Each node votes once per term, and only for a candidate whose log is at "
+            + "least as up to date as its own.");
+    }
+
+    private void HandleNewLeader(NodeView leader, ReplicationInfo status)
+    {
+        var previous = _leader;
+        _leader = leader;
+        if (previous is null)
+        {
+            return; // This is the first leader seen since startup, not a failover.
+        }
+
+        var previousTerm = previous.Status!.Term;
+        var title = $"`{leader.Name}` becomes leader in term {status.Term}";
+        var wasLossObserved = HasEvent(FailoverEventKind.LeaderLost, previousTerm);
+        var isDifferentNode = leader.Name != previous.Name;
+        if (!wasLossObserved && isDifferentNode && leader.Name == status.PreferredLeader)
+        {
+            Record(
+                FailoverEventKind.LeaderElected,
+                status.Term,
+                leader,
+                $"`{leader.Name}` becomes leader again in term {status.Term}",
+                $"It is the preferred leader and has caught up, so `{previous.Name}` transferred leadership to it "
+                + "without an election timeout.");
+            return;
+        }
+
+        var details = wasLossObserved
+            ? "A majority voted for it, so its log contains every committed write."
+            : $"`{previous.Name}` was the leader of term {previousTerm}.";
+        Record(FailoverEventKind.LeaderElected, status.Term, leader, title, details);
+        if (isDifferentNode)
+        {
+            // A log cannot grow while its node has no leader. If the previous view caught the new leader in that state,
+            // its last index there is where the two logs diverge.
+            var statusBeforeElection = _previousView!.Nodes[leader.Index].Status;
+            _deposedLeader = previous;
+            _lastCommonIndex = statusBeforeElection is { Leader: null } ? statusBeforeElection.LastIndex : null;
+            _divergentEntries = null;
+        }
+    }
+
+    private void DetectStaleLeader(ClusterView view, NodeView leader)
+    {
+        if (_deposedLeader is not { } deposed
+            || view.Nodes[deposed.Index] is not { IsLeader: true, Status: { } status }
+            || status.Term != deposed.Status!.Term)
+        {
+            return;
+        }
+
+        _divergentEntries = status.LastIndex - _lastCommonIndex;
+        var details = $"Only `{leader.Name}` can commit: an entry must be stored on half of the nodes, and "
+            + $"`{deposed.Name}` cannot reach any.";
+        if (_divergentEntries is { } count)
+        {
+            details += $" It has accepted {DisplayFormat.WriteCount(count)} that `{leader.Name}` does not have.";
+        }
+
+        Record(
+            FailoverEventKind.StaleLeader,
+            status.Term,
+            deposed,
+            $"Two nodes claim leadership: `{deposed.Name}` and `{leader.Name}`",
+            details);
+    }
+
+    private void DetectResumedWrites(ClusterView view, NodeView leader)
+    {
+        var term = leader.Status!.Term;
+        if (!HasEvent(FailoverEventKind.LeaderElected, term) || HasEvent(FailoverEventKind.WritesResumed, term))
+        {
+            return;
+        }
+
+        if (view.Leader?.Writes?.Last is { } write && write.Version > leader.Status.LastIndex)
+        {
+            Record(
+                FailoverEventKind.WritesResumed,
+                term,
+                leader,
+                "Writes resume",
+                $"Version {write.Version} succeeded on `{leader.Name}` after {write.ConfirmedBy.Count} followers "
+                + "acknowledged it.");
+        }
+    }
+
+    private void DetectRejoin(ClusterView view, NodeView leader)
+    {
+        if (_deposedLeader is not { } deposed
+            || view.Nodes[deposed.Index].Status is not { Leader: not null } status
+            || status.Term <= deposed.Status!.Term)
+        {
+            return;
+        }
+
+        if (status.Leader == leader.Name)
+        {
+            Record(
+                FailoverEventKind.LeaderRejoined,
+                status.Term,
+                deposed,
+                $"`{deposed.Name}` rejoins as a follower of `{leader.Name}`",
+                $"It saw term {status.Term}, which is higher than its own term {deposed.Status.Term}, "
+                + "and stepped down.");
+        }
+
+        if (_divergentEntries > 0)
+        {
+            Record(
+                FailoverEventKind.LogTruncated,
+                status.Term,
+                deposed,
+                $"`{deposed.Name}` discards its uncommitted writes",
+                $"It truncates its log after version {_lastCommonIndex}: "
+                + $"{DisplayFormat.WriteCount(_divergentEntries.Value)} as of the last poll. None of them was reported "
+                + "to a client as committed. The discarded entries are saved in the node's 'cut' directory.");
+        }
+
+        _deposedLeader = null;
+    }
+
+    private bool HasEvent(FailoverEventKind kind, long key) => FindEvent(kind, key) is not null;
+
+    private FailoverEvent? FindEvent(FailoverEventKind kind, long key) =>
+        Events.FirstOrDefault(item => item.Kind == kind && item.Key == key);
+
+    // Appends an event, starting a new timeline if no failover is in progress. An event that was already recorded keeps
+    // its position and time, and only its details are updated.
+    private void Record(FailoverEventKind kind, long key, NodeView node, string title, string details)
+    {
+        if (!IsInProgress)
+        {
+            Events = [];
+            IsInProgress = true;
+            _startTime = _now;
+            _deposedLeader = null;
+        }
+
+        if (FindEvent(kind, key) is { } existing)
+        {
+            Events = [.. Events.Select(item => item == existing ? item with { Details = details } : item)];
+        }
+        else
+        {
+            Events = [.. Events.TakeLast(MaxEvents - 1), new(kind, key, _now - _startTime, node, title, details)];
+        }
     }
 }

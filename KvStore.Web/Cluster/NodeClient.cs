@@ -6,139 +6,134 @@ using System.Text.Json;
 namespace KvStore.Web.Cluster;
 
 /// <summary>
-/// Talks to the nodes' HTTP interface. Every call has a time limit, since a node that hangs does not refuse.
+/// A client for the nodes' HTTP API. Every request has a timeout, because a hung node still accepts connections. Every
+/// method throws <see cref="NodeException"/> if the node does not respond or returns an error.
 /// </summary>
-internal sealed class NodeClient(IHttpClientFactory clients)
+internal sealed class NodeClient(IHttpClientFactory clientFactory)
 {
-    /// <summary>The name of the HTTP client, which brings the cluster's secret.</summary>
+    /// <summary>The name of the HTTP client that is configured with the cluster secret.</summary>
     public const string HttpClientName = "nodes";
 
-    private static readonly JsonSerializerOptions Json =
-        new() { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower };
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(2);
-    // Longer than a write timeout that anybody would watch.
-    private static readonly TimeSpan WaitingLimit = TimeSpan.FromSeconds(60);
+    private static readonly JsonSerializerOptions Json = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+    };
 
-    /// <summary>Asks a node.</summary>
-    /// <exception cref="NodeException">No answer, or one that says no.</exception>
+    private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(2);
+
+    // For requests that wait for a quorum or scan the store. It exceeds any write timeout used interactively.
+    private static readonly TimeSpan OperationTimeout = TimeSpan.FromSeconds(60);
+
+    /// <summary>Creates a W3C <c>traceparent</c> header value that starts a new trace.</summary>
+    /// <param name="isSampled">False to keep the node from tracing the request, as for polls.</param>
+    public static string CreateTraceParent(bool isSampled) =>
+        $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-{(isSampled ? "01" : "00")}";
+
+    /// <summary>Gets a status resource that the node can return without waiting.</summary>
     public Task<T> GetAsync<T>(Uri node, string path, CancellationToken cancellationToken) =>
-        SendAsync<T>(HttpMethod.Get, new(node, path), null, Limit, TraceParent(isSampled: false), cancellationToken);
+        SendAsync<T>(CreateRequest(HttpMethod.Get, node, path), StatusTimeout, cancellationToken);
 
-    /// <summary>A digest of all that a node holds, which it has to read for that.</summary>
-    /// <inheritdoc cref="GetAsync"/>
-    public Task<DigestInfo> DigestAsync(Uri node, CancellationToken cancellationToken) => SendAsync<DigestInfo>(
-        HttpMethod.Get,
-        new(node, "/replication/digest"),
-        null,
-        WaitingLimit,
-        TraceParent(isSampled: false),
-        cancellationToken);
+    /// <summary>Gets a digest of a node's data. The node has to scan its whole store to compute it.</summary>
+    public Task<DigestInfo> GetDigestAsync(Uri node, CancellationToken cancellationToken)
+    {
+        var request = CreateRequest(HttpMethod.Get, node, "/replication/digest");
+        return SendAsync<DigestInfo>(request, OperationTimeout, cancellationToken);
+    }
 
-    /// <summary>What a node shows of a key; null when it shows nothing.</summary>
-    /// <param name="query">Which read: empty for a local one, or <c>?after=TOKEN</c>, or <c>?latest=true</c>.</param>
-    /// <exception cref="NodeException">No answer, or one that says no.</exception>
+    /// <summary>Reads a key from one node.</summary>
+    /// <param name="query">Selects the consistency: empty (local), <c>?after=TOKEN</c> or <c>?latest=true</c>.</param>
+    /// <returns>Null if the key does not exist on that node.</returns>
     public async Task<KeyInfo?> ReadKeyAsync(Uri node, string key, string query, CancellationToken cancellationToken)
     {
-        var url = new Uri(node, $"/keys/{Uri.EscapeDataString(key)}{query}");
+        var request = CreateRequest(HttpMethod.Get, node, $"/keys/{Uri.EscapeDataString(key)}{query}");
         try
         {
-            var read = await SendAsync<KeyInfo>(
-                HttpMethod.Get, url, null, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
-            return read.Key == key
-                ? read
-                : throw new NodeException("This page cannot ask for a key that is only dots: a path loses them.");
+            var result = await SendAsync<KeyInfo>(request, OperationTimeout, cancellationToken);
+            return result.Key == key
+                ? result
+                : throw new NodeException("This page cannot read the keys '.' and '..', which URL paths cannot hold.");
         }
-        catch (NodeException e) when (e.Status == HttpStatusCode.NotFound)
+        catch (NodeException e) when (e.StatusCode == HttpStatusCode.NotFound)
         {
             return null;
         }
     }
 
-    /// <summary>Writes a key.</summary>
-    /// <exception cref="NodeException">It had no success.</exception>
+    /// <summary>Writes a key and waits for the write quorum.</summary>
+    /// <param name="traceParent">A value returned by <see cref="CreateTraceParent"/>.</param>
     public Task<WriteResponse> WriteAsync(
-        Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken) =>
-        SendAsync<WriteResponse>(
-            HttpMethod.Post, new(leader, "/keys"), new { key, value }, WaitingLimit, traceParent, cancellationToken);
-
-    /// <summary>
-    /// Changes a setting, or does something to a node, as the person who runs the cluster. A setting waits as a write
-    /// does.
-    /// </summary>
-    /// <exception cref="NodeException">The node does not answer, or says no.</exception>
-    public Task AdministerAsync(Uri node, string path, object? body, CancellationToken cancellationToken) =>
-        SendAsync<JsonElement>(
-            HttpMethod.Post, new(node, path), body, WaitingLimit, TraceParent(isSampled: false), cancellationToken);
-
-    /// <summary>
-    /// A W3C trace context of its own. What is polled must not fill the traces, and says so by not being sampled.
-    /// </summary>
-    public static string TraceParent(bool isSampled) =>
-        $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-{(isSampled ? "01" : "00")}";
-
-    private async Task<T> SendAsync<T>(
-        HttpMethod method,
-        Uri url,
-        object? body,
-        TimeSpan limit,
-        string traceParent,
-        CancellationToken cancellationToken)
+        Uri leader, string key, string value, string traceParent, CancellationToken cancellationToken)
     {
-        using var request = new HttpRequestMessage(method, url)
+        var request = CreateRequest(HttpMethod.Post, leader, "/keys", new { key, value }, traceParent);
+        return SendAsync<WriteResponse>(request, OperationTimeout, cancellationToken);
+    }
+
+    /// <summary>Posts to an admin or configuration endpoint. A configuration change waits like a write.</summary>
+    public Task PostAdminAsync(Uri node, string path, object? body, CancellationToken cancellationToken) =>
+        SendAsync<JsonElement>(CreateRequest(HttpMethod.Post, node, path, body), OperationTimeout, cancellationToken);
+
+    private static HttpRequestMessage CreateRequest(
+        HttpMethod method, Uri node, string path, object? body = null, string? traceParent = null)
+    {
+        var request = new HttpRequestMessage(method, new Uri(node, path))
         {
-            Content = body is null ? null : JsonContent.Create(body, options: Json)
+            Content = body is null ? null : JsonContent.Create(body, options: Json),
         };
-        request.Headers.Add("traceparent", traceParent);
-        using var time = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        time.CancelAfter(limit);
+        request.Headers.Add("traceparent", traceParent ?? CreateTraceParent(isSampled: false));
+        return request;
+    }
+
+    private static string DescribeFailure(HttpRequestException exception) => exception switch
+    {
+        { HttpRequestError: HttpRequestError.ConnectionError } => "Cannot connect to the node.",
+        { InnerException: AuthenticationException tlsFailure } => tlsFailure.Message,
+        _ => exception.Message,
+    };
+
+    // Disposes the request.
+    private async Task<T> SendAsync<T>(
+        HttpRequestMessage request, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(timeout);
         try
         {
-            using var client = clients.CreateClient(HttpClientName);
-            using var response = await client.SendAsync(request, time.Token);
+            using var client = clientFactory.CreateClient(HttpClientName);
+            using var response = await client.SendAsync(request, deadline.Token);
             if (response.IsSuccessStatusCode)
             {
-                return (await response.Content.ReadFromJsonAsync<T>(Json, time.Token))!;
+                return (await response.Content.ReadFromJsonAsync<T>(Json, deadline.Token))!;
             }
 
-            var problem = (await response.Content.ReadFromJsonAsync<WriteResponse>(Json, time.Token))!;
-            throw new NodeException(response.StatusCode == HttpStatusCode.Unauthorized
-                ? "The nodes have another cluster secret. Start this page with their CLUSTER_SECRET or CLUSTER_SECRET_FILE."
-                : problem.Detail ?? $"It answered {response.StatusCode}.", response.StatusCode);
+            var error = (await response.Content.ReadFromJsonAsync<ErrorResponse>(Json, deadline.Token))!;
+            var message = response.StatusCode == HttpStatusCode.Unauthorized
+                ? "The node rejected the cluster secret. "
+                    + "Start this page with the nodes' CLUSTER_SECRET or CLUSTER_SECRET_FILE."
+                : error.Detail ?? $"The node returned {response.StatusCode}.";
+            throw new NodeException(message, response.StatusCode);
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new NodeException($"No answer within {limit.TotalSeconds:0} s.");
+            throw new NodeException($"No response within {timeout.TotalSeconds:0} s.");
         }
         catch (HttpRequestException e)
         {
-            throw new NodeException(
-                e.HttpRequestError == HttpRequestError.ConnectionError ? "Nobody listens at its address."
-                    : e.InnerException is AuthenticationException fault ? fault.Message
-                    : e.Message);
+            throw new NodeException(DescribeFailure(e));
         }
         catch (SocketException)
         {
-            // HttpClient does not wrap this one: the node was killed just as it took the connection.
-            throw new NodeException("It has ended the connection.");
+            // HttpClient does not wrap the exception if the node is killed just after accepting the connection.
+            throw new NodeException("The node closed the connection.");
         }
         catch (JsonException e)
         {
-            throw new NodeException($"Its answer cannot be read: {e.Message}");
+            throw new NodeException($"The node's response is not valid: {e.Message}");
+        }
+        finally
+        {
+            request.Dispose();
         }
     }
+
+    private sealed record ErrorResponse(string? Detail);
 }
-
-/// <summary>A node did not answer, or said no; the message is a sentence for a person.</summary>
-internal sealed class NodeException(string message, HttpStatusCode? status = null) : Exception(message)
-{
-    /// <summary>What the node answered with; null when it did not.</summary>
-    public HttpStatusCode? Status { get; } = status;
-}
-
-/// <summary><c>GET /keys/{key}</c>.</summary>
-/// <param name="Value">Null when it is not text.</param>
-public sealed record KeyInfo(string Key, string? Value, long Version);
-
-/// <summary><c>POST /keys</c>, or any answer that says no: then there is a <see cref="Detail"/>.</summary>
-/// <param name="Token">What a session's next read brings, so that it sees this write.</param>
-public sealed record WriteResponse(long? Version, long? Term, string? Token, string? Detail);

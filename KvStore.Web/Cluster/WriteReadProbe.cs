@@ -4,120 +4,118 @@ using System.Net;
 namespace KvStore.Web.Cluster;
 
 /// <summary>
-/// The reads that a node offers: what it shows now, what a session has seen at least, and what is newest in the
-/// cluster.
+/// Demonstrates stale reads: writes a key to the leader, then immediately reads it from every node at every
+/// <see cref="ReadConsistency"/>.
 /// </summary>
-internal enum ReadKind { Local, Session, Latest }
-
-/// <summary>What a read gave.</summary>
-/// <param name="Value">The value with its version; null when there is none.</param>
-/// <param name="Error">Why there was no answer; null when there was one.</param>
-/// <param name="SentTo">The leader, when the node sent the reader there.</param>
-internal sealed record ProbeRead(KeyInfo? Value, TimeSpan Took, string? Error, string? SentTo);
-
-/// <summary>
-/// Writes a key at the leader, and the moment that the answer is there reads it from every node in each way.
-/// </summary>
-/// <param name="value">The value; null to read only.</param>
-/// <param name="token">The session's token from the write before; null when there is none.</param>
+/// <param name="value">The value to write, or null to skip the write.</param>
+/// <param name="previousToken">The session token from the previous probe, or null if there is none.</param>
 internal sealed class WriteReadProbe(
-    NodeClient client, ClusterView view, string key, string? value, string? token = null)
+    NodeClient client, ClusterView view, string key, string? value, string? previousToken = null)
 {
-    private readonly ConcurrentDictionary<(NodeView Node, ReadKind Kind), ProbeRead> _reads = [];
+    private readonly ConcurrentDictionary<(NodeView Node, ReadConsistency Consistency), ProbeRead> _reads = [];
 
-    /// <summary>The nodes that are read.</summary>
+    /// <summary>The nodes that the probe reads from.</summary>
     public IReadOnlyList<NodeView> Nodes => view.Nodes;
 
-    /// <summary>Whether the write has no answer yet.</summary>
+    /// <summary>Whether the write has yet to complete.</summary>
     public bool IsWriting { get; private set; } = value is not null;
 
-    /// <summary>What the session has seen; null before its first write.</summary>
-    public string? Token => Answer?.Token ?? token;
+    /// <summary>The latest session token, or null before the session's first successful write.</summary>
+    public string? SessionToken => WriteResponse?.Token ?? previousToken;
 
+    /// <summary>The ID of the write's trace, or null if no write was attempted.</summary>
     public string? TraceId { get; private set; }
 
-    /// <summary>The leader's answer; null without success.</summary>
-    public WriteResponse? Answer { get; private set; }
+    /// <summary>The leader's response, or null unless the write succeeded.</summary>
+    public WriteResponse? WriteResponse { get; private set; }
 
-    /// <summary>Why there was no success; null when there was.</summary>
-    public string? Error { get; private set; }
+    /// <summary>Why the write failed, or null if it did not.</summary>
+    public string? WriteError { get; private set; }
 
-    /// <summary>How long the client waited for success.</summary>
-    public TimeSpan Took { get; private set; }
+    /// <summary>How long the write took.</summary>
+    public TimeSpan WriteLatency { get; private set; }
 
-    /// <summary>What a read gave; null before its answer.</summary>
-    public ProbeRead? Read(NodeView node, ReadKind kind) => _reads.GetValueOrDefault((node, kind));
+    /// <summary>The number of nodes whose local read was stale.</summary>
+    public int StaleNodeCount => Nodes.Count(node => IsStale(GetRead(node, ReadConsistency.Local)));
 
-    /// <summary>Whether a read did not see the write, which the client knew to have succeeded.</summary>
-    public bool IsStale(ProbeRead? read) => read is { Error: null } && Answer?.Version > (read.Value?.Version ?? 0);
+    /// <summary>Returns the result of one read, or null if it has not completed.</summary>
+    public ProbeRead? GetRead(NodeView node, ReadConsistency consistency) =>
+        _reads.GetValueOrDefault((node, consistency));
 
-    /// <summary>How many nodes do not show the write in a local read.</summary>
-    public int StaleCount => Nodes.Count(node => IsStale(Read(node, ReadKind.Local)));
+    /// <summary>Returns whether a read missed the write even though the write had already succeeded.</summary>
+    public bool IsStale(ProbeRead? read) =>
+        read is { Error: null } && WriteResponse?.Version > (read.Entry?.Version ?? 0);
 
-    /// <summary>Writes, and reads.</summary>
-    /// <param name="changed">Called after each read, from any thread.</param>
-    /// <param name="cancellationToken">Ends the waiting; the write goes on.</param>
-    public async Task RunAsync(Action changed, CancellationToken cancellationToken)
+    /// <summary>Performs the write, then all reads concurrently.</summary>
+    /// <param name="onReadCompleted">Called after each read, on any thread.</param>
+    /// <param name="cancellationToken">Stops waiting. A write that was already sent may still take effect.</param>
+    public async Task RunAsync(Action onReadCompleted, CancellationToken cancellationToken)
     {
         if (value is not null)
         {
             await WriteAsync(value, cancellationToken);
         }
 
-        await Task.WhenAll(Nodes.SelectMany(node => Enum.GetValues<ReadKind>().Select(async kind =>
+        await Task.WhenAll(
+            from node in Nodes
+            from consistency in Enum.GetValues<ReadConsistency>()
+            select ReadAndRecordAsync(node, consistency));
+
+        async Task ReadAndRecordAsync(NodeView node, ReadConsistency consistency)
         {
-            _reads[(node, kind)] = await ReadAsync(node, kind, cancellationToken);
-            changed();
-        })));
+            _reads[(node, consistency)] = await ReadAsync(node, consistency, cancellationToken);
+            onReadCompleted();
+        }
     }
 
     private async Task WriteAsync(string value, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var traceParent = NodeClient.TraceParent(isSampled: true);
+        var traceParent = NodeClient.CreateTraceParent(isSampled: true);
         TraceId = traceParent.Split('-')[1];
         try
         {
-            var leader = view.Leader ?? throw new NodeException("Nobody leads the cluster now. Nothing was written.");
-            Answer = await client.WriteAsync(leader.Address, key, value, traceParent, cancellationToken);
+            var leader = view.Leader ?? throw new NodeException("The cluster has no leader. Nothing was written.");
+            WriteResponse = await client.WriteAsync(leader.Address, key, value, traceParent, cancellationToken);
         }
         catch (NodeException e)
         {
-            Error = e.Message;
+            WriteError = e.Message;
         }
 
-        Took = Stopwatch.GetElapsedTime(start);
+        WriteLatency = Stopwatch.GetElapsedTime(start);
         IsWriting = false;
     }
 
-    private async Task<ProbeRead> ReadAsync(NodeView node, ReadKind kind, CancellationToken cancellationToken)
+    private async Task<ProbeRead> ReadAsync(
+        NodeView node, ReadConsistency consistency, CancellationToken cancellationToken)
     {
         var start = Stopwatch.GetTimestamp();
-        var sentTo = (string?)null;
-        var query = kind switch
+        var query = consistency switch
         {
-            ReadKind.Session when Token is not null => $"?after={Token}",
-            ReadKind.Latest => "?latest=true",
+            ReadConsistency.Session when SessionToken is not null => $"?after={SessionToken}",
+            ReadConsistency.Latest => "?latest=true",
             _ => "",
         };
+        string? redirectedTo = null;
         try
         {
-            KeyInfo? read;
+            KeyInfo? entry;
             try
             {
-                read = await client.ReadKeyAsync(node.Address, key, query, cancellationToken);
+                entry = await client.ReadKeyAsync(node.Address, key, query, cancellationToken);
             }
-            catch (NodeException e) when (e.Status == HttpStatusCode.TemporaryRedirect && view.Leader is not null)
+            catch (NodeException e) when (e.StatusCode == HttpStatusCode.TemporaryRedirect && view.Leader is not null)
             {
-                sentTo = view.Leader.Name;
-                read = await client.ReadKeyAsync(view.Leader.Address, key, query, cancellationToken);
+                redirectedTo = view.Leader.Name;
+                entry = await client.ReadKeyAsync(view.Leader.Address, key, query, cancellationToken);
             }
 
-            return new(read, Stopwatch.GetElapsedTime(start), null, sentTo);
+            return new ProbeRead(entry, Stopwatch.GetElapsedTime(start), Error: null, redirectedTo);
         }
         catch (NodeException e)
         {
-            return new(null, Stopwatch.GetElapsedTime(start), e.Message, sentTo);
+            return new ProbeRead(Entry: null, Stopwatch.GetElapsedTime(start), e.Message, redirectedTo);
         }
     }
 }

@@ -1,63 +1,55 @@
 namespace KvStore.Web.Cluster;
 
 /// <summary>
-/// How a write went, on one axis: when each follower had it on disk, how long its lag hid it then, and when the client
-/// had its answer.
+/// The model behind the chart of one write: when each follower persisted it, how long the simulated lag kept it
+/// invisible, and when it reached its quorum.
 /// </summary>
 public sealed class WriteTimeline
 {
-    private readonly List<WriteFollowerInfo> _confirmed;
+    // The followers that have acknowledged the write, fastest first.
+    private readonly List<WriteFollowerInfo> _acknowledged;
 
-    /// <summary>Lays out a write that the leader tells of.</summary>
+    /// <summary>Creates the timeline of a write whose <see cref="WriteStatusInfo.Followers"/> is not null.</summary>
     public WriteTimeline(WriteStatusInfo write)
     {
         var followers = write.Followers!;
-        var quorum = write.WriteQuorum;
-        _confirmed =
-        [
-            .. followers.Where(part => part.ConfirmedAfterSeconds is not null)
-                .OrderBy(part => part.ConfirmedAfterSeconds)
-        ];
-        Last = _confirmed.ElementAtOrDefault(quorum - 1);
-        Axis = new(
-            followers.Max(part => part.ConfirmedAfterSeconds ?? part.LagSeconds + (part.StoredAfterSeconds ?? 0)));
-        Summary = Last is null
-            ? $"{_confirmed.Count} of {followers.Count} followers have confirmed it; success takes {quorum}. It goes on to the others."
-            : $"{quorum} of {followers.Count} followers had confirmed it after {DisplayFormat.Duration(Last.ConfirmedAfterSeconds!.Value)}. "
-              + $"The last of these was {Last.Follower}: it had it on disk after {DisplayFormat.Duration(Last.StoredAfterSeconds ?? 0)}, "
-              + $"and then came its simulated lag of {DisplayFormat.Duration(Last.LagSeconds)}.";
+        _acknowledged = followers
+            .Where(follower => follower.ConfirmedAfterSeconds is not null)
+            .OrderBy(follower => follower.ConfirmedAfterSeconds)
+            .ToList();
+        QuorumFollower = _acknowledged.ElementAtOrDefault(write.WriteQuorum - 1);
+        Axis = new TimeAxis(followers.Max(GetEndSeconds));
+        Summary = Summarize(write.WriteQuorum, followers.Count);
     }
 
-    /// <summary>The follower whose confirmation completed the quorum; null before.</summary>
-    public WriteFollowerInfo? Last { get; }
+    /// <summary>The follower whose acknowledgment completed the quorum, or null if the quorum is incomplete.</summary>
+    public WriteFollowerInfo? QuorumFollower { get; }
 
-    /// <summary>The time axis.</summary>
-    public Axis Axis { get; }
+    /// <summary>The chart's axis.</summary>
+    public TimeAxis Axis { get; }
 
-    /// <summary>The same in words.</summary>
+    /// <summary>A text description of the chart.</summary>
     public string Summary { get; }
 
-    /// <summary>A follower's place among those that have confirmed it, the first being 1; 0 before it has.</summary>
-    public int PlaceOf(WriteFollowerInfo follower) => _confirmed.IndexOf(follower) + 1;
-}
+    /// <summary>Returns when a follower acknowledged the write or, if it has not yet, when its lag will end.</summary>
+    public static double GetEndSeconds(WriteFollowerInfo follower) =>
+        follower.ConfirmedAfterSeconds ?? (follower.LagSeconds + (follower.StoredAfterSeconds ?? 0));
 
-/// <summary>An axis in seconds that begins at 0 and has three to six marks at round numbers.</summary>
-public sealed class Axis
-{
-    private readonly double _end;
+    /// <summary>Returns the 1-based rank of a follower's acknowledgment, or 0 if it has not arrived.</summary>
+    public int GetRank(WriteFollowerInfo follower) => _acknowledged.IndexOf(follower) + 1;
 
-    /// <param name="longest">What must have its place on it.</param>
-    public Axis(double longest)
+    private string Summarize(int quorum, int followers)
     {
-        _end = Math.Max(longest, 0.001) * 1.02;
-        var power = Math.Pow(10, Math.Floor(Math.Log10(_end / 5)));
-        var step = power * (_end / 5 / power) switch { <= 1 => 1, <= 2 => 2, <= 5 => 5, _ => 10 };
-        Marks = [.. Enumerable.Range(0, (int)(_end / step) + 1).Select(i => i * step)];
+        if (QuorumFollower is not { } last)
+        {
+            return $"{_acknowledged.Count} of {followers} followers have acknowledged the write, and {quorum} are "
+                + "required. Replication continues.";
+        }
+
+        var acknowledgedAfter = DisplayFormat.Duration(last.ConfirmedAfterSeconds!.Value);
+        var persistedAfter = DisplayFormat.Duration(last.StoredAfterSeconds ?? 0);
+        return $"{quorum} of {followers} followers acknowledged the write within {acknowledgedAfter}. "
+            + $"{last.Follower} completed the quorum: it persisted the write in {persistedAfter}, "
+            + $"then waited out a simulated lag of {DisplayFormat.Duration(last.LagSeconds)}.";
     }
-
-    /// <summary>Where it has marks.</summary>
-    public IReadOnlyList<double> Marks { get; }
-
-    /// <summary>A place on it, as CSS wants it.</summary>
-    public string At(double? seconds) => $"{DisplayFormat.Css(Math.Clamp(100 * (seconds ?? 0) / _end, 0, 100))}%";
 }

@@ -4,39 +4,39 @@ using Microsoft.AspNetCore.Components;
 namespace KvStore.Web.Components;
 
 /// <summary>
-/// A part of the page that does something with the nodes, and says what went wrong. Its work ends when the page is
-/// left.
+/// The base class of components that send requests to the nodes. It tracks the busy and error state, and cancels the
+/// requests when the user leaves the page.
 /// </summary>
 public abstract class ClusterPanel : ComponentBase, IDisposable
 {
-    private readonly CancellationTokenSource _left = new();
+    private readonly CancellationTokenSource _disposed = new();
 
-    /// <summary>What is known of the cluster.</summary>
+    /// <summary>The latest view of the cluster.</summary>
     [Parameter]
     public ClusterView View { get; set; } = default!;
 
-    /// <summary>What went wrong last, in a sentence; null when nothing did.</summary>
+    /// <summary>The error message of the latest operation, or null if it succeeded.</summary>
     protected string? Error { get; private set; }
 
-    /// <summary>Whether something is being done.</summary>
+    /// <summary>Whether an operation is in progress.</summary>
     protected bool IsBusy { get; private set; }
 
-    /// <summary>Ends when the page is left.</summary>
-    protected CancellationToken Left => _left.Token;
+    /// <summary>A token that is canceled when the user leaves the page.</summary>
+    protected CancellationToken PageClosed => _disposed.Token;
 
     public virtual void Dispose()
     {
-        _left.Cancel();
+        _disposed.Cancel();
         GC.SuppressFinalize(this);
     }
 
-    /// <summary>Does something with the nodes.</summary>
-    protected async Task DoAsync(Func<Task> work)
+    /// <summary>Runs an operation, and maintains <see cref="IsBusy"/> and <see cref="Error"/>.</summary>
+    protected async Task RunOperationAsync(Func<Task> operation)
     {
         IsBusy = true;
         try
         {
-            await work();
+            await operation();
             Error = null;
         }
         catch (NodeException e)
@@ -47,8 +47,6 @@ public abstract class ClusterPanel : ComponentBase, IDisposable
         IsBusy = false;
     }
 
-    /// <summary>
-    /// Shows the part anew; may be called from any thread. The renderer owns what goes wrong meanwhile.
-    /// </summary>
+    /// <summary>Schedules a render from any thread. The renderer handles any exception thrown by the render.</summary>
     protected void Refresh() => _ = InvokeAsync(StateHasChanged);
 }

@@ -1,4 +1,5 @@
-# The cluster of deploy/kubernetes with TLS. The secret kvstore-tls has tls.crt, for the hosts in NODES, tls.key and ca.crt:
+# Adds TLS to deploy/kubernetes. The Secret kvstore-tls must contain tls.crt, tls.key and ca.crt, and the certificate
+# must be valid for every host in NODES.
 #   kubectl apply -k deploy/kubernetes-tls
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -9,7 +9,7 @@ spec:
       containers:
         - name: node
           env:
-            # First, since another one refers to it.
+            # Must come first, because PUBLIC_URL refers to it.
             - name: NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NODES

@@ -1,4 +1,4 @@
-# Aspire's dashboard, with the traces, logs and metrics of all nodes. Its log has the login link.
+# The Aspire dashboard, which collects the traces, logs and metrics of all nodes. It logs its login link at startup.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -23,7 +23,7 @@ spec:
             - {name: otlp-grpc, containerPort: 18889}
             - {name: otlp-http, containerPort: 18890}
           env:
-            # Whoever is in the cluster may send telemetry.
+            # The OTLP endpoints are unauthenticated: any pod in the Kubernetes cluster can send telemetry.
             - {name: DASHBOARD__OTLP__SUPPRESSUNSECUREDMESSAGE, value: "true"}
           readinessProbe:
             tcpSocket: {port: http}

@@ -1,4 +1,4 @@
-# The cluster for Kubernetes: docs/operations.md says how to run it.
+# Runs a KvStore cluster on Kubernetes. See docs/operations.md for the prerequisites.
 #   kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

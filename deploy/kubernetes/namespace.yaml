@@ -3,5 +3,5 @@ kind: Namespace
 metadata:
   name: kvstore
   labels:
-    # Kubernetes refuses a pod here that asks for more rights than these have.
+    # Rejects any pod that does not meet the restricted Pod Security Standard.
     pod-security.kubernetes.io/enforce: restricted

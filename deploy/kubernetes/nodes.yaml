@@ -1,4 +1,4 @@
-# The six nodes: the pods kvstore-0 to kvstore-5, each with a volume of its own. kvstore-0 leads whenever it can.
+# The six nodes, kvstore-0 to kvstore-5, each with its own volume. kvstore-0 is the preferred leader.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   serviceName: kvstore
   replicas: 6
-  # A new cluster begins when all of them answer.
+  # Bootstrapping needs all nodes, so the pods cannot start one after another.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: kvstore}
@@ -20,14 +20,14 @@ spec:
         runAsUser: 1654
         fsGroup: 1654
         seccompProfile: {type: RuntimeDefault}
-      # Each on a machine of its own, as far as there are enough.
+      # Schedules each pod on a different machine, if there are enough.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: kvstore}
-      # Longer than the write timeout: every write in flight gets its answer.
+      # Longer than the write timeout, so that every write in flight gets a response.
       terminationGracePeriodSeconds: 20
       containers:
         - name: node
@@ -57,12 +57,12 @@ spec:
             - {name: OTEL_SERVICE_NAME, value: $(NODE_ID)}
             - {name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://dashboard:18889"}
             - {name: OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY, value: in_memory}
-          # A node that was killed under load reads its log before it answers.
+          # A node that was killed under load has to replay its log before it responds.
           startupProbe:
             httpGet: {path: /alive, port: http}
             periodSeconds: 2
             failureThreshold: 300
-          # Only a process that does not answer is killed. What /health complains of, a restart seldom mends.
+          # Only an unresponsive process is restarted. A restart rarely fixes a problem that /health reports.
           livenessProbe:
             httpGet: {path: /alive, port: http}
             timeoutSeconds: 5
@@ -91,7 +91,7 @@ spec:
         resources:
           requests: {storage: 4Gi}
 ---
-# Gives the names kvstore-0.kvstore and so on. The nodes must find one another before they are ready.
+# Provides DNS names such as kvstore-0.kvstore. The nodes must be able to resolve each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -104,7 +104,7 @@ spec:
     - {name: http, port: 8080}
     - {name: redis, port: 6379}
 ---
-# http://leader:8080 is the preferred leader, also while it is not ready: its 503 says why.
+# http://leader:8080 routes to the preferred leader even while it is not ready, so that clients see its 503 response.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-# The cluster page. Its log has the login link.
+# The cluster page. It logs its login link at startup.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -26,7 +26,7 @@ spec:
               value: kvstore-0=http://kvstore-0.kvstore:8080,kvstore-1=http://kvstore-1.kvstore:8080,kvstore-2=http://kvstore-2.kvstore:8080,kvstore-3=http://kvstore-3.kvstore:8080,kvstore-4=http://kvstore-4.kvstore:8080,kvstore-5=http://kvstore-5.kvstore:8080
             - name: CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: kvstore, key: cluster-secret}}
-            # Where a browser finds Aspire's dashboard: by kubectl port-forward.
+            # The Aspire dashboard's URL as seen by a browser, through kubectl port-forward.
             - {name: ASPIRE_DASHBOARD_URL, value: "http://localhost:18888"}
             - {name: HTTP_PORTS, value: "8010"}
             - {name: OTEL_SERVICE_NAME, value: web}

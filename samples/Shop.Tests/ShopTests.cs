@@ -3,58 +3,64 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
 using StackExchange.Redis;
 
-/// <summary>Runs the shop, and clusters, as the package brings them.</summary>
+/// <summary>Runs the sample application against the packed KvStore.Hosting package.</summary>
 public sealed partial class ShopTests
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromMinutes(4);
+    private static readonly TimeSpan Timeout = TimeSpan.FromMinutes(4);
 
     [Fact]
-    public async Task The_shop_knows_its_visitors_when_the_leader_is_killed()
+    public async Task The_session_and_the_visitor_count_survive_a_leader_crash()
     {
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
         await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Deadline);
-        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop").WaitAsync(Deadline);
-        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop"), Timeout = Deadline };
-        using var name = new FormUrlEncodedContent([new("name", "Ana")]);
-        var before = await browser.PostAsync("/name", name);
-        Assert.Contains("Hello, Ana", await before.Content.ReadAsStringAsync(), StringComparison.Ordinal);
+        await app.StartAsync().WaitAsync(Timeout);
+        await app.ResourceNotifications.WaitForResourceHealthyAsync("shop").WaitAsync(Timeout);
+        using var browser = new HttpClient { BaseAddress = app.GetEndpoint("shop"), Timeout = Timeout };
+        using var form = new FormUrlEncodedContent([new("name", "Ana")]);
+        var signIn = await browser.PostAsync("/name", form);
+        Assert.Contains("Hello, Ana", await signIn.Content.ReadAsStringAsync(), StringComparison.Ordinal);
 
-        var killed = await app.ResourceCommands.ExecuteCommandAsync("kvstore-leader", "crash").WaitAsync(Deadline);
-        Assert.True(killed.Success, killed.Message);
+        var crash = await app.ResourceCommands.ExecuteCommandAsync("kvstore-leader", "crash").WaitAsync(Timeout);
+        Assert.True(crash.Success, crash.Message);
         var page = await browser.GetStringAsync("/");
 
         Assert.Contains("Hello, Ana", page, StringComparison.Ordinal);
-        Assert.True(int.Parse(Visitors().Match(page).Value) > 1, page);
+        Assert.True(int.Parse(VisitorCountRegex().Match(page).Value) > 1, page);
     }
 
     [Fact]
-    public async Task Two_clusters_in_one_application_keep_their_data_apart_also_when_one_has_a_certificate()
+    public async Task Two_clusters_in_one_application_have_separate_data_and_TLS_settings()
     {
-        using var key = RSA.Create();
-        var request = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
-        using var certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
-        string[] names = ["kvstore", "other"];
+        const string PlaintextCluster = "kvstore";
+        const string TlsCluster = "secure";
+        using var certificate = CreateSelfSignedCertificate();
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.Shop_AppHost>();
-#pragma warning disable ASPIRECERTIFICATES001 // Aspire may still change this call.
-        builder.AddKvStore(names[1]).WithFollowers(1).WithFollowers(2).WithHttpsCertificate(certificate);
+#pragma warning disable ASPIRECERTIFICATES001 // WithHttpsCertificate is experimental.
+        builder.AddKvStore(TlsCluster).WithFollowers(1).WithFollowers(2).WithHttpsCertificate(certificate);
 #pragma warning restore ASPIRECERTIFICATES001
-        builder.CreateResourceBuilder<KvStoreResource>(names[0]).WithFollowers(2);
+        builder.CreateResourceBuilder<KvStoreResource>(PlaintextCluster).WithFollowers(2);
         await using var app = await builder.BuildAsync();
-        await app.StartAsync().WaitAsync(Deadline);
+        await app.StartAsync().WaitAsync(Timeout);
 
-        foreach (var name in names)
+        foreach (var name in new[] { PlaintextCluster, TlsCluster })
         {
-            await app.ResourceNotifications.WaitForResourceHealthyAsync(name).WaitAsync(Deadline);
+            await app.ResourceNotifications.WaitForResourceHealthyAsync(name).WaitAsync(Timeout);
             var options = ConfigurationOptions.Parse((await app.GetConnectionStringAsync(name))!);
-            options.CertificateValidation += (_, shown, _, _) => shown?.GetCertHashString() == certificate.Thumbprint;
-            Assert.Equal(name == names[1], options.Ssl);
+            options.CertificateValidation += (_, remote, _, _) => remote?.GetCertHashString() == certificate.Thumbprint;
+            Assert.Equal(name == TlsCluster, options.Ssl);
             using var redis = await ConnectionMultiplexer.ConnectAsync(options);
             Assert.True(await redis.GetDatabase().StringSetAsync("name", name, when: When.NotExists));
             Assert.Equal(3, redis.GetEndPoints().Length);
         }
     }
 
+    private static X509Certificate2 CreateSelfSignedCertificate()
+    {
+        using var key = RSA.Create();
+        var request = new CertificateRequest("CN=localhost", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
+        return request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
+    }
+
     [GeneratedRegex("(?<=id=\"visitors\">)[0-9]+")]
-    private static partial Regex Visitors();
+    private static partial Regex VisitorCountRegex();
 }

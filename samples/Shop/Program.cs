@@ -1,17 +1,22 @@
-// A shop that keeps all it knows in the cluster: how many came, who they are, and what takes long to work out. So it goes on when the
+// A shop that keeps all of its state in KvStore: a visitor counter, sessions and a cache. It keeps working when the
 // leader is killed.
 using System.Net;
 using Microsoft.Extensions.Caching.Distributed;
 using StackExchange.Redis;
 
+const int MaxAttempts = 50;
+var retryDelay = TimeSpan.FromMilliseconds(200);
+var offerCacheOptions = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) };
+
 var builder = WebApplication.CreateBuilder(args);
 builder.AddRedisClient("kvstore");
-builder.Services.AddStackExchangeRedisCache(cache => cache.Configuration = builder.Configuration.GetConnectionString("kvstore"));
+builder.Services.AddStackExchangeRedisCache(
+    cache => cache.Configuration = builder.Configuration.GetConnectionString("kvstore"));
 builder.Services.AddSession();
 
 var app = builder.Build();
 
-// Who asks while the leader dies waits for the next one, which is there within seconds.
+// Retries requests that fail during a failover. The cluster elects a new leader within seconds.
 app.Use(async (context, next) =>
 {
     for (var attempt = 1; ; attempt++)
@@ -21,15 +26,14 @@ app.Use(async (context, next) =>
             await next(context);
             return;
         }
-        catch (Exception e) when (e is RedisException or RedisTimeoutException && attempt < 50 && !context.Response.HasStarted)
+        catch (Exception e) when (IsRedisFailure(e) && attempt < MaxAttempts && !context.Response.HasStarted)
         {
-            await Task.Delay(200);
+            await Task.Delay(retryDelay);
         }
     }
 });
 app.UseSession();
 
-var oneMinute = new DistributedCacheEntryOptions { AbsoluteExpirationRelativeToNow = TimeSpan.FromMinutes(1) };
 app.MapGet("/", async (HttpContext context, IConnectionMultiplexer redis, IDistributedCache cache) =>
 {
     await context.Session.LoadAsync();
@@ -38,14 +42,14 @@ app.MapGet("/", async (HttpContext context, IConnectionMultiplexer redis, IDistr
     var offer = await cache.GetStringAsync("offer");
     if (offer is null)
     {
-        offer = $"tea, since {DateTime.UtcNow:HH:mm:ss}";
-        await cache.SetStringAsync("offer", offer, oneMinute);
+        offer = $"tea (cached at {DateTime.UtcNow:HH:mm:ss})";
+        await cache.SetStringAsync("offer", offer, offerCacheOptions);
     }
 
     return Results.Content($"""
         <!DOCTYPE html>
         <title>Shop</title>
-        <h1>Hello, {WebUtility.HtmlEncode(name ?? "stranger")}</h1>
+        <h1>Hello, {WebUtility.HtmlEncode(name ?? "guest")}</h1>
         <p>You are visitor <b id="visitors">{visitors}</b>. Today's offer: {offer}.</p>
         <form method="post" action="/name"><input name="name" placeholder="Your name"> <button>Sign in</button></form>
         """, "text/html; charset=utf-8");
@@ -60,3 +64,5 @@ app.MapPost("/name", async (HttpContext context) =>
 });
 
 app.Run();
+
+static bool IsRedisFailure(Exception e) => e is RedisException or RedisTimeoutException;

@@ -4,93 +4,95 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Acl;
 
-/// <summary>What this node has refused lately, for <c>ACL LOG</c>. What comes again and again is one entry.</summary>
+/// <summary>
+/// The recent denials on this node, for <c>ACL LOG</c>. Repetitions of a denial are grouped into one entry.
+/// Thread-safe.
+/// </summary>
 internal sealed class AclLog(ReplicationLoop loop)
 {
-    private const int LengthMax = 128;
-    private const int SameForMs = 60_000;
+    /// <summary>The number of entries that the log retains.</summary>
+    public const int MaxEntries = 128;
 
-    private readonly Lock _gate = new();
-    private readonly LinkedList<Entry> _entries = []; // The newest first.
-    private long _lastId = -1;
+    private const int GroupingWindowMs = 60_000;
 
-    /// <param name="reason">
-    /// What it lacked: <c>command</c>, <c>key</c>, <c>channel</c>, or <c>auth</c> for the password.
-    /// </param>
-    /// <param name="context">Where the command stood: <c>toplevel</c>, <c>multi</c> or <c>lua</c>.</param>
-    /// <param name="client">Who it was, as <c>CLIENT LIST</c> tells it.</param>
-    public void Add(string reason, string context, string what, string user, string client)
+    private readonly Lock _lock = new();
+    private readonly LinkedList<LogEntry> _entries = []; // Newest first.
+    private long _nextId;
+
+    /// <summary>Records a denial.</summary>
+    /// <param name="reason"><c>command</c>, <c>key</c>, <c>channel</c>, or <c>auth</c> for a wrong password.</param>
+    /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
+    /// <param name="subject">The name of the command, key or channel.</param>
+    /// <param name="clientInfo">The client, in the format of <c>CLIENT LIST</c>.</param>
+    public void Add(string reason, string context, string subject, string userName, string clientInfo)
     {
         var nowMs = loop.ClusterTimeMs;
-        what = Command.Shorten(what);
-        user = Command.Shorten(user); // They may be as long as a whole request.
-        lock (_gate)
+
+        // The subject and the user name come from the client, and can be as long as a whole request.
+        var key = new GroupKey(reason, context, Command.Truncate(subject), Command.Truncate(userName));
+        lock (_lock)
         {
-            var same = _entries.FirstOrDefault(entry => nowMs - entry.LastMs < SameForMs
-                && (entry.Reason, entry.Context, entry.What, entry.User) == (reason, context, what, user));
-            if (same is not null)
+            var entry = _entries.FirstOrDefault(
+                recent => recent.Key == key && nowMs - recent.UpdatedAtMs < GroupingWindowMs);
+            if (entry is null)
             {
-                _entries.Remove(same);
+                entry = new LogEntry(_nextId++, key, CreatedAtMs: nowMs);
+            }
+            else
+            {
+                _entries.Remove(entry);
             }
 
-            _entries.AddFirst((same ?? new Entry(++_lastId, reason, context, what, user, nowMs)) with
-            {
-                Count = (same?.Count ?? 0) + 1,
-                Client = client,
-                LastMs = nowMs,
-            });
-            if (_entries.Count > LengthMax)
+            _entries.AddFirst(entry with { Count = entry.Count + 1, ClientInfo = clientInfo, UpdatedAtMs = nowMs });
+            if (_entries.Count > MaxEntries)
             {
                 _entries.RemoveLast();
             }
         }
     }
 
-    /// <summary>Carries out <c>ACL LOG</c>.</summary>
-    public Reply Answer(Arguments request)
+    public void Clear()
     {
-        var isReset = request.Count == 3 && request.Is(2, "RESET"u8);
-        var count = request.Count == 2 || isReset ? 10 : (int)Math.Clamp(request.GetInteger(2), 0, LengthMax);
-        lock (_gate)
+        lock (_lock)
         {
-            if (isReset)
-            {
-                _entries.Clear();
-                return Reply.Ok;
-            }
-
-            var nowMs = loop.ClusterTimeMs;
-            return _entries.Take(count).Select(entry => Reply.Map(
-                "count",
-                entry.Count,
-                "reason",
-                entry.Reason,
-                "context",
-                entry.Context,
-                "object",
-                entry.What,
-                "username",
-                entry.User,
-                "age-seconds",
-                Reply.Double(string.Create(CultureInfo.InvariantCulture, $"{(nowMs - entry.LastMs) / 1e3}")),
-                "client-info",
-                entry.Client,
-                "entry-id",
-                entry.Id,
-                "timestamp-created",
-                entry.FirstMs,
-                "timestamp-last-updated",
-                entry.LastMs))
-                .ToArray();
+            _entries.Clear();
         }
     }
 
-    private sealed record Entry(long Id, string Reason, string Context, string What, string User, long FirstMs)
+    /// <summary>Returns the newest entries in the format of <c>ACL LOG</c>.</summary>
+    public Reply Describe(int count)
+    {
+        lock (_lock)
+        {
+            var nowMs = loop.ClusterTimeMs;
+            return _entries.Take(count).Select(entry => Describe(entry, nowMs)).ToArray();
+        }
+    }
+
+    private static Reply Describe(LogEntry entry, long nowMs)
+    {
+        var ageSeconds = (nowMs - entry.UpdatedAtMs) / 1e3;
+        return Reply.Map(
+            "count", entry.Count,
+            "reason", entry.Key.Reason,
+            "context", entry.Key.Context,
+            "object", entry.Key.Subject,
+            "username", entry.Key.UserName,
+            "age-seconds", Reply.Double(ageSeconds.ToString(CultureInfo.InvariantCulture)),
+            "client-info", entry.ClientInfo,
+            "entry-id", entry.Id,
+            "timestamp-created", entry.CreatedAtMs,
+            "timestamp-last-updated", entry.UpdatedAtMs);
+    }
+
+    private readonly record struct GroupKey(string Reason, string Context, string Subject, string UserName);
+
+    private sealed record LogEntry(long Id, GroupKey Key, long CreatedAtMs)
     {
         public int Count { get; init; }
 
-        public string Client { get; init; } = "";
+        public string ClientInfo { get; init; } = "";
 
-        public long LastMs { get; init; }
+        public long UpdatedAtMs { get; init; }
     }
 }

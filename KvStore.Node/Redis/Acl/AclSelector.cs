@@ -3,71 +3,61 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Acl;
 
-/// <summary>What a user may not use; a later one says more.</summary>
-internal enum DenialReason
-{
-    Command,
-    Key,
-    Channel,
-}
-
-/// <summary>Why a user may not do something.</summary>
-/// <param name="Subject">The command, the key or the channel.</param>
-internal sealed record AclDenial(DenialReason Reason, string Subject)
-{
-    /// <summary>The same in small letters.</summary>
-    public string ReasonName => $"{Reason}".ToLowerInvariant();
-
-    /// <summary>What the user is told: not which key it was.</summary>
-    public string TextFor(User user) =>
-        Reason == DenialReason.Command ? Describe(user) : $"No permissions to access a {ReasonName}";
-
-    /// <summary>What others are told.</summary>
-    public string Describe(User user) => $"User {user.Name} has no permissions to "
-        + (Reason == DenialReason.Command ? $"run the '{Subject}' command" : $"access the '{Subject}' {ReasonName}");
-}
-
 /// <summary>
-/// Commands, keys and channels that a user may use together. They are written as rules, of which the last one counts.
+/// An ACL selector: a set of commands, keys and channels that a user may use together. Of several rules that match a
+/// command, the last one wins.
 /// </summary>
 internal sealed class AclSelector
 {
-    private readonly List<CommandRule> _commands = [];
+    /// <summary>The error for a rule that cannot be parsed.</summary>
+    public const string SyntaxError = "Syntax error";
+
+    private readonly List<CommandRule> _commandRules = [];
     private readonly PatternList _keys = new();
     private readonly PatternList _channels = new();
-    private bool _allowsOthers; // The commands that no rule is about.
+    private bool _allowsByDefault; // Applies to the commands that no rule matches.
 
-    /// <summary>Whether nothing is left out.</summary>
-    public bool AreUnlimited => _allowsOthers && _commands.Count == 0 && _keys.AreAll && _channels.AreAll;
+    /// <summary>Whether the selector allows every command, key and channel.</summary>
+    public bool IsUnrestricted =>
+        _allowsByDefault && _commandRules.Count == 0 && _keys.AllowsAll && _channels.AllowsAll;
 
-    /// <summary>Whether there is no key that they do not allow to read.</summary>
-    public bool CanReadAllKeys => _keys.Contain("*"u8, KeyAccess.Read);
+    /// <summary>Whether the selector grants read access to every key.</summary>
+    public bool CanReadAllKeys => _keys.ContainsPattern("*"u8, KeyAccess.Read);
 
-    /// <summary>The rules for commands; likewise those below.</summary>
-    public string Commands =>
-        $"{(_allowsOthers ? '+' : '-')}@all{string.Concat(_commands.Select(static rule => $" {rule}"))}";
+    /// <summary>The command rules, as <c>ACL GETUSER</c> reports them.</summary>
+    public string CommandRules =>
+        string.Join(' ', _commandRules.Select(rule => rule.ToString()).Prepend(_allowsByDefault ? "+@all" : "-@all"));
 
-    public string Keys => _keys.Describe('~');
+    /// <summary>The key patterns, as <c>ACL GETUSER</c> reports them.</summary>
+    public string KeyRules => _keys.FormatRules('~');
 
-    public string Channels => _channels.Describe('&');
+    /// <summary>The channel patterns, as <c>ACL GETUSER</c> reports them.</summary>
+    public string ChannelRules => _channels.FormatRules('&');
 
-    /// <summary>Rules that make the same out of nothing.</summary>
-    public override string ToString() => string.Join(
-        ' ',
-        ((string[])[Keys, _channels.AreAll ? "" : "resetchannels", Channels, Commands])
-            .Where(static part => part.Length > 0));
-
-    /// <summary>Changes them by a rule.</summary>
-    /// <returns>What is wrong with it; null when it is one.</returns>
-    public string? Apply(string rule)
+    /// <summary>Returns rules that recreate this selector when applied to an empty one.</summary>
+    public override string ToString()
     {
-        switch (rule.ToLowerInvariant())
+        string[] rules = [KeyRules, _channels.AllowsAll ? "" : "resetchannels", ChannelRules, CommandRules];
+        return string.Join(' ', rules.Where(static rule => rule.Length > 0));
+    }
+
+    /// <summary>Applies one rule of <c>ACL SETUSER</c>.</summary>
+    /// <returns>The error message, or null on success.</returns>
+    public string? Apply(string rule, CommandTable commands)
+    {
+        if (rule.Contains(' ', StringComparison.Ordinal))
         {
-            case var text when text.Contains(' ', StringComparison.Ordinal):
-                return User.NoRule;
-            case "allcommands" or "+@all" or "nocommands" or "-@all":
-                _commands.Clear();
-                _allowsOthers = rule[0] is '+' or 'a' or 'A';
+            return SyntaxError;
+        }
+
+        var lowerCaseRule = rule.ToLowerInvariant();
+        switch (lowerCaseRule)
+        {
+            case "allcommands" or "+@all":
+                ResetCommands(allowByDefault: true);
+                return null;
+            case "nocommands" or "-@all":
+                ResetCommands(allowByDefault: false);
                 return null;
             case "resetkeys":
                 _keys.Clear();
@@ -89,119 +79,97 @@ internal sealed class AclSelector
                 return _keys.Add(rule[4..]);
             case ['&', ..]:
                 return _channels.Add(rule[1..]);
-            case ['+' or '-', ..] command when CommandRule.Parse(command, out var fault) is var parsed:
-                _commands.RemoveAll(older => parsed?.Replaces(older) == true);
-                _commands.AddRange(parsed is null ? [] : [parsed]);
-                return fault;
+            case ['+' or '-', ..]:
+                return AddCommandRule(lowerCaseRule, commands);
             default:
-                return User.NoRule;
+                return SyntaxError;
         }
     }
 
-    /// <summary>Why a request goes beyond them; null when it does not.</summary>
-    public AclDenial? Deny(Command command, Arguments request)
+    /// <summary>Returns why the selector denies a request, or null if it allows the request.</summary>
+    public AclDenial? Check(Command command, Arguments request) =>
+        CheckCommand(command, request) ?? CheckKeys(command, request) ?? CheckChannels(command, request);
+
+    /// <summary>
+    /// Returns whether the selector allows a channel. A subscription pattern is allowed only if it is literally one of
+    /// the selector's patterns.
+    /// </summary>
+    public bool AllowsChannel(ReadOnlySpan<byte> name, bool isPattern)
     {
-        var isAllowed = _commands.FindLast(rule => rule.IsAbout(command, request))?.IsAllowed ?? _allowsOthers;
-        if (!isAllowed && !command.IsForStrangers)
+        if (_channels.AllowsAll)
         {
-            return new AclDenial(DenialReason.Command, CommandRule.NameOf(command, request));
+            return true;
         }
 
-        foreach (var (key, access) in _keys.AreAll ? [] : KeyAccesses.Of(command, request))
+        return isPattern
+            ? _channels.ContainsPattern(name, KeyAccess.ReadWrite)
+            : _channels.Allows(name, KeyAccess.ReadWrite);
+    }
+
+    private void ResetCommands(bool allowByDefault)
+    {
+        _commandRules.Clear();
+        _allowsByDefault = allowByDefault;
+    }
+
+    private string? AddCommandRule(string text, CommandTable commands)
+    {
+        if (CommandRule.Parse(text, commands, out var error) is { } rule)
         {
-            if (!_keys.Allow(key.Span, access))
+            _commandRules.RemoveAll(rule.Supersedes);
+            _commandRules.Add(rule);
+        }
+
+        return error;
+    }
+
+    private AclDenial? CheckCommand(Command command, Arguments request)
+    {
+        var isAllowed = _commandRules.FindLast(rule => rule.Matches(command, request))?.IsAllowed ?? _allowsByDefault;
+        if (isAllowed || command.Has(CommandFlags.NoAuth))
+        {
+            return null;
+        }
+
+        var subcommand = command.FindSubcommand(request);
+        var fullName = subcommand is null ? command.Name : $"{command.Name}|{subcommand.Name}";
+        return new AclDenial(DenialReason.Command, fullName);
+    }
+
+    private AclDenial? CheckKeys(Command command, Arguments request)
+    {
+        if (_keys.AllowsAll)
+        {
+            return null;
+        }
+
+        foreach (var (key, access) in command.Keys.GetKeysWithAccess(request))
+        {
+            if (!_keys.Allows(key.Span, access))
             {
                 return new AclDenial(DenialReason.Key, Encoding.UTF8.GetString(key.Span));
             }
         }
 
-        foreach (var channel in command.Name is "publish" or "spublish" ? request.Rest.Take(1)
-            : command.Name is "subscribe" or "ssubscribe" or "psubscribe" ? request.Rest : [])
+        return null;
+    }
+
+    private AclDenial? CheckChannels(Command command, Arguments request)
+    {
+        var channelCount = command.Channels switch
         {
-            if (!AllowChannel(channel.Span, isPattern: command.Name == "psubscribe"))
+            ChannelArguments.None => 0,
+            ChannelArguments.First => 1,
+            _ => request.Count - 1,
+        };
+        for (var i = 1; i <= channelCount; i++)
+        {
+            if (!AllowsChannel(request[i].Span, isPattern: command.Channels == ChannelArguments.Patterns))
             {
-                return new AclDenial(DenialReason.Channel, Encoding.UTF8.GetString(channel.Span));
+                return new AclDenial(DenialReason.Channel, request.GetString(i));
             }
         }
 
         return null;
     }
-
-    /// <summary>Whether a channel may be heard. A pattern may if it stands among the rules itself.</summary>
-    public bool AllowChannel(ReadOnlySpan<byte> name, bool isPattern) =>
-        _channels.AreAll
-        || (isPattern ? _channels.Contain(name, KeyAccess.ReadWrite) : _channels.Allow(name, KeyAccess.ReadWrite));
-}
-
-/// <summary>Patterns of names, and what may be done with those that match one.</summary>
-internal sealed class PatternList
-{
-    private readonly List<(byte[] Pattern, KeyAccess Access)> _patterns = [];
-
-    /// <summary>Whether that is everything, with all names.</summary>
-    public bool AreAll { get; private set; }
-
-    /// <returns>What is wrong with it; null for nothing.</returns>
-    public string? Add(string text, KeyAccess access = KeyAccess.ReadWrite)
-    {
-        var pattern = Encoding.UTF8.GetBytes(text);
-        var isAll = text == "*" && access == KeyAccess.ReadWrite;
-        if (AreAll && !isAll)
-        {
-            return "What stands before it allows all names already: begin with 'resetkeys' or 'resetchannels'";
-        }
-
-        var same = _patterns.FindIndex(own => own.Pattern.AsSpan().SequenceEqual(pattern));
-        if (isAll)
-        {
-            Clear();
-            AreAll = true;
-        }
-        else if (same >= 0)
-        {
-            _patterns[same] = (pattern, access | _patterns[same].Access);
-            return null;
-        }
-
-        _patterns.Add((pattern, access));
-        return null;
-    }
-
-    public void Clear()
-    {
-        _patterns.Clear();
-        AreAll = false;
-    }
-
-    /// <summary>Whether one of them allows so much.</summary>
-    public bool Allow(ReadOnlySpan<byte> name, KeyAccess access)
-    {
-        foreach (var (pattern, own) in _patterns)
-        {
-            if ((own & access) == access && Glob.IsMatch(pattern, name))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
-    /// <summary>Whether a pattern is one of them, and allows so much.</summary>
-    public bool Contain(ReadOnlySpan<byte> pattern, KeyAccess access)
-    {
-        foreach (var (own, ownAccess) in _patterns)
-        {
-            if ((ownAccess & access) == access && pattern.SequenceEqual(own))
-            {
-                return true;
-            }
-        }
-
-        return false;
-    }
-
-    /// <summary>The rules that make them.</summary>
-    public string Describe(char sign) => string.Join(' ', _patterns.Select(own =>
-        $"{own.Access switch { KeyAccess.Read => "%R", KeyAccess.Write => "%W", _ => "" }}{sign}{Encoding.UTF8.GetString(own.Pattern)}"));
 }

@@ -4,64 +4,93 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>
-/// Whether a user may call a command, or a part of one, or a category of them: <c>+get</c>, <c>-config|set</c>,
+/// An ACL rule that allows or denies a command, a subcommand or a category: <c>+get</c>, <c>-config|set</c>,
 /// <c>+@read</c>.
 /// </summary>
-/// <param name="Name">Behind the sign, in small letters.</param>
-/// <param name="Categories">Of a command none.</param>
-internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Categories)
+/// <param name="Name">The rule without its leading plus or minus, in lower case.</param>
+/// <param name="Category">The category that the rule names; none if it names a command.</param>
+internal sealed record CommandRule(bool IsAllowed, string Name, AclCategories Category)
 {
-    private const string Unknown = "Unknown command or category name in ACL";
+    private const string UnknownName = "Unknown command or category name in ACL";
 
-    /// <summary>The categories that there are.</summary>
+    /// <summary>Every individual category.</summary>
     public static IReadOnlyList<AclCategories> AllCategories { get; } = Enum.GetValues<AclCategories>()[1..];
 
-    /// <summary>Of <c>config|get</c> the first word.</summary>
-    private ReadOnlySpan<char> CommandName =>
-        Name.AsSpan(0, Name.IndexOf('|', StringComparison.Ordinal) is > 0 and var end ? end : Name.Length);
-
-    /// <returns>Null when it is none; <paramref name="fault"/> says why.</returns>
-    public static CommandRule? Parse(string rule, out string? fault)
+    /// <summary>Parses a lower-case rule that starts with a plus or a minus.</summary>
+    /// <returns>The rule, or null if it is invalid, in which case <paramref name="error"/> says why.</returns>
+    public static CommandRule? Parse(string rule, CommandTable commands, out string? error)
     {
         var isAllowed = rule[0] == '+';
         var name = rule[1..];
-        if (name is ['@', ..])
+        var category = AclCategories.None;
+        if (name.StartsWith('@'))
         {
-            var category = CategoryOf(name[1..]);
-            fault = category == AclCategories.None ? Unknown : null;
-            return fault is null ? new(isAllowed, name, category) : null;
+            category = ParseCategory(name[1..]);
+            error = category == AclCategories.None ? UnknownName : null;
+        }
+        else
+        {
+            error = ValidateCommandName(name, isAllowed, commands);
         }
 
-        var words = name.Split('|');
-        var command = Command.Find(Encoding.UTF8.GetBytes(words[0]));
-        var isPart = command is { Subcommands: [_, ..] parts }
-            ? words.Length == 1 || Array.Exists(parts, part => part.Name == words[1])
-            : words.Length == 1 || isAllowed; // A first argument can be allowed, and not refused.
-        fault = words.Length > 2 ? "Allowing first-arg of a subcommand is not supported"
-            : !isPart || (command is null && UnsupportedCommands.Find(words[0]) is null) ? Unknown
-            : null;
-        return fault is null ? new(isAllowed, name, AclCategories.None) : null;
+        return error is null ? new CommandRule(isAllowed, name, category) : null;
     }
 
-    /// <summary>None for a name that nobody knows.</summary>
-    public static AclCategories CategoryOf(string name) =>
-        AllCategories.FirstOrDefault(category => NameOf(category).Equals(name, StringComparison.OrdinalIgnoreCase));
+    /// <summary>Returns the category with the given name, or none if the name is unknown.</summary>
+    public static AclCategories ParseCategory(string name) => AllCategories.FirstOrDefault(
+        category => GetCategoryName(category).Equals(name, StringComparison.OrdinalIgnoreCase));
 
-    public static string NameOf(AclCategories category) => category.ToString().ToLowerInvariant();
+    public static string GetCategoryName(AclCategories category) => category.ToString().ToLowerInvariant();
 
-    /// <summary>What a request calls, as rules name it.</summary>
-    public static string NameOf(Command command, Arguments request) =>
-        command.PartOf(request) is { } part ? $"{command.Name}|{part.Name}" : command.Name;
+    /// <summary>Returns whether the rule applies to a request.</summary>
+    public bool Matches(Command command, Arguments request)
+    {
+        if (Category != AclCategories.None)
+        {
+            var categories = command.FindSubcommand(request)?.Categories ?? command.Categories;
+            return (categories & Category) != 0;
+        }
 
-    public bool IsAbout(Command command, Arguments request) => Categories != AclCategories.None
-        ? ((command.PartOf(request)?.Categories ?? command.Categories) & Categories) != 0
-        : CommandName.SequenceEqual(command.Name)
-            && (CommandName.Length == Name.Length
-                || (request.Count > 1 && Ascii.EqualsIgnoreCase(request[1].Span, Name.AsSpan(CommandName.Length + 1))));
+        var separator = Name.IndexOf('|', StringComparison.Ordinal);
+        if (separator < 0)
+        {
+            return Name == command.Name;
+        }
 
-    /// <summary>Whether an older rule says nothing any more.</summary>
-    public bool Replaces(CommandRule older) =>
-        older.Name == Name || older.Name.StartsWith($"{Name}|", StringComparison.Ordinal);
+        return Name.AsSpan(0, separator).SequenceEqual(command.Name)
+            && request.Count > 1
+            && Ascii.EqualsIgnoreCase(request[1].Span, Name.AsSpan(separator + 1));
+    }
+
+    /// <summary>Returns whether this rule makes an earlier one redundant.</summary>
+    public bool Supersedes(CommandRule earlier) =>
+        earlier.Name == Name || earlier.Name.StartsWith($"{Name}|", StringComparison.Ordinal);
 
     public override string ToString() => $"{(IsAllowed ? '+' : '-')}{Name}";
+
+    private static string? ValidateCommandName(string name, bool isAllowed, CommandTable commands)
+    {
+        var words = name.Split('|');
+        if (words.Length > 2)
+        {
+            return "Allowing first-arg of a subcommand is not supported";
+        }
+
+        var command = commands.Find(Encoding.UTF8.GetBytes(words[0]));
+        if (command is null && UnsupportedCommands.FindAdvice(words[0]) is null)
+        {
+            return UnknownName;
+        }
+
+        if (words.Length == 1)
+        {
+            return null;
+        }
+
+        // For a command without subcommands, the second word is a first argument, which can be allowed but not denied.
+        var isValid = command is { Subcommands.Count: > 0 }
+            ? command.Subcommands.Any(subcommand => subcommand.Name == words[1])
+            : isAllowed;
+        return isValid ? null : UnknownName;
+    }
 }

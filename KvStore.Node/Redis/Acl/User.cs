@@ -5,130 +5,138 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>
-/// Who may use the store, and for what. Once others see it, nobody changes it: a new one takes its place.
+/// An ACL user. An instance is modified only while it is being built; once other threads can see it, a change replaces
+/// it with a new instance.
 /// </summary>
-/// <param name="id">Made with the user, so that a later one with the same name is another one.</param>
+/// <param name="id">Assigned at creation, to distinguish the user from a later one with the same name.</param>
 internal sealed class User(string name, ByteString id)
 {
-    /// <summary>Who gives no name.</summary>
+    /// <summary>The name of the user that a client is when it gives no name.</summary>
     public const string DefaultName = "default";
-
-    /// <summary>What is wrong with a rule that is none.</summary>
-    public const string NoRule = "Syntax error";
 
     private const int HashLength = 2 * SHA256.HashSizeInBytes;
 
-    private readonly List<string> _passwords = []; // Their hashes.
-    private readonly List<AclSelector> _permissions = [new()]; // A request needs no more than one of them allows.
+    private readonly List<string> _passwordHashes = [];
+    private readonly List<AclSelector> _selectors = [new()];
 
     public string Name => name;
 
     public ByteString Id => id;
 
-    public bool IsOn { get; private set; }
+    public bool IsEnabled { get; private set; }
 
-    /// <summary>Whether any password will do.</summary>
+    /// <summary>Whether the user has the <c>nopass</c> flag, so that any password is accepted.</summary>
     public bool HasNoPassword { get; private set; }
 
     /// <summary>
-    /// Whether whoever gives no name and no password is this user, if it is <see cref="DefaultName"/>.
+    /// Whether the user is enabled and needs no password. If the default user is, new clients are authenticated as it.
     /// </summary>
-    public bool IsPasswordless => IsOn && HasNoPassword;
+    public bool IsPasswordless => IsEnabled && HasNoPassword;
 
-    /// <summary>Whether there is anything that the user may not do.</summary>
-    public bool IsRestricted => !_permissions[0].AreUnlimited;
+    /// <summary>Whether the user's requests need to be checked, because the root selector denies something.</summary>
+    public bool IsRestricted => !_selectors[0].IsUnrestricted;
 
-    /// <summary>Whether there is no key that the user may not read.</summary>
-    public bool CanReadAllKeys => _permissions.Exists(static permissions => permissions.CanReadAllKeys);
+    /// <summary>Whether the user has read access to every key.</summary>
+    public bool CanReadAllKeys => _selectors.Exists(static selector => selector.CanReadAllKeys);
 
-    public IReadOnlyList<AclSelector> Permissions => _permissions;
+    /// <summary>The selectors, starting with the root selector. A request is allowed if any one allows it.</summary>
+    public IReadOnlyList<AclSelector> Selectors => _selectors;
 
-    public IReadOnlyList<string> Passwords => _passwords;
+    /// <summary>The SHA-256 hashes of the passwords, in lower-case hexadecimal.</summary>
+    public IReadOnlyList<string> PasswordHashes => _passwordHashes;
 
-    public string[] Flags =>
-        [IsOn ? "on" : "off", .. HasNoPassword ? ["nopass"] : Array.Empty<string>(), "sanitize-payload"];
-
-    /// <summary>Rules that make the same of a new user.</summary>
-    public override string ToString() => string.Join(' ',
-    [
-        .. Flags, .. _passwords.Select(static hash => $"#{hash}"), $"{_permissions[0]}",
-        .. _permissions.Skip(1).Select(static more => $"({more})"),
-    ]);
-
-    /// <summary>Puts the parts of a rule together that stands in parentheses.</summary>
-    public static IEnumerable<string> Join(IEnumerable<string> rules)
+    /// <summary>The flags, as <c>ACL GETUSER</c> reports them.</summary>
+    public string[] Flags
     {
-        var open = new List<string>();
-        foreach (var rule in rules)
+        get
         {
-            open.Add(rule);
-            if (!open[0].StartsWith('(') || rule.EndsWith(')'))
+            var state = IsEnabled ? "on" : "off";
+            return HasNoPassword ? [state, "nopass", "sanitize-payload"] : [state, "sanitize-payload"];
+        }
+    }
+
+    /// <summary>Joins the words of each parenthesized selector into one rule, and passes other rules through.</summary>
+    /// <exception cref="CommandException">A parenthesis is not closed.</exception>
+    public static IEnumerable<string> MergeSelectorRules(IEnumerable<string> words)
+    {
+        var pending = new List<string>();
+        foreach (var word in words)
+        {
+            pending.Add(word);
+            if (!pending[0].StartsWith('(') || word.EndsWith(')'))
             {
-                yield return string.Join(' ', open);
-                open.Clear();
+                yield return string.Join(' ', pending);
+                pending.Clear();
             }
         }
 
-        CommandException.ThrowIf(
-            open.Count > 0, $"ERR Unmatched parenthesis in acl selector starting at '{open.FirstOrDefault()}'.");
+        if (pending.Count > 0)
+        {
+            throw new CommandException($"ERR Unmatched parenthesis in acl selector starting at '{pending[0]}'.");
+        }
     }
 
-    /// <summary>Changes the user by a rule.</summary>
-    /// <returns>What is wrong with it; null when it is one.</returns>
-    public string? Apply(string rule)
+    /// <summary>Returns rules that recreate this user when applied to a new one. Users are stored this way.</summary>
+    public override string ToString() => string.Join(
+        ' ',
+        [
+            .. Flags,
+            .. _passwordHashes.Select(static hash => $"#{hash}"),
+            _selectors[0].ToString(),
+            .. _selectors.Skip(1).Select(static selector => $"({selector})"),
+        ]);
+
+    /// <summary>Applies one rule of <c>ACL SETUSER</c>.</summary>
+    /// <returns>The error message, or null on success.</returns>
+    public string? Apply(string rule, CommandTable commands)
     {
-        switch (rule.ToLowerInvariant())
+        var lowerCaseRule = rule.ToLowerInvariant();
+        switch (lowerCaseRule)
         {
             case "on" or "off":
-                IsOn = rule.Length == 2;
+                IsEnabled = lowerCaseRule == "on";
                 return null;
             case "nopass" or "resetpass":
-                _passwords.Clear();
-                HasNoPassword = rule[0] is 'n' or 'N';
+                _passwordHashes.Clear();
+                HasNoPassword = lowerCaseRule == "nopass";
                 return null;
-            case "sanitize-payload" or "skip-sanitize-payload": // RESTORE always looks at what it gets.
+            case "sanitize-payload" or "skip-sanitize-payload": // RESTORE always validates its payload.
                 return null;
             case "clearselectors":
-                _permissions.RemoveRange(1, _permissions.Count - 1);
+                _selectors.RemoveRange(1, _selectors.Count - 1);
                 return null;
             case "reset":
-                IsOn = false;
-                HasNoPassword = false;
-                _passwords.Clear();
-                _permissions.Clear();
-                _permissions.Add(new());
+                Reset();
                 return null;
             case ['>', ..]:
-                return AddPassword(HashOf(Encoding.UTF8.GetBytes(rule[1..])));
+                return AddPassword(HashPassword(Encoding.UTF8.GetBytes(rule[1..])));
             case ['#', ..]:
                 return AddPassword(rule[1..]);
-            case ['<', ..] or ['!', ..]:
-                return _passwords.Remove(rule[0] == '<' ? HashOf(Encoding.UTF8.GetBytes(rule[1..])) : rule[1..]) ? null
-                    : "The password you are trying to remove from the user does not exist";
-            case ['(', .. var rules, ')']:
-                _permissions.Add(new());
-                return rules.Contains(')', StringComparison.Ordinal) ? NoRule // Or nobody knows where it ends.
-                    : rule[1..^1].Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(_permissions[^1].Apply)
-                        .FirstOrDefault(static fault => fault is not null);
+            case ['<', ..]:
+                return RemovePassword(HashPassword(Encoding.UTF8.GetBytes(rule[1..])));
+            case ['!', ..]:
+                return RemovePassword(rule[1..]);
+            case ['(', .., ')']:
+                return AddSelector(rule[1..^1], commands);
             default:
-                return _permissions[0].Apply(rule);
+                return _selectors[0].Apply(rule, commands);
         }
     }
 
-    /// <summary>Whether somebody with a password is this user, if that is on.</summary>
-    public bool IsShown(ReadOnlySpan<byte> password)
+    /// <summary>Returns whether the user is enabled and accepts the password. Compares in constant time.</summary>
+    public bool AcceptsPassword(ReadOnlySpan<byte> password)
     {
-        var hash = Encoding.ASCII.GetBytes(HashOf(password));
-        var isFound = HasNoPassword;
-        foreach (var own in _passwords)
+        var hash = Encoding.ASCII.GetBytes(HashPassword(password));
+        var isMatch = HasNoPassword;
+        foreach (var storedHash in _passwordHashes)
         {
-            isFound |= CryptographicOperations.FixedTimeEquals(hash, Encoding.ASCII.GetBytes(own));
+            isMatch |= CryptographicOperations.FixedTimeEquals(hash, Encoding.ASCII.GetBytes(storedHash));
         }
 
-        return isFound && IsOn;
+        return isMatch && IsEnabled;
     }
 
-    /// <summary>Why the user may not have a command; null when it may.</summary>
+    /// <summary>Returns why the user may not execute a request, or null if the request is allowed.</summary>
     public AclDenial? Check(Command command, Arguments request)
     {
         if (!IsRestricted)
@@ -136,15 +144,25 @@ internal sealed class User(string name, ByteString id)
             return null;
         }
 
-        var denials = _permissions.Select(permissions => permissions.Deny(command, request)).ToList();
+        var denials = _selectors.Select(selector => selector.Check(command, request)).ToList();
         return denials.Contains(null) ? null : denials.MaxBy(static denial => denial!.Reason);
     }
 
-    /// <summary>Whether the user may hear a channel, or all that a pattern matches.</summary>
-    public bool MayHear(ReadOnlyMemory<byte> name, bool isPattern) =>
-        _permissions.Exists(permissions => permissions.AllowChannel(name.Span, isPattern));
+    /// <summary>Returns whether the user may subscribe to a channel or a pattern.</summary>
+    public bool CanSubscribe(ReadOnlyMemory<byte> name, bool isPattern) =>
+        _selectors.Exists(selector => selector.AllowsChannel(name.Span, isPattern));
 
-    private static string HashOf(ReadOnlySpan<byte> password) => Convert.ToHexStringLower(SHA256.HashData(password));
+    private static string HashPassword(ReadOnlySpan<byte> password) =>
+        Convert.ToHexStringLower(SHA256.HashData(password));
+
+    private void Reset()
+    {
+        IsEnabled = false;
+        HasNoPassword = false;
+        _passwordHashes.Clear();
+        _selectors.Clear();
+        _selectors.Add(new AclSelector());
+    }
 
     private string? AddPassword(string hash)
     {
@@ -153,12 +171,37 @@ internal sealed class User(string name, ByteString id)
             return "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters";
         }
 
-        if (!_passwords.Contains(hash))
+        if (!_passwordHashes.Contains(hash))
         {
-            _passwords.Add(hash);
+            _passwordHashes.Add(hash);
         }
 
         HasNoPassword = false;
+        return null;
+    }
+
+    private string? RemovePassword(string hash) =>
+        _passwordHashes.Remove(hash) ? null : "The password you are trying to remove from the user does not exist";
+
+    private string? AddSelector(string rules, CommandTable commands)
+    {
+        var selector = new AclSelector();
+        _selectors.Add(selector);
+
+        // An inner closing parenthesis would make the end of the selector ambiguous in the stored form.
+        if (rules.Contains(')', StringComparison.Ordinal))
+        {
+            return AclSelector.SyntaxError;
+        }
+
+        foreach (var rule in rules.Split(' ', StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (selector.Apply(rule, commands) is { } error)
+            {
+                return error;
+            }
+        }
+
         return null;
     }
 }

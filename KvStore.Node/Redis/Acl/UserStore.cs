@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using System.Security.Cryptography;
 using KvStore.Node.Configuration;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -9,160 +10,188 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>
-/// The users of both listeners, as this node shows them. They stand among the rows of the state, so every node has
-/// them, also after a failover. As long as there are none, there is <see cref="User.DefaultName"/> alone, who may do
-/// everything.
+/// The ACL users of both the Redis and the HTTP listener. Users are rows of the state machine, so they are replicated
+/// and survive a failover. Until the default user is stored, it exists implicitly with all permissions.
 /// </summary>
-internal sealed class UserStore(ReplicationLoop loop, NodeOptions options)
+internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, CommandTable commands)
 {
-    private const int Max = 1_000;
-    private const int NameLengthMax = 256;
-    private const int RulesLengthMax = 16 << 10;
-    private const string Everything = "on sanitize-payload ~* &* +@all";
+    private const int MaxUsers = 1_000;
+    private const int MaxNameLength = 256;
+    private const int MaxRulesLength = 16 << 10;
+    private const string AllPermissions = "on sanitize-payload ~* &* +@all";
 
-    // It is written with each change of the others.
-    private static readonly byte[] CountRow = RowOf("");
-    private static readonly int Hash = KeyChangeTracker.HashKey(CountRow);
+    // Holds the number of users. Every change to a user rewrites this row, so it also signals changes.
+    private static readonly byte[] CountRowKey = CreateRowKey("");
+    private static readonly int CountRowHash = KeyChangeTracker.HashKey(CountRowKey);
 
-    private readonly Lock _gate = new();
-    private volatile UserSnapshot? _known;
+    private readonly Lock _lock = new();
+    private volatile UserSnapshot? _snapshot;
 
-    /// <summary>Who has the cluster's secret. None of the others is this one, whatever they are named.</summary>
-    public User Operator { get; } = Parse(User.DefaultName, new StoredUser { Rules = $"nopass {Everything}" });
+    /// <summary>The commands that ACL rules refer to.</summary>
+    public CommandTable Commands => commands;
 
-    /// <summary>Whom this node has refused something.</summary>
+    /// <summary>
+    /// The unrestricted user of a client that presents the cluster secret. It is distinct from every stored user,
+    /// including the one with the same name.
+    /// </summary>
+    public User Operator { get; } =
+        Parse(User.DefaultName, new StoredUser { Rules = $"nopass {AllPermissions}" }, commands);
+
+    /// <summary>The denials on this node.</summary>
     public AclLog Log { get; } = new(loop);
 
-    /// <summary>All that there are; any thread. It costs next to nothing, but for the first look at a change.</summary>
-    public UserSnapshot Current => _known is { } known && AreUnchanged(known) ? known : Read();
+    /// <summary>The users that are visible on this node. Thread-safe, and cheap except right after a change.</summary>
+    public UserSnapshot Current => _snapshot is { } snapshot && IsCurrent(snapshot) ? snapshot : Load();
 
-    /// <summary>The same as of a moment ago, without a look at the disk.</summary>
-    public UserSnapshot Known => _known ?? Current;
+    /// <summary>The most recently loaded users, which may be slightly stale. Reads storage only on first use.</summary>
+    public UserSnapshot Cached => _snapshot ?? Current;
 
-    /// <summary>Whether they are as they were; any thread.</summary>
-    public bool AreUnchanged(UserSnapshot list) => loop.Visible.Changes.IsUnchanged(Hash, ref list.Since);
+    /// <summary>Deletes users.</summary>
+    /// <returns>The number of users that existed.</returns>
+    /// <exception cref="CommandException">One of the names is the default user's.</exception>
+    public static int Delete(Transaction txn, string[] names)
+    {
+        CommandException.ThrowIf(names.Contains(User.DefaultName), "ERR The 'default' user cannot be removed");
+        var rowKeys = names.Distinct().Select(CreateRowKey).Where(key => txn.Read(key).Value is not null).ToList();
+        if (rowKeys.Count > 0)
+        {
+            rowKeys.ForEach(key => txn.DeleteRow(key));
+            WriteCount(txn, ReadCount(txn) - rowKeys.Count);
+        }
 
-    /// <summary>The user with a name and a password; null when there is none.</summary>
-    public User? Authenticate(string name, ReadOnlySpan<byte> password) =>
-        Current.Find(name) is { } user && user.IsShown(password) ? user
-        : options.ClusterSecret is { } secret
-                && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret))
-            ? Operator
-        : null;
+        return rowKeys.Count;
+    }
 
-    /// <summary>Changes a user, or makes one.</summary>
-    /// <exception cref="CommandException">A rule is none, or they are too many.</exception>
-    public void Put(Transaction keys, string name, IEnumerable<string> rules)
+    /// <summary>Returns whether no user has changed since the snapshot was loaded. Thread-safe.</summary>
+    public bool IsCurrent(UserSnapshot snapshot) =>
+        loop.Visible.Changes.IsUnchanged(CountRowHash, ref snapshot.ValidatedSequence);
+
+    /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
+    public User? Authenticate(string name, ReadOnlySpan<byte> password)
+    {
+        if (Current.Find(name) is { } user && user.AcceptsPassword(password))
+        {
+            return user;
+        }
+
+        var isClusterSecret = options.ClusterSecret is { } secret
+            && CryptographicOperations.FixedTimeEquals(password, Encoding.UTF8.GetBytes(secret));
+        return isClusterSecret ? Operator : null;
+    }
+
+    /// <summary>Applies rules to a user, and creates the user if necessary.</summary>
+    /// <exception cref="CommandException">The name or a rule is invalid, or a limit is exceeded.</exception>
+    public void Put(Transaction txn, string name, IEnumerable<string> rules)
     {
         CommandException.ThrowIf(
             name.AsSpan().ContainsAny(' ', '\0'), "ERR Usernames can't contain spaces or null characters");
+
+        // Decoding has replaced every invalid UTF-8 sequence with U+FFFD.
         CommandException.ThrowIf(
-            // In place of each byte that is none of a letter.
             rules.Prepend(name).Any(static text => text.Contains('\uFFFD')),
-            "ERR Names and rules of users are text in UTF-8. Of a password that is none, give the SHA-256 in hexadecimal behind a #.");
+            "ERR User names and rules must be valid UTF-8. To set a binary password, give its SHA-256 as #<hex>.");
         CommandException.ThrowIf(
-            name.Length is 0 or > NameLengthMax, $"ERR a user's name has 1 to {NameLengthMax} letters");
-        keys.RequireFormat(format: 1); // An older node would let everybody in.
-        var stored = keys.Read(RowOf(name)).Value;
-        var user = stored is { } row ? Parse(name, StoredUser.Parser.ParseFrom(row.Span))
-            : name == User.DefaultName ? MakeDefault()
-            : new User(name, keys.CreateCollectionId());
-        foreach (var rule in User.Join(rules))
+            name.Length is 0 or > MaxNameLength, $"ERR a user name must have 1 to {MaxNameLength} characters");
+        txn.RequireFormat(format: 1); // A node that predates ACLs would admit every client.
+
+        var rowKey = CreateRowKey(name);
+        var row = txn.Read(rowKey).Value;
+        var user = row is null ? CreateUser(txn, name) : Parse(name, row.Value.Span);
+        foreach (var rule in User.MergeSelectorRules(rules))
         {
-            var fault = user.Apply(rule);
-            CommandException.ThrowIf(fault is not null, $"ERR Error in ACL SETUSER modifier '{rule}': {fault}");
+            if (user.Apply(rule, commands) is { } error)
+            {
+                throw new CommandException($"ERR Error in ACL SETUSER modifier '{rule}': {error}");
+            }
         }
 
-        var count = Count(keys) + (stored is null ? 1 : 0);
-        var text = $"{user}";
+        var count = ReadCount(txn) + (row is null ? 1 : 0);
+        var storedRules = user.ToString();
         CommandException.ThrowIf(
-            count > Max || text.Length > RulesLengthMax,
-            $"ERR there can be {Max} users, each with {RulesLengthMax} letters of rules");
-        keys.PutRow(RowOf(name), new StoredUser { Id = user.Id, Rules = text }.ToByteArray(), DataType.String);
-        PutCount(keys, count);
+            count > MaxUsers || storedRules.Length > MaxRulesLength,
+            $"ERR there can be at most {MaxUsers} users, each with at most {MaxRulesLength} characters of rules");
+        txn.PutRow(rowKey, new StoredUser { Id = user.Id, Rules = storedRules }.ToByteArray(), DataType.String);
+        WriteCount(txn, count);
     }
 
-    /// <returns>How many were there.</returns>
-    public static int Delete(Transaction keys, string[] names)
-    {
-        CommandException.ThrowIf(names.Contains(User.DefaultName), "ERR The 'default' user cannot be removed");
-        var rows = names.Distinct().Select(RowOf).Where(row => keys.Read(row).Value is not null).ToList();
-        if (rows.Count > 0)
-        {
-            rows.ForEach(row => keys.DeleteRow(row));
-            PutCount(keys, Count(keys) - rows.Count);
-        }
+    private static long ReadCount(Transaction txn) =>
+        txn.Read(CountRowKey).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
 
-        return rows.Count;
-    }
+    private static void WriteCount(Transaction txn, long count) =>
+        txn.PutRow(CountRowKey, Encoding.ASCII.GetBytes($"{count}"), DataType.String);
 
-    private static long Count(Transaction keys) =>
-        keys.Read(CountRow).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
+    private static byte[] CreateRowKey(string name) =>
+        ElementRow.CreateKey(ElementRow.UsersId, Encoding.UTF8.GetBytes(name));
 
-    private static void PutCount(Transaction keys, long count) =>
-        keys.PutRow(CountRow, Encoding.ASCII.GetBytes($"{count}"), DataType.String);
-
-    // A rule for what only another version knows says nothing here.
-    private static User Parse(string name, StoredUser stored)
+    // Errors are ignored, because a stored rule may name a command that only another release knows.
+    private static User Parse(string name, StoredUser stored, CommandTable commands)
     {
         var user = new User(name, stored.Id);
-        foreach (var rule in User.Join(stored.Rules.Split(' ')))
+        foreach (var rule in User.MergeSelectorRules(stored.Rules.Split(' ')))
         {
-            user.Apply(rule);
+            user.Apply(rule, commands);
         }
 
         return user;
     }
 
-    private static byte[] RowOf(string name) => ElementRow.CreateKey(ElementRow.UsersId, Encoding.UTF8.GetBytes(name));
+    private User Parse(string name, ReadOnlySpan<byte> row) => Parse(name, StoredUser.Parser.ParseFrom(row), commands);
 
-    private User MakeDefault()
+    private User CreateUser(Transaction txn, string name) =>
+        name == User.DefaultName ? CreateDefaultUser() : new User(name, txn.CreateCollectionId());
+
+    private User CreateDefaultUser()
     {
-        var user = Parse(User.DefaultName, new StoredUser { Rules = Everything });
-        user.Apply(options.RedisPassword is { } password ? $">{password}" : "nopass");
+        var user = Parse(User.DefaultName, new StoredUser { Rules = AllPermissions }, commands);
+        user.Apply(options.RedisPassword is { } password ? $">{password}" : "nopass", commands);
         return user;
     }
 
-    private UserSnapshot Read()
+    private UserSnapshot Load()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            if (_known is { } known && AreUnchanged(known))
+            var previous = _snapshot;
+            if (previous is not null && IsCurrent(previous))
             {
-                return known; // Another thread has read them meanwhile.
+                return previous; // Another thread loaded the users while this one waited for the lock.
             }
 
-            var keys = new Transaction(loop.Visible);
-            keys.Begin(loop.ClusterTimeMs);
-            var count = keys.Read(CountRow);
-            var changedAt = count.Value is null ? default : count.Position;
-            if (_known is { } same && same.ChangedAt == changedAt)
+            var txn = new Transaction(loop.Visible);
+            txn.Begin(loop.ClusterTimeMs);
+            var countRow = txn.Read(CountRowKey);
+            var changedAt = countRow.Value is null ? default : countRow.Position;
+            if (previous is not null && previous.ChangedAt == changedAt)
             {
-                // Only some other key has changed that counts as one with theirs.
-                Volatile.Write(ref same.Since, keys.StartSequence);
-                return same;
+                // The change was to an unrelated key that shares the count row's stripe in the change tracker.
+                Volatile.Write(ref previous.ValidatedSequence, txn.StartSequence);
+                return previous;
             }
 
-            var users = keys.Scan(CountRow, ElementRow.GetRange(ElementRow.UsersId))
-                .Select(static row => (Name: Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span), row.Value))
-                .Where(static row => row.Name.Length > 0)
-                .ToDictionary(
-                    static row => row.Name, static row => Parse(row.Name, StoredUser.Parser.ParseFrom(row.Value.Span)));
-            var areSet = users.Count > 0;
-            users.TryAdd(User.DefaultName, MakeDefault());
-            return _known =
-                new UserSnapshot(users.ToFrozenDictionary(), areSet, changedAt) { Since = keys.StartSequence };
+            var users = ReadUsers(txn);
+            var hasStoredUsers = users.Count > 0;
+            users.TryAdd(User.DefaultName, CreateDefaultUser());
+            var snapshot = new UserSnapshot(users.ToFrozenDictionary(), hasStoredUsers, changedAt)
+            {
+                ValidatedSequence = txn.StartSequence,
+            };
+            _snapshot = snapshot;
+            return snapshot;
         }
     }
-}
 
-/// <summary>The users as they were for some time.</summary>
-/// <param name="HasStoredUsers">Whether anybody has set one.</param>
-/// <param name="ChangedAt">The write that changed them last.</param>
-internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool HasStoredUsers, LogPosition ChangedAt)
-{
-    /// <summary>They are so from this moment on; see <see cref="KeyChangeTracker"/>.</summary>
-    public long Since;
+    private Dictionary<string, User> ReadUsers(Transaction txn)
+    {
+        var users = new Dictionary<string, User>();
+        foreach (var row in txn.Scan(CountRowKey, ElementRow.GetRange(ElementRow.UsersId)))
+        {
+            var name = Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span);
+            if (name.Length > 0) // The empty name is the count row.
+            {
+                users.Add(name, Parse(name, row.Value.Span));
+            }
+        }
 
-    public User? Find(string name) => ByName.GetValueOrDefault(name);
+        return users;
+    }
 }

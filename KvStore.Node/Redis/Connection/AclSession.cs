@@ -1,114 +1,138 @@
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// Which user a client is. What that one may do can change at any time, and counts from the client's next command on.
+/// The authentication state of one connection. The user's permissions can change at any time, and a change applies from
+/// the client's next command.
 /// </summary>
 internal sealed class AclSession(RedisConnection connection)
 {
     private readonly UserStore _users = connection.Listener.Users;
-    private UserSnapshot _list = connection.Listener.Users.Current;
-    private bool _isKnown; // Not only for want of a password.
-    private bool _isUnlimited; // Most are, and pay for no more than a look at this.
+    private UserSnapshot _snapshot = connection.Listener.Users.Current;
+    private bool _isExplicitlyAuthenticated; // False if the client was admitted because no password was required.
+    private bool _isUnrestricted; // The common case, in which authorizing a command costs one branch.
 
-    /// <summary>Null while the client has yet to show a password.</summary>
+    /// <summary>The client's user, or null if the client is not authenticated.</summary>
     public User? User
     {
         get;
-        private set =>
-            (field, _isUnlimited, connection.IsStranger) = (value, value is { IsRestricted: false }, value is null);
-    }
-
-    /// <summary>The login of the client who has a transaction decided; null when there is none.</summary>
-    public static AclSession? Of(Transaction keys) => (keys.Caller as RedisConnection)?.Login;
-
-    /// <summary>Begins as every client does: whoever needs no password is <see cref="User.DefaultName"/>.</summary>
-    public void Begin()
-    {
-        _isKnown = false;
-        User = _list.Find(User.DefaultName) is { IsPasswordless: true } open ? open : null;
-    }
-
-    /// <param name="command">By which the client shows it.</param>
-    /// <exception cref="CommandException">It is no user's.</exception>
-    public void Show(string name, ReadOnlySpan<byte> password, string command)
-    {
-        if (_users.Authenticate(name, password) is not { } user)
+        private set
         {
-            _users.Log.Add("auth", "toplevel", command, name, ConnectionCommands.Describe(connection));
+            field = value;
+            _isUnrestricted = value is { IsRestricted: false };
+            connection.IsUnauthenticated = value is null;
+        }
+    }
+
+    /// <summary>
+    /// Enters the state of a new connection: the default user if that needs no password, otherwise unauthenticated.
+    /// </summary>
+    public void Reset()
+    {
+        _isExplicitlyAuthenticated = false;
+        User = _snapshot.Find(User.DefaultName) is { IsPasswordless: true } defaultUser ? defaultUser : null;
+    }
+
+    /// <summary>Authenticates the client as a user.</summary>
+    /// <param name="commandName">The command that carries the credentials, for the ACL log.</param>
+    /// <exception cref="CommandException">The credentials are wrong.</exception>
+    public void Authenticate(string userName, ReadOnlySpan<byte> password, string commandName)
+    {
+        if (_users.Authenticate(userName, password) is not { } user)
+        {
+            _users.Log.Add("auth", AclContext.TopLevel, commandName, userName, ClientInfo.Format(connection));
             throw new CommandException("WRONGPASS invalid username-password pair or user is disabled.");
         }
 
         User = user;
-        _isKnown = true;
+        _isExplicitlyAuthenticated = true;
     }
 
     /// <summary>
-    /// The client is let in from now on, whatever it says of <see cref="User.DefaultName"/>: it may set users.
+    /// Treats the client as explicitly authenticated, so that it is not disconnected when it secures the default user.
     /// </summary>
-    public void Keep() => _isKnown = true;
+    public void MarkAuthenticated() => _isExplicitlyAuthenticated = true;
 
-    /// <summary>Looks whether the user has changed, or is gone.</summary>
+    /// <summary>Picks up changes to the user, and closes the connection if the client has lost its user.</summary>
     public void Refresh()
     {
-        var list = _users.Known;
-        if (list == _list)
+        var snapshot = _users.Cached;
+        if (snapshot == _snapshot)
         {
             return;
         }
 
-        _list = list;
+        _snapshot = snapshot;
         if (User is null)
         {
-            Begin(); // Perhaps it needs no password any more.
+            Reset(); // The default user may no longer need a password.
             return;
         }
 
-        User = FindIn(list, User);
+        User = FindCurrentVersion(snapshot, User);
         if (User is null)
         {
-            connection.End();
+            connection.RequestClose();
         }
     }
 
     /// <summary>
-    /// Whether the user is still there, and may hear the channels that the client has subscribed to; any thread.
+    /// Returns whether the client may stay connected: its user still exists, and may use every channel that the client
+    /// has subscribed to. Thread-safe.
     /// </summary>
-    public bool HasRights(UserSnapshot list) => User is not { } user
-        || (FindIn(list, user) is { } newer
-            && (!newer.IsRestricted
-                || connection.Subscriber?.HearsOnly((name, isPattern) => newer.MayHear(name, isPattern)) != false));
-
-    /// <summary>Looks whether the client may have a command.</summary>
-    /// <param name="context">As <see cref="AclLog.Add"/> has it.</param>
-    /// <exception cref="CommandException">It may not.</exception>
-    public void Check(Command command, Arguments request, string context = "toplevel")
+    public bool IsValidIn(UserSnapshot snapshot)
     {
-        if (_isUnlimited)
+        if (User is not { } user)
+        {
+            return true;
+        }
+
+        if (FindCurrentVersion(snapshot, user) is not { } current)
+        {
+            return false;
+        }
+
+        return !current.IsRestricted
+            || connection.Subscriber is not { } subscriber
+            || subscriber.AllSubscriptionsSatisfy(current.CanSubscribe);
+    }
+
+    /// <inheritdoc cref="IRedisCaller.Authorize"/>
+    public void Authorize(Command command, Arguments request, string context)
+    {
+        if (_isUnrestricted)
         {
             return;
         }
 
-        if (User is null)
+        if (User is not { } user)
         {
-            CommandException.ThrowIf(!command.IsForStrangers, "NOAUTH Authentication required.");
+            CommandException.ThrowIf(!command.Has(CommandFlags.NoAuth), "NOAUTH Authentication required.");
         }
-        else if (User.Check(command, request) is { } denial)
+        else if (user.Check(command, request) is { } denial)
         {
-            _users.Log.Add(
-                denial.ReasonName, context, denial.Subject, User.Name, ConnectionCommands.Describe(connection));
-            throw new CommandException(
-                $"{(context == "lua" ? "ERR ACL failure in script:" : "NOPERM")} {denial.TextFor(User)}");
+            _users.Log.Add(denial.ReasonName, context, denial.Subject, user.Name, ClientInfo.Format(connection));
+            var prefix = context == AclContext.Lua ? "ERR ACL failure in script:" : "NOPERM";
+            throw new CommandException($"{prefix} {denial.DescribeRedacted(user)}");
         }
     }
 
-    // The user as it is now; null when it is gone, and for whoever has shown no password and now has to.
-    private User? FindIn(UserSnapshot list, User user) => user == _users.Operator ? user
-        : list.Find(user.Name) is { } newer && newer.Id == user.Id && (_isKnown || newer.IsPasswordless) ? newer
-        : null;
+    // Returns null if the user has been deleted, or now requires a password that the client has never presented.
+    private User? FindCurrentVersion(UserSnapshot snapshot, User user)
+    {
+        if (user == _users.Operator)
+        {
+            return user;
+        }
+
+        if (snapshot.Find(user.Name) is not { } current || current.Id != user.Id)
+        {
+            return null;
+        }
+
+        return _isExplicitlyAuthenticated || current.IsPasswordless ? current : null;
+    }
 }

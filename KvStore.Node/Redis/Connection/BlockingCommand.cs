@@ -1,29 +1,38 @@
+using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// A command on keys that waits while it finds nothing, and replies with a nil. Between <c>MULTI</c> and <c>EXEC</c>,
-/// and in scripts, nothing waits.
+/// A data command that blocks the client while its handler returns a null reply. The leader re-executes the handler
+/// when one of the awaited keys changes. Inside <c>MULTI</c> and scripts the command never blocks.
 /// </summary>
-/// <param name="Wait">What it waits for; null when this request does not wait.</param>
-internal sealed record BlockingCommand(
-    string Name, int Arity, string Flags, int LastKey, DataHandler Run, Func<Arguments, KeyWait?> Wait)
-    : DataCommand(Name, Arity, Flags, LastKey, Run)
+/// <param name="parseWait">Returns what a request waits for, or null if the request does not block.</param>
+internal sealed class BlockingCommand(
+    string name,
+    int arity,
+    CommandFlags flags,
+    AclCategories categories,
+    KeySpec keys,
+    DataHandler handler,
+    Func<Arguments, KeyWait?> parseWait)
+    : DataCommand(name, arity, flags | CommandFlags.Blocking, categories, keys, handler)
 {
-    /// <summary>What is behind the command waits too.</summary>
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) => Wait(request) is { } wait
-        ? connection.AnswerAsync((connection, request) => WaitAsync(connection, request.Copy(), wait), request)
-        : base.ExecuteAsync(connection, request);
+    /// <summary>Executes a request. While it blocks, the client's later commands wait too.</summary>
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+        parseWait(request) is { } wait
+            ? connection.ExecuteInOrderAsync(
+                (connection, request) => BlockAsync(connection, request.Copy(), wait), request)
+            : base.ExecuteAsync(connection, request);
 
-    public override Reply RunAtOnce(Transaction keys, Arguments request)
+    public override Reply ExecuteNested(Transaction txn, Arguments request)
     {
         try
         {
-            Wait(request); // It must make sense all the same.
-            return Run(keys, request);
+            parseWait(request); // The timeout is unused, but must still be valid.
+            return Handler(txn, request);
         }
         catch (CommandException e)
         {
@@ -31,93 +40,37 @@ internal sealed record BlockingCommand(
         }
     }
 
-    private async Task<Reply> WaitAsync(RedisConnection connection, Arguments request, KeyWait wait)
+    private async Task<Reply> BlockAsync(RedisConnection connection, Arguments request, KeyWait wait)
     {
-        connection.Tracker?.ForgetKept();
-        var open = new SubmittedCommand(
-            connection,
-            Name,
-            isWrite: true,
-            wait.Keys.First(),
-            DataCommand.WithFlushAndErrorReplies(RunIfAllowed),
-            request,
-            wait);
-        connection.Waiting = open;
-        await open.SubmitAsync(); // From here on others may see that it waits, and end that.
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(connection.Closed);
-        end.CancelAfter(wait.Patience);
-        await using (end.Token.Register(() => open.EndWait(Reply.NullArray)))
+        if (connection.Tracking?.InvalidateBeforeBlocking() == true)
         {
-            var reply = await open.GetReplyAsync();
-            await Task.Yield(); // This thread has other clients' replies to send.
-            connection.Waiting = null;
-            // Who is gone gets nothing more.
-            return connection.Closed.IsCancellationRequested ? connection.End(reply) : reply;
+            connection.WriteInvalidations();
         }
 
-        // What the client may do can change while it waits.
-        Reply RunIfAllowed(Transaction keys, Arguments request)
+        var authorizingHandler = WithFlushAndErrorReplies(AuthorizeAndRun);
+        var submitted = new SubmittedCommand(
+            connection, Name, isWrite: true, wait.Keys.First(), authorizingHandler, request, wait);
+        connection.BlockedCommand = submitted;
+        await submitted.SubmitAsync();
+
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
+        timeout.CancelAfter(wait.Timeout);
+        await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
         {
-            connection.Login.Refresh();
-            connection.Login.Check(this, request);
-            return (wait.Handler ?? Run)(keys, request);
-        }
-    }
-}
+            var reply = await submitted.GetReplyAsync();
+            await Task.Yield(); // The completing thread has other clients' replies to send.
+            connection.BlockedCommand = null;
 
-/// <summary>
-/// What a command waits for as long as it finds nothing, which it says with a nil: its keys, and for how long.
-/// </summary>
-/// <param name="Kind">Values of other kinds do not count; null when all do, and also that a key is gone.</param>
-internal sealed record KeyWait(DataType? Kind, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Patience)
-{
-    /// <summary>
-    /// Takes the place of <see cref="DataCommand.Run"/>, if that has to remember something while it waits.
-    /// </summary>
-    public DataHandler? Handler { get; init; }
-
-    private static readonly TimeSpan PatienceMax = TimeSpan.FromDays(49); // A timer knows no more.
-
-    /// <summary>For <c>BLPOP</c> and its like: the keys, and the seconds at the end.</summary>
-    /// <param name="count">How many keys count: of <c>BLMOVE</c> the first one.</param>
-    public static KeyWait ForKeys(DataType kind, Arguments request, int count = int.MaxValue) =>
-        new(kind, request.Rest.SkipLast(1).Take(count), Seconds(request, request.Count - 1));
-
-    /// <summary>For <c>BLMPOP</c> and its like: the seconds, how many keys there are, and those.</summary>
-    public static KeyWait ForCountedKeys(DataType kind, Arguments request) =>
-        new(Patience: Seconds(request, 1), Kind: kind, Keys: request.GetKeys(2, CommandException.InvalidNumKeys));
-
-    /// <summary>For how long a client wants to wait; 0 is for ever.</summary>
-    public static TimeSpan ToTimeout(double seconds) =>
-        seconds == 0 || seconds > PatienceMax.TotalSeconds ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(seconds);
-
-    /// <summary>Takes something from the first key that holds anything.</summary>
-    /// <returns>A nil when none does: that is what is waited for.</returns>
-    public static Reply PopFromFirst<T>(
-        IEnumerable<ReadOnlyMemory<byte>> keys,
-        Func<ReadOnlyMemory<byte>, T?> find,
-        Func<ReadOnlyMemory<byte>, T, Reply> take)
-        where T : class
-    {
-        foreach (var key in keys)
-        {
-            if (find(key) is { } found)
-            {
-                return take(key, found);
-            }
+            // The commands that a disconnected client pipelined behind this one are dropped.
+            return connection.Disconnected.IsCancellationRequested ? connection.CloseAfter(reply) : reply;
         }
 
-        return Reply.NullArray;
-    }
-
-    private static TimeSpan Seconds(Arguments request, int index)
-    {
-        const NumberStyles Style =
-            NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
-        var isNumber = double.TryParse(request[index].Span, Style, CultureInfo.InvariantCulture, out var seconds);
-        CommandException.ThrowIf(!isNumber || !double.IsFinite(seconds), "ERR timeout is not a float or out of range");
-        CommandException.ThrowIf(seconds < 0, "ERR timeout is negative");
-        CommandException.ThrowIf(seconds > long.MaxValue / 1000, "ERR timeout is out of range");
-        return ToTimeout(seconds);
+        // The user's permissions can change while the client is blocked.
+        Reply AuthorizeAndRun(Transaction txn, Arguments request)
+        {
+            connection.Session.Refresh();
+            connection.Session.Authorize(this, request, AclContext.TopLevel);
+            return (wait.Handler ?? Handler)(txn, request);
+        }
     }
 }

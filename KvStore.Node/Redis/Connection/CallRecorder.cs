@@ -1,93 +1,104 @@
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// The commands that a client calls, as <see cref="ServerStatistics"/> count them and others are shown them.
+/// Times the commands of one connection, and reports them to the statistics, the slow log and <c>MONITOR</c>.
+/// Consecutive calls of the same command are batched, so that a pipeline updates the shared counters only once.
 /// </summary>
 internal sealed class CallRecorder(RedisConnection connection)
 {
     private readonly RedisListener _listener = connection.Listener;
 
-    // The last ones, which were the same command, and what they have found: all are counted together.
-    private Command? _counted;
-    private (long Calls, long Ticks) _uncounted;
-    private (int Hits, int Misses) _lookups;
+    private Command? _batchCommand;
+    private long _batchCalls;
+    private long _batchTicks;
+    private (int Hits, int Misses) _batchLookups;
 
-    /// <summary>The newest one; null when there is no such command.</summary>
-    public Command? Newest { get; set; }
+    /// <summary>The current or most recent command; null if that request was rejected before it could start.</summary>
+    public Command? Current { get; set; }
 
-    /// <summary>When it began; a timestamp.</summary>
-    public long BeganAt { get; private set; } = connection.Since;
+    /// <summary>The timestamp from which the current command is timed.</summary>
+    public long StartedAt { get; private set; } = connection.ConnectedAt;
 
-    /// <summary>Whether they are all commands that Redis Sentinel has too. Null when that is not known yet.</summary>
-    public bool? AreForSentinel { get; set; }
+    /// <summary>
+    /// Whether the client treats this node as a Redis Sentinel: true once it sends <c>SENTINEL</c>, permanently false
+    /// once it sends a command that Sentinel lacks, and null until either happens.
+    /// </summary>
+    public bool? IsSentinelClient { get; set; }
 
-    /// <summary>Whether the last <c>INFO</c> or <c>ROLE</c> among them has said that this node leads.</summary>
-    public bool HaveFoundLeader { get; set; }
-
-    /// <summary>The next one begins only now.</summary>
-    public void Begin()
+    /// <summary>
+    /// Restarts the timer after the connection has waited, so that the wait is not charged to a command.
+    /// </summary>
+    public void RestartTimer()
     {
-        Count();
-        BeganAt = _listener.Loop.Timestamp;
+        Flush();
+        StartedAt = _listener.Loop.Timestamp;
     }
 
-    /// <summary>A command has looked for keys.</summary>
-    public void Looked((int Hits, int Misses) lookups) =>
-        _lookups = (_lookups.Hits + lookups.Hits, _lookups.Misses + lookups.Misses);
-
-    /// <summary>Has <see cref="ServerStatistics"/> know all that were called.</summary>
-    public void Count()
+    /// <summary>Adds the key lookups of the current command to the batch.</summary>
+    public void RecordLookups((int Hits, int Misses) lookups)
     {
-        if (_counted is not null)
+        _batchLookups.Hits += lookups.Hits;
+        _batchLookups.Misses += lookups.Misses;
+    }
+
+    /// <summary>Adds the batch to the node's statistics.</summary>
+    public void Flush()
+    {
+        if (_batchCommand is null)
         {
-            _listener.Statistics.Called(_counted, _uncounted.Calls, _uncounted.Ticks);
-            _listener.Statistics.Looked(_lookups);
-            _counted = null;
-            _uncounted = default;
-            _lookups = default;
+            return;
         }
+
+        _listener.Statistics.RecordCalls(_batchCommand, _batchCalls, _batchTicks);
+        _listener.Statistics.RecordLookups(_batchLookups);
+        _batchCommand = null;
+        _batchCalls = 0;
+        _batchTicks = 0;
+        _batchLookups = default;
     }
 
-    /// <summary>The newest one is done, and the next begins. What it has waited for does not count.</summary>
-    public void End(Arguments request)
+    /// <summary>Records the current command, and starts timing the next one.</summary>
+    public void RecordCall(Arguments request)
     {
-        if (Newest is not { } command)
+        if (Current is not { } command)
         {
             return;
         }
 
         var now = _listener.Loop.Timestamp;
-        var ticks = command.IsBlocking ? 0 : now - BeganAt;
-        BeganAt = now;
-        if (_counted != command)
+        var ticks = command.Has(CommandFlags.Blocking) ? 0 : now - StartedAt;
+        StartedAt = now;
+        if (!ReferenceEquals(_batchCommand, command))
         {
-            Count();
-            _counted = command;
+            Flush();
+            _batchCommand = command;
         }
 
-        _uncounted = (_uncounted.Calls + 1, _uncounted.Ticks + ticks);
-        if (AreForSentinel != false && !command.IsOfSentinel)
+        _batchCalls++;
+        _batchTicks += ticks;
+        if (!command.Has(CommandFlags.Sentinel))
         {
-            AreForSentinel = false;
+            IsSentinelClient = false;
         }
 
-        if (command.IsPrivate)
+        if (command.Has(CommandFlags.SkipMonitor))
         {
             return;
         }
 
-        if (ticks > _listener.SlowLog.TicksMax)
+        if (ticks > _listener.SlowLog.ThresholdTicks)
         {
-            _listener.SlowLog.Add(connection, request, ticks);
+            _listener.SlowLog.Add(request, ticks, connection.RemoteAddress, connection.Name);
         }
 
-        if (_listener.Channels.HaveMonitors)
+        if (_listener.PubSub.HasMonitors)
         {
-            _listener.Channels.Show(MonitorCommands.Describe(connection, request));
+            _listener.PubSub.FeedMonitors(
+                MonitorLine.Format(request, _listener.Loop.ClusterTimeMs, connection.RemoteAddress));
         }
     }
 }

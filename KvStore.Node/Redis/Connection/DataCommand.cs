@@ -5,99 +5,51 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>Reads and changes keys.</summary>
-internal delegate Reply DataHandler(Transaction keys, Arguments request);
+/// <summary>
+/// Handles a command within a transaction. Execution is optimistic: a handler may run on any thread and more than once,
+/// so it must have no side effects outside the transaction.
+/// </summary>
+internal delegate Reply DataHandler(Transaction txn, Arguments request);
 
 /// <summary>
-/// A command on keys, or one whose reply follows from its arguments alone. It may run on any thread, and several times,
-/// so <c>MULTI</c> and scripts can have it too.
+/// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands can be
+/// queued by <c>MULTI</c> or called from a script.
 /// </summary>
-internal record DataCommand(string Name, int Arity, string Flags, int LastKey, DataHandler Run)
-    : Command(Name, Arity, Flags, LastKey)
+internal class DataCommand : ExecutableCommand
 {
-    private const long ReadBytesMax = 128 << 20;
+    private const long MaxReadBytes = 128 << 20;
+
+    /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
+    public DataCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, KeySpec keys, DataHandler handler)
+        : base(name, arity, flags, categories, keys) => Handler = WithFlushAndErrorReplies(handler);
+
+    /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
+    public DataCommand(
+        string name,
+        int arity,
+        CommandFlags flags,
+        AclCategories categories,
+        KeySpec keys,
+        Subcommand<DataHandler>[] subcommands)
+        : base(name, arity, flags, categories, keys, subcommands) =>
+        Handler = WithFlushAndErrorReplies((txn, request) => SelectHandler<DataHandler>(request)(txn, request));
+
+    /// <summary>The declared handler, wrapped by <see cref="WithFlushAndErrorReplies"/>.</summary>
+    public DataHandler Handler { get; }
 
     /// <summary>
-    /// What it does to keys. Errors are replies: those before and behind it in a <c>MULTI</c> stay as they are.
+    /// Wraps a handler with the two steps that complete every data command. After a success, the wrapper calls
+    /// <see cref="Transaction.FlushCollections"/>, which writes the metadata of each collection that the handler
+    /// modified; without it, those changes would be incomplete. After a failure, it turns the exception into an error
+    /// reply, so that the other commands of a <c>MULTI</c> still take effect.
     /// </summary>
-    public DataHandler Run { get; } = WithFlushAndErrorReplies(Run);
-
-    /// <summary>The same in a <c>MULTI</c> or a script, where nothing waits.</summary>
-    public virtual Reply RunAtOnce(Transaction keys, Arguments request) => Run(keys, request);
-
-    /// <summary>Whether scripts may call it.</summary>
-    public bool IsForScripts { get; } = !Flags.Contains("noscript", StringComparison.Ordinal);
-
-    /// <summary>
-    /// A write goes to the leader's loop. So does a read behind an open write: it sees that write, and holds up none.
-    /// All others are answered at once with what this node shows.
-    /// </summary>
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
-    {
-        connection.Track(this, request);
-        if (IsWrite || (LastKey != 0 && connection.Replies.AreOpen))
-        {
-            var copy = request.Copy();
-            var key = FirstKey < copy.Count ? copy[FirstKey] : default;
-            return connection.Replies.AddAsync(
-                new SubmittedCommand(connection, Name, IsWrite, key, Run, copy) { Bytes = BytesOf(copy) });
-        }
-
-        if (!ReadsSeveralOf(request) && connection.TryRead(Run, request, out var reply))
-        {
-            connection.Replies.Add(reply);
-            return ValueTask.CompletedTask;
-        }
-
-        return connection.AnswerAsync(
-            (connection, request) => connection.ReadConsistentAsync(Run, request, isInPlace: ReadsSeveralOf(request)),
-            request);
-    }
-
-    private bool ReadsSeveralOf(Arguments request) => ReadsSeveral && request.Count > 2;
-
-    /// <summary>What a request counts for while it is open.</summary>
-    public long BytesOf(Arguments request) =>
-        request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.ReadBytes);
-
-    /// <summary>
-    /// Carries out a function, or refuses one that reads or writes too much, since all others wait for it (BOUNDED), or
-    /// what older nodes cannot read.
-    /// </summary>
-    public static Reply RunWithinLimits(DataHandler run, Transaction keys, Arguments request)
-    {
-        keys.RemainingReadBytes = ReadBytesMax;
-        string refusal;
-        try
-        {
-            var reply = run(keys, request);
-            if (!keys.IsTooLarge && !keys.NeedsNewerFormat)
-            {
-                return reply;
-            }
-
-            refusal = keys.NeedsNewerFormat
-                ? "ERR Some nodes run an older version, which does not know this, or are away since the upgrade: start all with the new one."
-                : keys.WrittenBytes > Transaction.MaxWrittenBytes
-                ? $"ERR a transaction writes at most {Transaction.MaxWrittenBytes} bytes of keys and values"
-                : $"ERR the keys hold more than {ReadBytesMax} bytes: send fewer at once";
-        }
-        catch (ScriptLimitException e)
-        {
-            refusal = e.Message;
-        }
-
-        keys.Begin(keys.NowMs);
-        return Reply.Error(refusal);
-    }
-
-    /// <summary>Makes errors out of what a function on keys throws.</summary>
-    public static DataHandler WithFlushAndErrorReplies(DataHandler run) => (keys, request) =>
+    public static DataHandler WithFlushAndErrorReplies(DataHandler handler) => (txn, request) =>
     {
         try
         {
-            var reply = run(keys, request);
-            keys.FlushCollections();
+            var reply = handler(txn, request);
+            txn.FlushCollections();
             return reply;
         }
         catch (CommandException e)
@@ -109,4 +61,81 @@ internal record DataCommand(string Name, int Arity, string Flags, int LastKey, D
             return Reply.Error(CommandException.WrongType);
         }
     };
+
+    /// <summary>
+    /// Runs a handler. If it exceeds a limit on reads, writes or script execution (Bounded Resources), or writes a
+    /// format that some node cannot read, discards its writes and returns an error.
+    /// </summary>
+    public static Reply RunWithinLimits(DataHandler handler, Transaction txn, Arguments request)
+    {
+        txn.RemainingReadBytes = MaxReadBytes;
+        string error;
+        try
+        {
+            var reply = handler(txn, request);
+            if (!txn.IsTooLarge && !txn.NeedsNewerFormat)
+            {
+                return reply;
+            }
+
+            error = DescribeViolation(txn);
+        }
+        catch (ScriptLimitException e)
+        {
+            error = e.Message;
+        }
+
+        txn.Begin(txn.NowMs); // Discards the writes.
+        return Reply.Error(error);
+    }
+
+    /// <summary>Executes a request inside <c>EXEC</c> or a script, where commands never block.</summary>
+    public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);
+
+    /// <summary>
+    /// Submits a write to the replication loop. A read behind one of the client's in-flight writes is submitted too, so
+    /// that it sees the write without stalling the pipeline. Any other read is served from the node's visible state.
+    /// </summary>
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    {
+        connection.TrackKeys(this, request);
+        if (IsWrite || (Keys.HasFixedKeys && connection.Replies.HasPending))
+        {
+            var copy = request.Copy();
+            var key = Keys.First < copy.Count ? copy[Keys.First] : default;
+            return connection.Replies.SubmitAsync(
+                new SubmittedCommand(connection, Name, IsWrite, key, Handler, copy) { Bytes = EstimateBytes(copy) });
+        }
+
+        if (!NamesMultipleKeys(request) && connection.TryReadInline(Handler, request, out var reply))
+        {
+            connection.Replies.Add(reply);
+            return ValueTask.CompletedTask;
+        }
+
+        return connection.ExecuteInOrderAsync(ReadConsistentAsync, request);
+    }
+
+    /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
+    public long EstimateBytes(Arguments request) =>
+        request.ByteCount + (IsWrite ? 0 : (request.Count - 1L) * ReplyQueue.EstimatedReadBytes);
+
+    private static string DescribeViolation(Transaction txn)
+    {
+        if (txn.NeedsNewerFormat)
+        {
+            return "ERR Some nodes run an older version that does not support this command, or have been offline since "
+                + "the upgrade. Start all nodes with the new version.";
+        }
+
+        return txn.WrittenBytes > Transaction.MaxWrittenBytes
+            ? $"ERR a transaction writes at most {Transaction.MaxWrittenBytes} bytes of keys and values"
+            : $"ERR the keys hold more than {MaxReadBytes} bytes: request fewer at once";
+    }
+
+    // A single-key read gets here only after its inline attempt has failed, so it does not try that again.
+    private Task<Reply> ReadConsistentAsync(RedisConnection connection, Arguments request) =>
+        connection.ReadConsistentAsync(Handler, request, tryInline: NamesMultipleKeys(request));
+
+    private bool NamesMultipleKeys(Arguments request) => CanAccessMultipleKeys && request.Count > 2;
 }

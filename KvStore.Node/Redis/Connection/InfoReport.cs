@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using KvStore.Node.Listeners;
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
@@ -8,53 +7,135 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>What <c>INFO</c> says, in the words of Redis, which dashboards and tools read.</summary>
+/// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(RedisListener listener)
 {
-    private const int FewKeys = 10_000;
-    private const int CountingShare = 100; // Counting more takes one processor for a hundredth of the time at most.
+    // Up to this many keys are counted on every request. The count of a larger keyspace is cached.
+    private const int MaxUncachedKeys = 10_000;
 
-    private static readonly HashSet<string> OnRequest = ["commandstats"];
-    private static readonly HashSet<string> ForAll = ["all", "everything"];
+    // A cached count is reused for this multiple of the time it took, so counting uses at most 1% of one processor.
+    private const int CacheDurationFactor = 100;
 
     private readonly long _startedAt = listener.Loop.Timestamp;
-    private (long Count, long At, TimeSpan Took, string Text)? _keyspace;
+    private KeyspaceSummary? _cachedKeyspace;
 
-    /// <summary>Describes the node.</summary>
-    /// <param name="sections">In small letters; none for the usual ones.</param>
-    /// <param name="client">Who asks.</param>
-    public string Describe(Transaction keys, IReadOnlySet<string> sections, RedisConnection client)
+    /// <summary>Returns the text of the requested sections.</summary>
+    /// <param name="requested">The section names in lower case; empty for the default sections.</param>
+    public string Format(Transaction txn, IReadOnlySet<string> requested, RedisConnection connection)
     {
+        var includesAll = requested.Contains("all") || requested.Contains("everything");
+        var includesDefaults = requested.Count == 0 || requested.Contains("default");
         var text = new StringBuilder();
-        foreach (var (name, describe) in ((string, Func<IEnumerable<string>>)[])[
-            ("Server", () => DescribeServer(client.Calls.AreForSentinel == true)),
-            ("Clients", DescribeClients),
-            ("Memory", DescribeMemory),
-            ("Persistence", DescribePersistence),
-            ("Stats", DescribeCounts),
-            ("Replication", () => ReplicationCommands.Describe(client)),
-            ("CPU", DescribeProcessor), ("Commandstats", DescribeCalls), ("Errorstats", DescribeErrors),
-            ("Cluster", () => ["cluster_enabled:0"]), ("Keyspace", () => [DescribeKeys(keys)])])
+        AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
+        AppendSection("Clients", GetClientsSection);
+        AppendSection("Memory", GetMemorySection);
+        AppendSection("Persistence", GetPersistenceSection);
+        AppendSection("Stats", GetStatsSection);
+        AppendSection("Replication", () => ReplicationView.GetInfoSection(connection));
+        AppendSection("CPU", GetCpuSection);
+        AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
+        AppendSection("Errorstats", GetErrorStatsSection);
+        AppendSection("Cluster", () => ["cluster_enabled:0"]);
+        AppendSection("Keyspace", () => [GetKeyspaceLine(txn)]);
+        return text.ToString();
+
+        void AppendSection(string name, Func<IEnumerable<string>> getLines, bool isDefault = true)
         {
-            var section = name.ToLowerInvariant();
-            if (sections.Contains(section) || sections.Overlaps(ForAll)
-                || (!OnRequest.Contains(section) && (sections.Count == 0 || sections.Contains("default"))))
+            if (!includesAll && !(isDefault && includesDefaults) && !requested.Contains(name.ToLowerInvariant()))
             {
-                text.Append(text.Length > 0 ? "\r\n# " : "# ")
-                    .AppendJoin("\r\n", [name, .. describe().Where(line => line.Length > 0), ""]);
+                return;
+            }
+
+            text.Append(text.Length > 0 ? "\r\n# " : "# ").Append(name).Append("\r\n");
+            foreach (var line in getLines().Where(line => line.Length > 0))
+            {
+                text.Append(line).Append("\r\n");
+            }
+        }
+    }
+
+    /// <summary>Returns the line of the Keyspace section; empty if there are no keys.</summary>
+    public string GetKeyspaceLine(Transaction txn)
+    {
+        var loop = listener.Loop;
+        if (_cachedKeyspace is { KeyCount: > MaxUncachedKeys } cached
+            && loop.ElapsedSince(cached.CountedAt) < CacheDurationFactor * cached.Duration)
+        {
+            return cached.Line;
+        }
+
+        var startedAt = loop.Timestamp;
+        var stepsBefore = txn.Steps;
+        var keyCount = 0L;
+        var expiringCount = 0L;
+        var totalTtlMs = 0.0;
+        foreach (var row in txn.ScanKeys())
+        {
+            keyCount++;
+            if (row.ExpiresAtMs > 0)
+            {
+                expiringCount++;
+                totalTtlMs += row.ExpiresAtMs - txn.StartTimeMs;
             }
         }
 
-        return text.ToString();
+        // A large count is shared by all clients, so the script that happens to refresh it is not charged in full.
+        txn.Steps = stepsBefore + Math.Min(keyCount, MaxUncachedKeys);
+        var averageTtlMs = totalTtlMs / Math.Max(expiringCount, 1);
+        var line = keyCount == 0 ? "" : $"db0:keys={keyCount},expires={expiringCount},avg_ttl={averageTtlMs:0}";
+        _cachedKeyspace = new KeyspaceSummary(keyCount, loop.Timestamp, loop.ElapsedSince(startedAt), line);
+        return line;
     }
 
-    private IEnumerable<string> DescribeServer(bool isForSentinel)
+    private static IEnumerable<string> GetMemorySection()
+    {
+        using var process = Process.GetCurrentProcess();
+        return
+        [
+            .. FormatSize("used_memory", process.WorkingSet64),
+            .. FormatSize("used_memory_rss", process.WorkingSet64),
+            .. FormatSize("used_memory_peak", process.PeakWorkingSet64),
+            .. FormatSize("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
+            "maxmemory:0",
+            "maxmemory_human:0B",
+            "maxmemory_policy:noeviction",
+            "mem_fragmentation_ratio:1.00",
+        ];
+    }
+
+    private static IEnumerable<string> GetCpuSection()
+    {
+        var usage = Environment.CpuUsage;
+        return
+        [
+            $"used_cpu_sys:{usage.PrivilegedTime.TotalSeconds:0.000000}",
+            $"used_cpu_user:{usage.UserTime.TotalSeconds:0.000000}",
+            "used_cpu_sys_children:0.000000",
+            "used_cpu_user_children:0.000000",
+        ];
+    }
+
+    private static IEnumerable<string> FormatSize(string name, long bytes)
+    {
+        var (unit, unitBytes) = bytes switch
+        {
+            >= 1 << 30 => ("G", 1 << 30),
+            >= 1 << 20 => ("M", 1 << 20),
+            _ => ("K", 1 << 10),
+        };
+        return [$"{name}:{bytes}", $"{name}_human:{(double)bytes / unitBytes:0.##}{unit}"];
+    }
+
+    private IEnumerable<string> GetServerSection(bool isSentinelClient)
     {
         var uptime = listener.Loop.ElapsedSince(_startedAt);
         return
         [
-            $"redis_version:{Reply.RedisVersion}", $"redis_mode:{(isForSentinel ? "sentinel" : "standalone")}",
-            $"os:{RuntimeInformation.OSDescription}", "arch_bits:64", $"process_id:{Environment.ProcessId}",
+            $"redis_version:{Reply.RedisVersion}",
+            $"redis_mode:{(isSentinelClient ? "sentinel" : "standalone")}",
+            $"os:{RuntimeInformation.OSDescription}",
+            "arch_bits:64",
+            $"process_id:{Environment.ProcessId}",
             $"run_id:{listener.Loop.Status.StoreId}",
             $"tcp_port:{listener.Loop.RedisPort}",
             $"uptime_in_seconds:{uptime.TotalSeconds:0}",
@@ -62,113 +143,71 @@ internal sealed class InfoReport(RedisListener listener)
         ];
     }
 
-    private IEnumerable<string> DescribeClients() =>
-    [
-        $"connected_clients:{listener.Connections.Count}",
-        $"maxclients:{ClientConnections.MaxClients}",
-        $"blocked_clients:{listener.Loop.BlockedCommandCount}",
-        $"tracking_clients:{listener.Connections.Count(connection => connection.Tracker is not null)}",
-        $"pubsub_clients:{listener.Connections.Count(connection => connection.Subscriber?.IsActive == true)}",
-    ];
-
-    private static IEnumerable<string> DescribeMemory()
+    private IEnumerable<string> GetClientsSection()
     {
-        using var process = Process.GetCurrentProcess();
+        var connections = listener.Connections;
         return
         [
-            .. Size("used_memory", process.WorkingSet64), .. Size("used_memory_rss", process.WorkingSet64),
-            .. Size("used_memory_peak", process.PeakWorkingSet64),
-            .. Size("total_system_memory", GC.GetGCMemoryInfo().TotalAvailableMemoryBytes),
-            "maxmemory:0",
-            "maxmemory_human:0B",
-            "maxmemory_policy:noeviction", "mem_fragmentation_ratio:1.00",
+            $"connected_clients:{connections.Count}",
+            $"maxclients:{ClientConnections.MaxClients}",
+            $"blocked_clients:{listener.Loop.BlockedCommandCount}",
+            $"tracking_clients:{connections.Count(connection => connection.Tracking is not null)}",
+            $"pubsub_clients:{connections.Count(connection => connection.HasSubscriptions)}",
         ];
     }
 
-    // Every write is on disk before its client has the reply.
-    private IEnumerable<string> DescribePersistence() =>
+    // Every write is on disk before it is acknowledged, so there are never unsaved changes.
+    private IEnumerable<string> GetPersistenceSection() =>
     [
-        "loading:0", "rdb_changes_since_last_save:0", "rdb_bgsave_in_progress:0",
+        "loading:0",
+        "rdb_changes_since_last_save:0",
+        "rdb_bgsave_in_progress:0",
         $"rdb_last_save_time:{listener.Loop.ClusterTimeMs / 1000}",
-        "rdb_last_bgsave_status:ok", "aof_enabled:1", "aof_rewrite_in_progress:0", "aof_last_bgrewrite_status:ok",
+        "rdb_last_bgsave_status:ok",
+        "aof_enabled:1",
+        "aof_rewrite_in_progress:0",
+        "aof_last_bgrewrite_status:ok",
         "aof_last_write_status:ok",
     ];
 
-    private IEnumerable<string> DescribeCounts()
+    private IEnumerable<string> GetStatsSection()
     {
-        var counts = listener.Statistics;
-        var channels = listener.Channels;
-        var rates = counts.Rates;
+        var statistics = listener.Statistics;
+        var rates = statistics.Rates;
         return
         [
-            $"total_connections_received:{counts[Counter.Connections]}",
-            $"total_commands_processed:{counts.Calls.Sum(call => call.Calls)}",
-            $"instantaneous_ops_per_sec:{rates.Calls}", $"total_net_input_bytes:{counts[Counter.BytesIn]}",
-            $"total_net_output_bytes:{counts[Counter.BytesOut]}",
+            $"total_connections_received:{statistics[Counter.Connections]}",
+            $"total_commands_processed:{statistics.GetTotalCalls()}",
+            $"instantaneous_ops_per_sec:{rates.Calls}",
+            $"total_net_input_bytes:{statistics[Counter.BytesIn]}",
+            $"total_net_output_bytes:{statistics[Counter.BytesOut]}",
             $"instantaneous_input_kbps:{rates.BytesIn / 1024.0:0.00}",
             $"instantaneous_output_kbps:{rates.BytesOut / 1024.0:0.00}",
-            $"rejected_connections:{counts[Counter.RefusedConnections]}",
+            $"rejected_connections:{statistics[Counter.RejectedConnections]}",
             $"expired_keys:{listener.Loop.ExpiredKeyCount}",
             "evicted_keys:0",
-            $"keyspace_hits:{counts[Counter.Hits]}", $"keyspace_misses:{counts[Counter.Misses]}",
-            $"pubsub_channels:{channels.NamesOf(ChannelKind.Plain).Count}",
-            $"pubsub_patterns:{channels.NamesOf(ChannelKind.Pattern).Count}",
-            $"pubsubshard_channels:{channels.NamesOf(ChannelKind.Sharded).Count}", "latest_fork_usec:0",
-            $"total_error_replies:{counts.Errors.Sum(error => error.Value)}",
+            $"keyspace_hits:{statistics[Counter.KeyspaceHits]}",
+            $"keyspace_misses:{statistics[Counter.KeyspaceMisses]}",
+            $"pubsub_channels:{listener.PubSub.GetActiveNames(ChannelKind.Plain).Count}",
+            $"pubsub_patterns:{listener.PubSub.GetActiveNames(ChannelKind.Pattern).Count}",
+            $"pubsubshard_channels:{listener.PubSub.GetActiveNames(ChannelKind.Sharded).Count}",
+            "latest_fork_usec:0",
+            $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
         ];
     }
 
-    private static IEnumerable<string> DescribeProcessor()
+    private IEnumerable<string> GetCommandStatsSection()
     {
-        var usage = Environment.CpuUsage;
-        return
-        [
-            $"used_cpu_sys:{usage.PrivilegedTime.TotalSeconds:0.000000}",
-            $"used_cpu_user:{usage.UserTime.TotalSeconds:0.000000}",
-            "used_cpu_sys_children:0.000000", "used_cpu_user_children:0.000000",
-        ];
+        foreach (var (command, calls, ticks) in listener.Statistics.GetCommandCalls())
+        {
+            var microseconds = listener.Loop.ToTimeSpan(ticks).TotalMicroseconds;
+            yield return $"cmdstat_{command.Name}:calls={calls},usec={microseconds:0},"
+                + $"usec_per_call={microseconds / calls:0.00}";
+        }
     }
 
-    private IEnumerable<string> DescribeCalls() => listener.Statistics.Calls.Select(call =>
-    {
-        var microseconds = listener.Loop.ToTimeSpan(call.Ticks).TotalMicroseconds;
-        return $"cmdstat_{call.Command.Name}:calls={call.Calls},usec={microseconds:0},usec_per_call={microseconds / call.Calls:0.00}";
-    });
-
-    private IEnumerable<string> DescribeErrors() =>
+    private IEnumerable<string> GetErrorStatsSection() =>
         listener.Statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
 
-    /// <summary>The line of the section Keyspace. Few keys are counted each time, and many from time to time.</summary>
-    public string DescribeKeys(Transaction keys)
-    {
-        var loop = listener.Loop;
-        if (_keyspace is { } known && known.Count > FewKeys && loop.ElapsedSince(known.At) < CountingShare * known.Took)
-        {
-            return known.Text;
-        }
-
-        var startedAt = loop.Timestamp;
-        var steps = keys.Steps;
-        var count = 0L;
-        var ending = 0L;
-        var endsMs = 0.0;
-        foreach (var key in keys.ScanKeys())
-        {
-            count++;
-            ending += key.ExpiresAtMs > 0 ? 1 : 0;
-            endsMs += key.ExpiresAtMs > 0 ? key.ExpiresAtMs - keys.StartTimeMs : 0;
-        }
-
-        // More are counted for all who ask: a script that does so first must not fail for it.
-        keys.Steps = steps + Math.Min(count, FewKeys);
-        var text = count == 0 ? "" : $"db0:keys={count},expires={ending},avg_ttl={endsMs / Math.Max(ending, 1):0}";
-        _keyspace = (count, loop.Timestamp, loop.ElapsedSince(startedAt), text);
-        return text;
-    }
-
-    private static IEnumerable<string> Size(string name, long bytes)
-    {
-        var (unit, factor) = bytes >= 1 << 30 ? ("G", 1 << 30) : bytes >= 1 << 20 ? ("M", 1 << 20) : ("K", 1 << 10);
-        return [$"{name}:{bytes}", $"{name}_human:{(double)bytes / factor:0.##}{unit}"];
-    }
+    private sealed record KeyspaceSummary(long KeyCount, long CountedAt, TimeSpan Duration, string Line);
 }

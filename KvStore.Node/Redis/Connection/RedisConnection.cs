@@ -1,12 +1,8 @@
-using System.IO.Pipelines;
 using System.Net;
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Metadata;
-using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
 using KvStore.Node.Replication;
-using KvStore.Node.Transport;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -15,167 +11,135 @@ using Microsoft.AspNetCore.Connections;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// A client's connection. Its writes go to the loop in their order, without waiting for each other, and the replies
-/// leave in that order. It waits in one place: for what the client sends, and for its oldest open command, which wakes
-/// it there.
+/// The connection of one Redis client. This file holds the client's state and the services for command handlers;
+/// RedisConnection.Pipeline.cs holds the loop that reads requests and writes replies. Unless documented otherwise, only
+/// that loop may modify the state.
 /// </summary>
-internal sealed class RedisConnection(ConnectionContext transport, RedisListener listener, long id)
-    : IAsyncDisposable, ICommandCaller
+internal sealed partial class RedisConnection(ConnectionContext transport, RedisListener listener, long id)
+    : IRedisCaller, IAsyncDisposable
 {
-    private const int FlushBytes = 64 << 10;
-    private const int StrangersBytesMax = 64 << 10; // Of all that they send, since they need not read what is replied.
-
-    private static readonly TimeSpan UnreadPatience = TimeSpan.FromMinutes(1);
-
-    private readonly PipeReader _input = transport.Transport.Input;
-    private readonly PipeWriter _output = transport.Transport.Output;
-    private readonly RequestReader _requests = new();
-    private readonly Transaction _shown =
-        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandQueue.MaxShortSteps };
-
-    private long _strangersBytes;
-    private long _requestsInPool; // Each may read the disk, while other work waits for the thread.
-    private bool _isEnding;
-    private volatile bool _isToEnd;
-    private volatile bool _isToKnowLeader;
-    private volatile bool _isOver;
-
-    /// <summary>So many keys take their time, if they are on disk; this thread has other clients.</summary>
-    public const int KeysInTurnMax = 50;
+    // Reused for every single-key read that is served inline.
+    private readonly Transaction _inlineRead =
+        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandExecutor.MaxShortSteps };
 
     public RedisListener Listener => listener;
 
+    /// <summary>The ID that <c>CLIENT ID</c> returns.</summary>
     public long Id => id;
 
-    /// <summary>When the client came; a timestamp.</summary>
-    public long Since { get; } = listener.Loop.Timestamp;
+    /// <summary>The timestamp at which the client connected.</summary>
+    public long ConnectedAt { get; } = listener.Loop.Timestamp;
 
-    public string Address => $"{transport.RemoteEndPoint}";
+    public string RemoteAddress => $"{transport.RemoteEndPoint}";
 
-    /// <summary>Cancelled when the client is gone.</summary>
-    public CancellationToken Closed => transport.ConnectionClosed;
+    public string LocalAddress => $"{transport.LocalEndPoint}";
 
-    public string OwnAddress => $"{transport.LocalEndPoint}";
+    /// <summary>A token that is canceled when the client disconnects.</summary>
+    public CancellationToken Disconnected => transport.ConnectionClosed;
 
-    /// <summary>Whether the client gets nothing more; any thread.</summary>
-    public bool IsOver => _isOver;
-
+    /// <summary>The name set by <c>CLIENT SETNAME</c>; empty if there is none.</summary>
     public string Name { get; set; } = "";
 
-    /// <summary>Whose name it is, among all connections of one program.</summary>
-    public (IPAddress? Address, string Name) Client => ((transport.RemoteEndPoint as IPEndPoint)?.Address, Name);
+    /// <summary>Identifies the client application: all its connections share a host and a name.</summary>
+    public (IPAddress? Host, string Name) Application => ((transport.RemoteEndPoint as IPEndPoint)?.Address, Name);
 
-    /// <summary>What the client was made with, and its version, as it says.</summary>
-    public (string Name, string Version) Library { get; set; } = ("", "");
+    /// <summary>The client library's name, set by <c>CLIENT SETINFO</c>.</summary>
+    public string LibraryName { get; set; } = "";
 
-    /// <summary>What it has called.</summary>
+    /// <summary>The client library's version, set by <c>CLIENT SETINFO</c>.</summary>
+    public string LibraryVersion { get; set; } = "";
+
     public CallRecorder Calls => field ??= new(this);
 
     public ReplyQueue Replies { get; } = new(
-        transport.Transport.Output,
-        listener.Channels,
-        listener.Statistics,
-        transport.Transport.Input.CancelPendingRead);
+        transport.Transport.Output, listener.PubSub, listener.Statistics, transport.Transport.Input.CancelPendingRead);
 
-    /// <summary>Whether the client has yet to show a password.</summary>
-    public bool IsStranger { get => _requests.IsUnauthenticated; set => _requests.IsUnauthenticated = value; }
+    public AclSession Session => field ??= new(this);
 
-    /// <summary>Who the client is.</summary>
-    public AclSession Login => field ??= new(this);
+    /// <summary>Whether the client has yet to authenticate, in which case its requests must be small.</summary>
+    public bool IsUnauthenticated
+    {
+        get => _requestReader.IsUnauthenticated;
+        set => _requestReader.IsUnauthenticated = value;
+    }
 
-    /// <summary>What stands between <c>MULTI</c> and <c>EXEC</c>; null outside.</summary>
+    /// <summary>The commands queued since <c>MULTI</c>, or null outside a transaction.</summary>
     public MultiState? Multi { get; set; }
 
-    /// <summary>
-    /// The keys under <c>WATCH</c>, the versions that they had (null for none), and since when they are watched.
-    /// </summary>
-    public List<(byte[] Key, LogPosition? Version, long Since)> Watched { get; set; } = [];
+    public List<WatchedKey> WatchedKeys { get; set; } = [];
 
-    /// <summary>What it has subscribed to, and what that has brought; null when it never has.</summary>
-    public Subscriber? Subscriber { get; set; }
+    /// <summary>The client's pub/sub state, or null if it has never subscribed.</summary>
+    public Subscriber? Subscriber { get; private set; }
 
-    /// <summary>Whether it hears messages, and can ask for nothing else meanwhile: so it is in RESP2.</summary>
-    public bool IsListening => !Replies.IsResp3 && Subscriber?.IsActive == true;
+    public bool HasSubscriptions => Subscriber?.IsActive == true;
 
-    /// <summary>Whether it has a connection for messages alone.</summary>
-    public bool OnlyListens => Subscriber?.IsActive == true && (!Replies.IsResp3 || LastWrite.Version == 0);
+    /// <summary>Whether the client is in RESP2's subscribed mode, which allows only a few commands.</summary>
+    public bool IsInSubscribedMode => !Replies.IsResp3 && HasSubscriptions;
 
-    /// <summary>Which keys the client keeps in its own memory; null when it keeps none.</summary>
-    public TrackingClient? Tracker { get; set; }
+    /// <summary>Whether the client appears to use this connection for nothing but pub/sub.</summary>
+    public bool IsPubSubOnly => HasSubscriptions && (!Replies.IsResp3 || LastWrite.Index == 0);
 
-    /// <summary>Those that it has to forget.</summary>
-    public InvalidationQueue Forgotten { get; } = new(transport.Transport.Input.CancelPendingRead);
+    /// <summary>The client-side caching state, or null if tracking is off.</summary>
+    public TrackingClient? Tracking { get; set; }
 
-    /// <summary>To how many channels or patterns it has subscribed.</summary>
-    public int CountOf(ChannelKind kind) => Subscriber?.NamesOf(kind).Count ?? 0;
+    /// <summary>The invalidations to send to this client, for itself or for clients that redirect to it.</summary>
+    public InvalidationQueue Invalidations { get; } = new(id, transport.Transport.Input.CancelPendingRead);
 
     /// <summary>
-    /// Where the last write stands in the log, and how many followers had it when it was answered; for <c>WAIT</c>.
+    /// For <c>WAIT</c>: the log index of the client's last write, and how many followers had acknowledged that write
+    /// when it completed.
     /// </summary>
-    public (long Version, int ReplicatedTo) LastWrite { get; set; }
-
-    /// <summary>The command that waits for a key, perhaps; any thread.</summary>
-    public SubmittedCommand? Waiting { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
+    public (long Index, int ReplicatedTo) LastWrite { get; set; }
 
     /// <summary>
-    /// Takes no more requests, and ends the connection once the open ones have their replies; any thread.
+    /// Whether the most recent <c>INFO</c> or <c>ROLE</c> told the client that this node is the leader.
     /// </summary>
-    public void End()
+    public bool KnowsNodeIsLeader { get; set; }
+
+    /// <summary>The blocking command that is in progress, or null. Any thread may read it.</summary>
+    public SubmittedCommand? BlockedCommand
     {
-        _isToEnd = true;
-        Wake();
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
     }
+
+    CommandTable IRedisCaller.Commands => listener.Commands;
+
+    bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
+
+    void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
+        Session.Authorize(command, request, context);
+
+    string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
+        listener.Info.Format(txn, sections, this);
 
     /// <summary>
-    /// This node leads now: does as <see cref="End()"/>, unless the client has heard that from it by then; any thread.
+    /// Runs a handler on behalf of this client, subject to <see cref="DataCommand.RunWithinLimits"/>.
     /// </summary>
-    public void EndUnlessTold()
+    public Reply RunHandler(DataHandler handler, Transaction txn, Arguments request)
     {
-        _isToKnowLeader = true;
-        Wake();
+        txn.Caller = this;
+        return DataCommand.RunWithinLimits(handler, txn, request);
     }
 
-    /// <summary>Has it look what there is to do; any thread.</summary>
-    public void Wake() => _input.CancelPendingRead();
-
-    public void Abort() => transport.Abort();
-
-    /// <summary>Replies, and ends the connection.</summary>
-    public Reply End(Reply last)
-    {
-        _isEnding = true;
-        return last;
-    }
-
-    /// <summary>Carries out a function on keys for this client.</summary>
-    /// <inheritdoc cref="DataCommand.RunWithinLimits"/>
-    public Reply Run(DataHandler function, Transaction keys, Arguments request)
-    {
-        keys.Caller = this;
-        return DataCommand.RunWithinLimits(function, keys, request);
-    }
-
-    /// <inheritdoc />
-    public string Describe(Transaction txn, IReadOnlySet<string> sections) =>
-        listener.Info.Describe(txn, sections, this);
-
-    /// <summary>Reads on this thread what the node shows.</summary>
+    /// <summary>Tries to serve a single-key read from the visible state, on the current thread.</summary>
     /// <returns>
-    /// False when that takes too long, or the disk, or the elements of a collection have changed meanwhile.
+    /// False if the read exceeds its step budget, needs the disk on a thread that must not block, or conflicts with a
+    /// concurrent change to the collection.
     /// </returns>
-    public bool TryRead(DataHandler read, Arguments request, out Reply reply)
+    public bool TryReadInline(DataHandler handler, Arguments request, out Reply reply)
     {
-        // Behind one read from disk a pipeline goes on in the pool: there the next ones cost neither a change of
-        // threads nor a packet each.
-        using var place = listener.Loop.TryAcquireDiskReadPermit();
-        _shown.IsCacheOnly = !place.IsAcquired;
+        // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
+        // right there, without a thread switch and a separate packet for each.
+        using var diskPermit = listener.Loop.TryAcquireDiskReadPermit();
+        _inlineRead.IsCacheOnly = !diskPermit.IsAcquired;
         try
         {
-            _shown.Begin(listener.Loop.ClusterTimeMs);
-            reply = Run(read, _shown, request);
-            var isCurrent = _shown.Validate(_shown.NowMs);
-            Calls.Looked(isCurrent ? _shown.Lookups : default);
-            return isCurrent;
+            _inlineRead.Begin(listener.Loop.ClusterTimeMs);
+            reply = RunHandler(handler, _inlineRead, request);
+            var isValid = _inlineRead.Validate(_inlineRead.NowMs);
+            Calls.RecordLookups(isValid ? _inlineRead.Lookups : default);
+            return isValid;
         }
         catch (OffloadRequiredException)
         {
@@ -184,238 +148,103 @@ internal sealed class RedisConnection(ConnectionContext transport, RedisListener
         }
     }
 
-    /// <summary>Reads keys as of one moment.</summary>
-    /// <param name="isInPlace">False for who has tried that on this thread, in vain.</param>
-    public async Task<Reply> ReadConsistentAsync(DataHandler read, Arguments request, bool isInPlace = true)
+    /// <summary>Serves a read from the visible state, so that all keys are seen as of one point in time.</summary>
+    /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
+    public async Task<Reply> ReadConsistentAsync(DataHandler handler, Arguments request, bool tryInline = true)
     {
         try
         {
-            var reply = await listener.Loop.ReadAsync(
-                keys =>
-                {
-                    var reply = Run(read, keys, request);
-                    listener.Statistics.Looked(keys.Lookups);
-                    return reply;
-                },
-                tryInline: isInPlace);
-            return reply.Result;
+            var read = await listener.Loop.ReadAsync(Read, tryInline: tryInline);
+            return read.Result;
         }
         catch (OffloadRequiredException)
         {
-            return Reply.Error("TRYAGAIN What the command reads changes faster than it can read.");
+            return Reply.Error("TRYAGAIN The keys are being modified faster than the command can read them.");
         }
-    }
 
-    /// <summary>
-    /// Carries out a command that takes its time, once all before it have their replies. What is behind it waits.
-    /// </summary>
-    public async ValueTask AnswerAsync(Func<RedisConnection, Arguments, Task<Reply>> answer, Arguments request)
-    {
-        await CatchUpAsync(isAll: true);
-        Calls.Begin();
-        var reply = answer(this, request);
-        await (reply.IsCompleted ? ValueTask.CompletedTask : FlushAsync());
-        Replies.Add(await reply);
-    }
-
-    /// <summary>Answers the client until one of the two ends the connection.</summary>
-    /// <exception cref="IOException">The client is gone.</exception>
-    /// <exception cref="TimeoutException">It sends, and does not read.</exception>
-    public async Task AnswerAsync()
-    {
-        var isLast = false;
-        while (!isLast)
+        Reply Read(Transaction txn)
         {
-            await SendAsync();
-            Replies.Watch();
-            var received = await _input.ReadAsync();
-            var rest = received.Buffer;
-            isLast = received.IsCompleted || _isToEnd;
-            var isToKnowLeader = _isToKnowLeader && Interlocked.Exchange(ref _isToKnowLeader, false);
-            if (SocketThreads.ExceedsInlineLimit(rest.Length)
-                || (LoopThread.IsCurrent && (isLast || isToKnowLeader || !rest.IsEmpty)))
-            {
-                await Task.Yield(); // The other clients of this thread do not wait for it; see SocketThreads.
-            }
-
-            if (!rest.IsEmpty)
-            {
-                Calls.Begin();
-            }
-
-            while (!_isEnding && _requests.TryRead(ref rest, out var request))
-            {
-                if (request.Count > KeysInTurnMax
-                    || (Thread.CurrentThread.IsThreadPoolThread && ++_requestsInPool % KeysInTurnMax == 0))
-                {
-                    await Task.Yield();
-                }
-
-                try
-                {
-                    await ExecuteAsync(request);
-                }
-                catch (CommandException e)
-                {
-                    Replies.Add(e.Reply);
-                }
-
-                Calls.End(request);
-                Replies.SilentFor -= Replies.SilentFor is 0 or int.MaxValue ? 0 : 1;
-                if (Tracker?.NextIsKept is not null && Multi is null && !request.Is(0, "CLIENT"u8))
-                {
-                    Tracker.NextIsKept = null;
-                }
-
-                _strangersBytes = IsStranger ? _strangersBytes + request.ByteCount : 0;
-                _isEnding |= _strangersBytes > StrangersBytesMax;
-                if (Replies.AreFull || _output.UnflushedBytes > FlushBytes)
-                {
-                    await CatchUpAsync(isAll: false);
-                    await FlushIfLongAsync();
-                    Calls.Begin();
-                }
-            }
-
-            if (_requests.Error is { } error)
-            {
-                Replies.Add(End(Reply.Error($"ERR Protocol error: {error}")));
-            }
-
-            Calls.Count();
-            listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - rest.Length);
-            _input.AdvanceTo(rest.Start, rest.End);
-            isLast |= _isEnding || (isToKnowLeader && !Calls.HaveFoundLeader);
+            var reply = RunHandler(handler, txn, request);
+            listener.Statistics.RecordLookups(txn.Lookups);
+            return reply;
         }
-
-        await CatchUpAsync(isAll: true);
-        await SendAsync();
     }
 
-    /// <summary>Writes what others have published, between two replies.</summary>
+    /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
+    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(Wake, Abort);
+
+    public int CountSubscriptions(ChannelKind kind) => Subscriber?.GetNames(kind).Count ?? 0;
+
+    /// <summary>Writes the buffered pub/sub messages. Call only between two replies.</summary>
     public void WriteMessages() => Subscriber?.WriteTo(_output, Replies.IsResp3);
 
-    /// <summary>Notes what a command is about to read, if the client keeps that.</summary>
-    public void Track(Command command, Arguments request)
-    {
-        if (Tracker is { KeepsReads: true } tracker && !command.IsWrite)
-        {
-            foreach (var key in command.KeysOf(request))
-            {
-                listener.Tracking.Note(tracker, key);
-            }
-        }
-    }
-
-    /// <summary>The client keeps nothing any more.</summary>
-    public void StopTracking()
-    {
-        if (Tracker is { } tracker)
-        {
-            listener.Tracking.Remove(tracker);
-            Tracker = null;
-        }
-    }
-
-    /// <summary>Unsubscribes it from everything, without a word.</summary>
-    public void Unsubscribe()
+    /// <summary>Removes all subscriptions without sending confirmations.</summary>
+    public void UnsubscribeAll()
     {
         if (Subscriber is { } subscriber)
         {
-            listener.Channels.RemoveAll(subscriber);
+            listener.PubSub.UnsubscribeAll(subscriber);
             Subscriber = null;
         }
     }
 
-    /// <summary>Waits until the client has all its replies, or does not read.</summary>
-    public async ValueTask DisposeAsync()
+    /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
+    public void TrackKeys(Command command, Arguments request)
     {
-        _isOver = true;
-        Unsubscribe();
-        StopTracking();
-        var end = transport.DisposeAsync().AsTask();
-        await end.WaitAsync(UnreadPatience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        transport.Abort();
-        await end;
-    }
-
-    private ValueTask ExecuteAsync(Arguments request)
-    {
-        Login.Refresh();
-        Calls.Newest = null; // Until the client can have it.
-        if (Multi is { } multi && Command.Find(request[0].Span) is var queued && queued?.IsNeverQueued != true)
+        if (Tracking is { TracksReads: true } tracking && !command.IsWrite)
         {
-            Replies.Add(multi.Enqueue(request, Login));
-            Calls.Newest = queued;
-            return ValueTask.CompletedTask;
-        }
-
-        var command = Calls.Newest = Command.Of(request, Login);
-        return !IsListening || command.IsForSubscribers ? command.ExecuteAsync(this, request)
-            : throw new CommandException(
-                $"ERR Can't execute '{command.Name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
-                + "context");
-    }
-
-    // Sends all that is ready, in one packet.
-    private async ValueTask SendAsync()
-    {
-        await WriteReadyAsync();
-        WriteMessages();
-        Forgotten.Tell(this);
-        await FlushAsync();
-    }
-
-    // On the loop's thread, which all clients wait for, only one short reply is written.
-    private async ValueTask WriteReadyAsync()
-    {
-        while (Replies.AreReady)
-        {
-            await Replies.WriteOldestAsync();
-            await FlushIfLongAsync();
-            if (LoopThread.IsCurrent && (Replies.AreReady || Subscriber is not null || Forgotten.Any))
+            foreach (var key in command.Keys.GetKeys(request))
             {
-                await FlushAsync();
-                await Task.Yield();
+                listener.Tracking.TrackKey(tracking, key);
             }
         }
     }
 
-    // Takes nothing more from the client until it has all replies, or so many that there is room for others.
-    private async ValueTask CatchUpAsync(bool isAll)
+    /// <summary>Turns client-side caching off.</summary>
+    public void StopTracking()
     {
-        while (isAll ? Replies.AreOpen : Replies.AreFull)
+        if (Tracking is { } tracking)
         {
-            if (!Replies.AreReady)
-            {
-                await FlushAsync();
-                await Replies.Oldest;
-                if (LoopThread.IsCurrent)
-                {
-                    await Task.Yield();
-                }
-            }
-
-            await WriteReadyAsync();
+            listener.Tracking.Remove(tracking);
+            Tracking = null;
         }
     }
 
-    private ValueTask FlushIfLongAsync() =>
-        _output.UnflushedBytes > FlushBytes ? FlushAsync() : ValueTask.CompletedTask;
-
-    // Done when the client has read all but so much, which RedisListener says.
-    private async ValueTask FlushAsync()
+    /// <summary>
+    /// Sends the pending invalidations. They go through the reply queue, so that they follow every reply that may
+    /// contain a value from before the change.
+    /// </summary>
+    public void WriteInvalidations()
     {
-        if (_output.UnflushedBytes == 0)
+        if (!Invalidations.HasPending)
         {
             return;
         }
 
-        listener.Statistics.Add(Counter.BytesOut, _output.UnflushedBytes);
-        var flush = _output.FlushAsync();
-        if ((flush.IsCompletedSuccessfully ? flush.Result : await flush.AsTask().WaitAsync(UnreadPatience)).IsCompleted)
+        var keys = Invalidations.Drain();
+        if (Replies.IsResp3)
         {
-            throw new IOException("The client is gone.");
+            Replies.Add(Tracking is { IsRedirectBroken: true, Redirect: { } redirect }
+                ? Reply.Push("tracking-redir-broken", redirect.ClientId)
+                : Reply.Push("invalidate", keys));
         }
+        else if (IsInSubscribedMode)
+        {
+            Replies.Add(Reply.Push("message", "__redis__:invalidate", keys));
+        }
+    }
+
+    /// <summary>
+    /// Releases the client's state, and waits until it has read its replies or the send timeout passes.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        Invalidations.Close();
+        UnsubscribeAll();
+        StopTracking();
+        var closing = transport.DisposeAsync().AsTask();
+        await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        transport.Abort();
+        await closing;
     }
 }

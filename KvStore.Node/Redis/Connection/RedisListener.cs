@@ -4,9 +4,10 @@ using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands.Server;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Redis.Tracking;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
@@ -18,42 +19,37 @@ using Microsoft.Extensions.Options;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// Takes connections of Redis clients on <c>REDIS_PORT</c>. When the leader changes it ends them: clients then look who
-/// leads, where they would find out only after many seconds. Those that only listen to channels stay, since to them all
-/// nodes are equal, and those of programs that are told by a channel.
+/// Accepts Redis clients on <c>REDIS_PORT</c>, holds the services that their connections share, and owns the background
+/// tasks for pub/sub, client-side caching and failovers.
 /// </summary>
 internal sealed class RedisListener(
     NodeOptions options,
     ReplicationLoop loop,
-    SocketThreads threads,
-    PeerConnectionManager links,
+    SocketThreads socketThreads,
+    PeerConnectionManager peers,
     NodeMetrics metrics,
     ClientConnections clients,
+    CommandTable commands,
     UserStore users,
-    PubSubBroker channels,
+    PubSubBroker pubSub,
     ServerStatistics statistics,
-    IMemoryPoolFactory<byte> pools,
+    IMemoryPoolFactory<byte> memoryPools,
     IConfiguration configuration,
     IHostApplicationLifetime lifetime,
-    ILoggerFactory loggers,
+    ILoggerFactory loggerFactory,
     ILogger<RedisListener> logger) : IHostedService
 {
-    // Some clients read nothing before they have sent everything. Their replies wait in memory: to wait for one would
-    // be for ever.
-    private const int UnreadBytesMax = 64 << 20;
+    // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
+    // their replies are buffered up to this limit.
+    private const int MaxUnsentBytes = 64 << 20;
 
-    // StackExchange.Redis listens to it, and then asks all nodes who leads. If its connections ended all at once, it
-    // would subscribe to each of its channels several times.
-    private static readonly byte[] NewLeaderChannel = "__Booksleeve_MasterChanged"u8.ToArray();
+    private static readonly byte[] PlaintextError =
+        [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
-    private static readonly byte[] PlainText =
-        [.. "-ERR This port has TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
-
-    public static readonly TimeSpan Forever = TimeSpan.FromDays(100_000);
-
+    // Each open connection, with the task that serves it.
     private readonly ConcurrentDictionary<RedisConnection, Task> _connections = [];
-    private Task _serving = Task.CompletedTask;
-    private int _accepted;
+    private Task _runTask = Task.CompletedTask;
+    private int _lastClientId;
 
     public NodeOptions Options => options;
 
@@ -61,30 +57,31 @@ internal sealed class RedisListener(
 
     public NodeMetrics Metrics => metrics;
 
-    /// <summary>How Redis clients reach this node.</summary>
-    public Uri Url => new(links.RedisUrl);
+    /// <summary>The address at which Redis clients reach this node.</summary>
+    public Uri Url => new(peers.RedisUrl);
+
+    public CommandTable Commands => commands;
 
     public UserStore Users => users;
 
-    public PubSubBroker Channels => channels;
+    public PubSubBroker PubSub => pubSub;
 
     public ServerStatistics Statistics => statistics;
 
     public SlowLog SlowLog { get; } = new(loop);
 
-    /// <summary>What <c>INFO</c> says.</summary>
     public InfoReport Info => field ??= new(this);
 
-    /// <summary>Which clients keep which keys in their own memory.</summary>
-    public Tracking.TrackingTable Tracking { get; } = new(loop);
+    public TrackingTable Tracking { get; } = new(loop);
 
+    /// <summary>A snapshot of the open connections.</summary>
     public ICollection<RedisConnection> Connections => _connections.Keys;
 
-    /// <summary>What clients have set with <c>CONFIG SET</c>, and nothing here depends on.</summary>
-    public ConcurrentDictionary<string, string> Tuning { get; } = [];
+    /// <summary>The parameters that clients have set on this node with <c>CONFIG SET</c>.</summary>
+    public ConcurrentDictionary<string, string> ConfigOverrides { get; } = [];
 
-    /// <summary>Begins to listen, before other nodes ask on which port.</summary>
-    /// <exception cref="IOException">Nobody can listen on the port.</exception>
+    /// <summary>Starts listening. This must happen before the node tells its peers which port it uses.</summary>
+    /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         if (options.RedisPort is not { } port)
@@ -94,63 +91,109 @@ internal sealed class RedisListener(
 
         try
         {
-            IConnectionListenerFactory transport = options.UsesRuntimeSockets
-                ? new SocketTransportFactory(
-                    new OptionsWrapper<SocketTransportOptions>(new() { MaxWriteBufferSize = UnreadBytesMax }), loggers)
-                : new SocketTransport(threads, UnreadBytesMax, pools);
-            var listener = await transport.BindAsync(new IPEndPoint(FindAddress(), port), cancellationToken);
+            var listener = await CreateTransport().BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
             logger.ListeningForRedis($"{listener.EndPoint}");
             loop.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
-            _serving = ServeAsync(listener);
+            _runTask = RunAsync(listener);
         }
         catch (Exception e) when (e is AddressInUseException or SocketException)
         {
-            throw new IOException($"REDIS_PORT is {port}, and the node cannot listen there. {e.Message}", e);
+            throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
         }
     }
 
-    /// <summary>Waits until all have their replies and are gone.</summary>
-    public Task StopAsync(CancellationToken cancellationToken) => _serving;
+    /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
-    private async Task ServeAsync(IConnectionListener listener)
+    private IConnectionListenerFactory CreateTransport()
     {
-        await using (listener) // Its connections take their memory from it.
+        if (!options.UsesRuntimeSockets)
         {
-            // They end when the node stops.
-            var stopping = lifetime.ApplicationStopping;
-            await Task.WhenAll(
-                    ClientConnections.AcceptAsync(listener, Serve, logger, stopping),
-                    EndAtFailoversAsync(),
-                    EndWithoutRightsAsync(),
-                    channels.HearAsync(stopping),
-                    KeyspaceNotifications.TellAsync(loop, channels, stopping),
-                    Tracking.TellAsync(stopping))
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await listener.UnbindAsync();
-            _connections.Keys.ToList().ForEach(connection => connection.End());
-            await Task.WhenAll(_connections.Values)
-                .WaitAsync(options.WriteTimeout)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return new SocketTransport(socketThreads, MaxUnsentBytes, memoryPools);
+        }
 
-            // Every write has its reply by now, and who has not read it will not.
-            _connections.Keys.ToList().ForEach(connection => connection.Abort());
-            await Task.WhenAll(_connections.Values);
+        var socketOptions = new SocketTransportOptions { MaxWriteBufferSize = MaxUnsentBytes };
+        return new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory);
+    }
+
+    // Binds to the same interfaces as the HTTP listener: loopback by default, and typically all in a container.
+    private IPAddress GetBindAddress()
+    {
+        var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
+        var defaultUrl = ports is null ? "http://localhost" : "http://*";
+        var urls = configuration[WebHostDefaults.ServerUrlsKey] ?? defaultUrl;
+        if (Uri.TryCreate(urls.Split(';')[0], UriKind.Absolute, out var url))
+        {
+            if (IPAddress.TryParse(url.IdnHost, out var address))
+            {
+                return address;
+            }
+
+            if (url.IsLoopback)
+            {
+                return IPAddress.Loopback;
+            }
+        }
+
+        return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
+    }
+
+    private async Task RunAsync(IConnectionListener listener)
+    {
+        // The listener owns the memory pool of its connections, so it must outlive them.
+        await using (listener)
+        {
+            var stopping = lifetime.ApplicationStopping;
+            var backgroundTasks = Task.WhenAll(
+                ClientConnections.AcceptAsync(listener, OnAccepted, logger, stopping),
+                new FailoverNotifier(this).RunAsync(stopping),
+                CloseUnauthorizedClientsAsync(stopping),
+                pubSub.RunAsync(stopping),
+                KeyspaceNotifications.RunAsync(loop, pubSub, stopping),
+                Tracking.RunAsync(stopping));
+            await backgroundTasks.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await listener.UnbindAsync();
+            await CloseAllAsync();
         }
     }
 
-    private void Serve(ConnectionContext client)
+    private async Task CloseAllAsync()
+    {
+        foreach (var connection in Connections)
+        {
+            connection.RequestClose();
+        }
+
+        await Task.WhenAll(_connections.Values)
+            .WaitAsync(options.WriteTimeout)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // Every write has its reply by now, so the remaining clients are not reading.
+        foreach (var connection in Connections)
+        {
+            connection.Abort();
+        }
+
+        await Task.WhenAll(_connections.Values);
+    }
+
+    private void OnAccepted(ConnectionContext transport)
     {
         if (options.Certificates?.LocalCertificate is { } certificate)
         {
-            client = new TlsConnection(client, certificate, PlainText, UnreadBytesMax);
+            transport = new TlsConnection(transport, certificate, PlaintextError, MaxUnsentBytes);
         }
 
-        var connection = new RedisConnection(client, this, ++_accepted);
-        connection.Login.Begin();
+        var connection = new RedisConnection(transport, this, ++_lastClientId);
+        connection.Session.Reset();
         statistics.Add(Counter.Connections);
+
+        // Serving can finish synchronously and remove the entry, so a placeholder goes in first and is only ever
+        // updated.
         _connections[connection] = Task.CompletedTask;
-        var end = clients.ServeAsync(client, () => ServeAsync(connection), () => RefuseAsync(connection, client));
-        _connections.TryUpdate(connection, end, Task.CompletedTask);
+        var serving = clients.ServeAsync(
+            transport, () => ServeAsync(connection), () => RejectAsync(connection, transport));
+        _connections.TryUpdate(connection, serving, Task.CompletedTask);
     }
 
     private async Task ServeAsync(RedisConnection connection)
@@ -159,14 +202,15 @@ internal sealed class RedisListener(
         {
             try
             {
-                await connection.AnswerAsync();
+                await connection.RunAsync();
             }
             catch (Exception e)
             {
-                connection.Abort(); // As a rule the client is gone, or sends and does not read.
+                // A failure affects only this client. Usually the client has disconnected or has stopped reading.
+                connection.Abort();
                 if (e is not (IOException or OperationCanceledException or TimeoutException))
                 {
-                    logger.RedisConnectionFailed(e); // It is this client's trouble alone.
+                    logger.RedisConnectionFailed(e);
                 }
             }
         }
@@ -174,89 +218,28 @@ internal sealed class RedisListener(
         _connections.TryRemove(connection, out _);
     }
 
-    private async Task RefuseAsync(RedisConnection connection, ConnectionContext client)
+    private async Task RejectAsync(RedisConnection connection, ConnectionContext transport)
     {
-        statistics.Add(Counter.RefusedConnections);
-        Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}")
-            .WriteTo(client.Transport.Output, isResp3: false);
-        await client.Transport.Output.FlushAsync();
-        await client.DisposeAsync();
+        statistics.Add(Counter.RejectedConnections);
+        var error = Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}");
+        error.WriteTo(transport.Transport.Output, isResp3: false);
+        await transport.Transport.Output.FlushAsync();
+        await transport.DisposeAsync();
         _connections.TryRemove(connection, out _);
     }
 
-    private async Task EndAtFailoversAsync()
+    // As in Redis, a client is disconnected when its user is deleted or loses access to a subscribed channel.
+    private async Task CloseUnauthorizedClientsAsync(CancellationToken stopping)
     {
-        string? known = null;
         while (true)
         {
-            var before = known;
-            (known, var since) = await loop.ReadWhenAsync(
-                IsOther, Forever, replica => (LeaderOf(replica.Raft), replica.LeaderKnownAt))
-                .WaitAsync(lifetime.ApplicationStopping);
-
-            // Who has come since then knows the new leader. A program that is told asks all nodes, and waits for
-            // seconds for one that is dead: then it learns sooner that this one leads when it has to connect again.
-            var isToConnect =
-                known == options.NodeId && !loop.Status.Peers.Any(peer => peer.NodeId == before && peer.IsConnected);
-            var told = isToConnect
-                ? []
-                : channels.SubscribersOf(NewLeaderChannel).Select(other => other.Connection.Client).ToHashSet();
-            var unaware = Connections.Where(
-                connection =>
-                    !connection.OnlyListens
-                    && !told.Contains(connection.Client)
-                    && (known is null || connection.Since < since));
-
-            // One that has learned it meanwhile has begun to write here, and would lose writes with its connection.
-            unaware.ToList().ForEach(
-                known == options.NodeId ? connection => connection.EndUnlessTold() : connection => connection.End());
-            if (known is not null)
+            var snapshot = users.Current;
+            foreach (var connection in Connections.Where(connection => !connection.Session.IsValidIn(snapshot)))
             {
-                TellOfLeader(before);
+                connection.Kill();
             }
+
+            await loop.ReadWhenAsync(_ => !users.IsCurrent(snapshot), static _ => true, stopping);
         }
-
-        // While nobody leads, followers keep their clients: they can read.
-        bool IsOther(RaftNode raft) =>
-            LeaderOf(raft) is var leader && leader != known && (leader is not null || known == options.NodeId);
-
-        static string? LeaderOf(RaftNode raft) => raft.IsIsolated ? null : raft.ActiveLeaderId;
-    }
-
-    // Those of users who are gone, and those that hear channels which theirs may not hear any more. Redis does so too.
-    private async Task EndWithoutRightsAsync()
-    {
-        while (true)
-        {
-            var list = users.Current;
-            ConnectionCommands.End(Connections.Where(connection => !connection.Login.HasRights(list)));
-            await loop.ReadWhenAsync(_ => !users.AreUnchanged(list), Forever, static _ => true)
-                .WaitAsync(lifetime.ApplicationStopping);
-        }
-    }
-
-    // Redis Sentinel has a channel for it as well.
-    private void TellOfLeader(string? before)
-    {
-        channels.Hand(new Publication(PublicationKind.Plain, NewLeaderChannel, "*"u8.ToArray()));
-        var from = loop.FindPeer(before)?.RedisUrl ?? Url;
-        var to = loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? Url;
-        channels.Hand(new Publication(
-            PublicationKind.Plain, "+switch-master"u8.ToArray(),
-            Encoding.UTF8.GetBytes(
-                $"{ReplicationCommands.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}")));
-    }
-
-    // As HTTP does: for this machine alone, or for all, as in a container.
-    private IPAddress FindAddress()
-    {
-        var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
-        var ownUrl = ports is null ? "http://localhost" : "http://*";
-        _ = Uri.TryCreate(
-            (configuration[WebHostDefaults.ServerUrlsKey] ?? ownUrl).Split(';')[0], UriKind.Absolute, out var url);
-        return IPAddress.TryParse(url?.IdnHost, out var address) ? address
-            : url?.IsLoopback == true ? IPAddress.Loopback
-            : Socket.OSSupportsIPv6 ? IPAddress.IPv6Any
-            : IPAddress.Any;
     }
 }

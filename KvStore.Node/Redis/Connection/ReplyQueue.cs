@@ -6,106 +6,138 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
-/// The replies to a client, which leave in the order of its commands: one that is ready waits until those before it
-/// are. While no command is open, replies go straight to the output. Of the connection alone.
+/// Writes a client's replies in the order of its requests. A reply that is ready is queued while an earlier command is
+/// still in flight, and otherwise goes straight to the output. Only the owning connection may use an instance.
 /// </summary>
-/// <param name="channels">Take what replies tell others.</param>
-/// <param name="statistics">Count the errors.</param>
-/// <param name="wake">Has the connection look what is ready; any thread.</param>
-internal sealed class ReplyQueue(PipeWriter output, PubSubBroker channels, ServerStatistics statistics, Action wake)
+/// <param name="broker">Publishes the messages attached to a reply, just before the reply is written.</param>
+/// <param name="wakeConnection">Makes the connection write the replies that are ready. Called on any thread.</param>
+internal sealed class ReplyQueue(
+    PipeWriter output, PubSubBroker broker, ServerStatistics statistics, Action wakeConnection)
 {
-    /// <summary>What a read counts for among what is open: its reply may be far longer than the request.</summary>
-    public const int ReadBytes = 64 << 10;
+    /// <summary>
+    /// The size assumed for the reply to an in-flight read, which can be far larger than the request.
+    /// </summary>
+    public const int EstimatedReadBytes = 64 << 10;
 
-    private const int OpenMax = 1_000;
-    private const int BytesMax = 4 << 20;
+    private const int MaxPendingCount = 1_000;
+    private const int MaxPendingBytes = 4 << 20;
+    private const int SuppressForever = int.MaxValue;
 
-    private readonly Queue<OpenReply> _open = new();
-    private Task? _watched;
-    private SubmittedCommand? _newest;
-    private long _bytes;
+    private readonly Queue<PendingReply> _pending = new();
+    private Task? _awaitedCompletion;
+    private SubmittedCommand? _lastSubmitted;
+    private long _pendingBytes;
+    private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
 
     public bool IsResp3 { get; set; }
 
-    /// <summary>How many commands, with the one at hand, have no reply, since the client wants none.</summary>
-    public int SilentFor { get; set; }
-
-    /// <summary>Whether a command has no reply yet, or a reply waits behind one.</summary>
-    public bool AreOpen => _open.Count > 0;
+    /// <summary>Whether a command is in flight, or a reply is queued behind one.</summary>
+    public bool HasPending => _pending.Count > 0;
 
     /// <summary>
-    /// Whether the client has to wait before it gets more: what is open is in memory (BOUNDED), and a long command
-    /// takes its turn late.
+    /// Whether the connection must stop executing requests. That bounds its memory (Bounded Resources), and keeps later
+    /// commands from overtaking a long-running one.
     /// </summary>
-    public bool AreFull => _open.Count > 0 && (_open.Count >= OpenMax || _bytes > BytesMax || _newest?.IsLong == true);
+    public bool IsFull => _pending.Count > 0
+        && (_pending.Count >= MaxPendingCount
+            || _pendingBytes > MaxPendingBytes
+            || _lastSubmitted?.IsLongRunning == true);
 
-    /// <summary>Whether the oldest reply can leave.</summary>
-    public bool AreReady => _open.Count > 0 && Oldest.IsCompleted;
+    /// <summary>Whether the oldest pending reply can be written.</summary>
+    public bool HasReady => _pending.Count > 0 && OldestCompletion.IsCompleted;
 
-    /// <summary>Ends when the oldest reply can leave.</summary>
-    public Task Oldest =>
-        _open.TryPeek(out var oldest) && oldest.Command is { } command ? command.Done : Task.CompletedTask;
+    /// <summary>A task that completes when the oldest pending reply can be written.</summary>
+    public Task OldestCompletion =>
+        _pending.TryPeek(out var oldest) && oldest.Command is { } command ? command.Completion : Task.CompletedTask;
+
+    /// <summary>Resumes replying, for <c>CLIENT REPLY ON</c>.</summary>
+    public void EnableReplies() => _suppressedCommands = 0;
+
+    /// <summary>Suppresses all replies, for <c>CLIENT REPLY OFF</c>.</summary>
+    public void DisableReplies() => _suppressedCommands = SuppressForever;
+
+    /// <summary>Suppresses the replies to the current and the next command, for <c>CLIENT REPLY SKIP</c>.</summary>
+    public void SkipNextReply() => _suppressedCommands = Math.Max(_suppressedCommands, 2);
+
+    /// <summary>
+    /// Counts the current command against <see cref="SkipNextReply"/>. Call once after every request.
+    /// </summary>
+    public void EndCommand()
+    {
+        if (_suppressedCommands is not (0 or SuppressForever))
+        {
+            _suppressedCommands--;
+        }
+    }
 
     /// <summary>Adds a reply that is ready.</summary>
     public void Add(in Reply reply)
     {
-        // What tells of subscriptions comes all the same.
-        var isSilent = SilentFor > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
-        if (_open.Count == 0)
+        // CLIENT REPLY does not suppress pushes or subscription confirmations.
+        var isSuppressed = _suppressedCommands > 0 && reply.Kind is not (ReplyKind.Push or ReplyKind.Sequence);
+        if (_pending.Count == 0)
         {
-            Write(reply, isSilent);
+            Write(reply, isSuppressed);
         }
         else
         {
-            Enqueue(new OpenReply(null, reply, isSilent, reply.Text.Length));
+            Enqueue(new PendingReply(Command: null, reply, isSuppressed, reply.Text.Length));
         }
     }
 
-    /// <summary>Begins a command whose reply is yet to come.</summary>
-    /// <returns>Ends when the client's next command may begin.</returns>
-    public ValueTask AddAsync(SubmittedCommand command)
+    /// <summary>Submits a command to the replication loop, and reserves the position of its reply.</summary>
+    /// <returns>A task that completes when the client's next command may start.</returns>
+    public ValueTask SubmitAsync(SubmittedCommand command)
     {
-        Enqueue(new OpenReply(_newest = command, default, SilentFor > 0, command.Bytes));
-        return new(command.SubmitAsync());
+        _lastSubmitted = command;
+        Enqueue(new PendingReply(command, Reply: default, IsSuppressed: _suppressedCommands > 0, command.Bytes));
+        return new ValueTask(command.SubmitAsync());
     }
 
-    /// <summary>Writes the oldest reply, once it can leave.</summary>
+    /// <summary>Writes the oldest pending reply, waiting for it if necessary.</summary>
     public async ValueTask WriteOldestAsync()
     {
-        var (command, reply, isSilent, bytes) = _open.Dequeue();
-        _bytes -= bytes;
-        Write(command is null ? reply : await command.GetReplyAsync(), isSilent);
+        var (command, reply, isSuppressed, bytes) = _pending.Dequeue();
+        _pendingBytes -= bytes;
+        Write(command is null ? reply : await command.GetReplyAsync(), isSuppressed);
     }
 
-    /// <summary>Has the connection woken when the oldest reply can leave, if one is to come.</summary>
-    public void Watch()
+    /// <summary>Arranges to wake the connection when the oldest pending reply, if any, can be written.</summary>
+    public void WakeWhenReady()
     {
-        if (_open.Count > 0 && Oldest is var oldest && oldest != _watched)
+        if (_pending.Count == 0)
         {
-            _watched = oldest;
-            oldest.GetAwaiter().UnsafeOnCompleted(wake);
+            return;
+        }
+
+        var completion = OldestCompletion;
+        if (completion != _awaitedCompletion)
+        {
+            _awaitedCompletion = completion;
+            completion.GetAwaiter().UnsafeOnCompleted(wakeConnection);
         }
     }
 
-    private void Write(in Reply reply, bool isSilent)
+    private void Write(in Reply reply, bool isSuppressed)
     {
-        var told = reply.Publications is null ? reply : channels.Publish(reply);
-        if (told.Kind == ReplyKind.Error)
+        var finalReply = reply.Publications is null ? reply : broker.Publish(reply);
+        if (finalReply.Kind == ReplyKind.Error)
         {
-            statistics.Failed(told);
+            statistics.RecordError(finalReply);
         }
 
-        if (!isSilent)
+        if (!isSuppressed)
         {
-            told.WriteTo(output, IsResp3);
+            finalReply.WriteTo(output, IsResp3);
         }
     }
 
-    private void Enqueue(in OpenReply open)
+    private void Enqueue(in PendingReply pending)
     {
-        _open.Enqueue(open);
-        _bytes += open.Bytes;
+        _pending.Enqueue(pending);
+        _pendingBytes += pending.Bytes;
     }
 
-    private readonly record struct OpenReply(SubmittedCommand? Command, Reply Reply, bool IsSilent, long Bytes);
+    // Holds either an in-flight command or a reply that is ready.
+    private readonly record struct PendingReply(SubmittedCommand? Command, Reply Reply, bool IsSuppressed, long Bytes);
 }

@@ -6,108 +6,125 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
 
-/// <summary>A command that the leader's loop carries out, and the reply that it brings.</summary>
+/// <summary>
+/// A Redis command on its way through the replication loop. Wraps the request as a <see cref="PendingCommand"/>, and
+/// translates the resulting <see cref="WriteResult"/> into a reply.
+/// </summary>
 internal sealed class SubmittedCommand
 {
     private readonly RedisConnection _connection;
-    private readonly DataHandler _run;
+    private readonly DataHandler _handler;
     private readonly Arguments _request;
     private readonly bool _isWrite;
     private readonly Activity? _span;
-    private readonly PendingCommand _write;
-    private Reply _reply;
-    private Reply? _replyToNone;
+    private readonly PendingCommand _pending;
+    private Reply _reply; // From the most recent execution.
+    private Reply? _unblockReply;
 
-    /// <summary>Makes it ready for <see cref="SubmitAsync"/>.</summary>
-    /// <param name="key">The key, or one of them; for reports.</param>
-    /// <param name="request">In memory of its own.</param>
-    /// <param name="wait">What it waits for while it finds nothing; null when it does not wait.</param>
+    /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
+    /// <param name="key">The first key, for diagnostics.</param>
+    /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
+    /// <param name="wait">The keys to block on while the handler returns a null reply, or null not to block.</param>
     public SubmittedCommand(
         RedisConnection connection,
         string name,
         bool isWrite,
         ReadOnlyMemory<byte> key,
-        DataHandler run,
+        DataHandler handler,
         Arguments request,
         KeyWait? wait = null)
     {
         _connection = connection;
-        _run = run;
+        _handler = handler;
         _request = request;
         _isWrite = isWrite;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
-        _write = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
+        _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
         {
-            Execute = Decide,
+            Execute = Execute,
             Trace = _span?.Context ?? default,
-            RequiresCommit = true, // OK has no room for less.
-            Writer = connection.Tracker is { IsNoLoop: true } tracker ? tracker : null,
-            BlockingKeys = wait?.Keys.Select(waited => ByteString.CopyFrom(waited.Span)).ToList(),
-            BlockingType = wait?.Kind,
+            RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
+            Writer = connection.Tracking is { IsNoLoop: true } tracking ? tracking : null,
+            BlockingKeys = wait?.Keys.Select(blockingKey => ByteString.CopyFrom(blockingKey.Span)).ToList(),
+            BlockingType = wait?.Type,
         };
     }
 
-    /// <summary>Ends when <see cref="GetReplyAsync"/> has a reply.</summary>
-    public Task Done => _write.Completion;
+    /// <summary>A task that completes when the replication loop has produced a result.</summary>
+    public Task Completion => _pending.Completion;
 
-    /// <summary>What it counts for among what is open.</summary>
+    /// <summary>The memory that the command counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     public long Bytes { get; init; }
 
-    /// <summary>Hands it to the loop.</summary>
-    /// <returns>Ends when the client's next command may be decided.</returns>
-    public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_write);
-
-    /// <summary>Whether it takes its turn later than commands that are sent after it.</summary>
-    public bool IsLong { get => _write.IsLongRunning; init => _write.IsLongRunning = value; }
-
-    /// <summary>Has it wait no longer, if it does; any thread.</summary>
-    /// <param name="reply">What the client is told then.</param>
-    public void EndWait(Reply reply) => _connection.Listener.Loop.Post(replica =>
+    /// <summary>Whether the command executes on a worker thread, where later commands could overtake it.</summary>
+    public bool IsLongRunning
     {
-        _replyToNone = reply;
-        replica.Commands.CancelBlocking(_write);
+        get => _pending.IsLongRunning;
+        init => _pending.IsLongRunning = value;
+    }
+
+    /// <summary>Submits the command to the replication loop.</summary>
+    /// <returns>A task that completes when the client's next command may execute.</returns>
+    public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_pending);
+
+    /// <summary>Stops the command from blocking. Thread-safe.</summary>
+    /// <param name="reply">The reply to send, unless the command has already been served.</param>
+    public void Unblock(Reply reply) => _connection.Listener.Loop.Post(replica =>
+    {
+        _unblockReply = reply;
+        replica.Commands.CancelBlocking(_pending);
     });
 
-    /// <summary>Waits for what became of it, and puts that into words that clients know.</summary>
+    /// <summary>Waits for the result, and returns the reply for the client.</summary>
     public async ValueTask<Reply> GetReplyAsync()
     {
-        var result = await _write.Completion;
-        var loop = _connection.Listener.Loop;
+        var result = await _pending.Completion;
         if (!_isWrite)
         {
-            // Whoever does not lead, or not any more, shows what it has.
-            return result is WriteResult.Unchanged ? _reply : await _connection.ReadConsistentAsync(_run, _request);
+            // If this node is not the leader, or no longer is, it serves the read from its visible state.
+            return result is WriteResult.Unchanged ? _reply : await _connection.ReadConsistentAsync(_handler, _request);
         }
 
-        _connection.Listener.Metrics.RecordWrite(
-            result.Outcome, loop.ElapsedSince(_write.ArrivedAt), (result as WriteResult.Success)?.Lag ?? default);
-        _span?.SetWriteOutcome(result);
-        _span?.Dispose();
-        if (result is WriteResult.Logged { Version: var version } && version > _connection.LastWrite.Version)
-        {
-            _connection.LastWrite = (version, (result as WriteResult.Success)?.ReplicatedTo ?? 0);
-        }
-
+        RecordWrite(result);
         return result switch
         {
-            WriteResult.Success or WriteResult.Unchanged => (_write.HasEmptyResult ? _replyToNone : null) ?? _reply,
+            WriteResult.Success or WriteResult.Unchanged => _pending.HasEmptyResult ? _unblockReply ?? _reply : _reply,
             WriteResult.Unknown unknown => Reply.Error(
-                $"UNKNOWN {unknown.ReplicatedTo} of {unknown.WriteQuorum} followers have confirmed the write, which may stay or vanish. "
-                + unknown.Reason),
-            WriteResult.NotLeader { LeaderId: { } id } => Reply.Error(
-                $"READONLY You can't write against a read only replica. The leader is {loop.FindPeer(id)?.RedisUrl?.Authority ?? id}."),
+                $"UNKNOWN {unknown.ReplicatedTo} of {unknown.WriteQuorum} followers have acknowledged the write, "
+                + $"which may or may not take effect. {unknown.Reason}"),
+            WriteResult.NotLeader { LeaderId: { } leaderId } => CreateReadOnlyError(leaderId),
             WriteResult.NotLeader =>
-                Reply.Error("LOADING Nobody leads the cluster now: try again in a moment. Nothing was written."),
+                Reply.Error("LOADING The cluster has no leader. Try again in a moment. Nothing was written."),
             WriteResult.Rejected rejected => Reply.Error($"TRYAGAIN {rejected.Reason} Nothing was written."),
             _ => throw new UnreachableException(),
         };
     }
 
-    private void Decide(Transaction keys)
+    private void Execute(Transaction txn)
     {
-        _reply = _connection.Run(_run, keys, _request);
-        _connection.Listener.Statistics.Looked(_isWrite ? default : keys.Lookups);
-        _write.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
-        _write.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
+        _reply = _connection.RunHandler(_handler, txn, _request);
+        _connection.Listener.Statistics.RecordLookups(_isWrite ? default : txn.Lookups);
+        _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
+        _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
+    }
+
+    private void RecordWrite(WriteResult result)
+    {
+        var listener = _connection.Listener;
+        var success = result as WriteResult.Success;
+        var duration = listener.Loop.ElapsedSince(_pending.ArrivedAt);
+        listener.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
+        _span?.SetWriteOutcome(result);
+        _span?.Dispose();
+        if (result is WriteResult.Logged { Version: var index } && index > _connection.LastWrite.Index)
+        {
+            _connection.LastWrite = (index, success?.ReplicatedTo ?? 0);
+        }
+    }
+
+    private Reply CreateReadOnlyError(string leaderId)
+    {
+        var leader = _connection.Listener.Loop.FindPeer(leaderId)?.RedisUrl?.Authority ?? leaderId;
+        return Reply.Error($"READONLY You can't write against a read only replica. The leader is {leader}.");
     }
 }

@@ -1,147 +1,130 @@
-using System.Collections.Frozen;
-using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands.Collections;
-using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Commands.Scripts;
-using KvStore.Node.Redis.Commands.Server;
-using KvStore.Node.Redis.Commands.Streams;
-using KvStore.Node.Redis.Commands.Strings;
-using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis.Metadata;
 
-/// <summary>A command: what <c>COMMAND</c> says of it, and how it is carried out, which its kind knows.</summary>
-/// <param name="Arity">How many arguments it has, with its name; negative for at least so many.</param>
-/// <param name="Flags">
-/// As Redis has them. What changes keys begins with <c>write</c>; <c>no_auth</c> needs no password.
-/// </param>
-/// <param name="LastKey">Where the last key stands; below zero from the end, 0 for no keys.</param>
-internal abstract record Command(string Name, int Arity, string Flags, int LastKey = 0)
+/// <summary>
+/// The metadata of a Redis command. Each command is declared once, next to its handler, and that declaration is the
+/// only source for <c>COMMAND</c>, ACL checks, <c>MULTI</c>, <c>HELP</c>, <c>MONITOR</c> and scripts. Derived classes
+/// add the handler and determine how it is executed.
+/// </summary>
+internal abstract class Command
 {
-    private const string MovableKeys = "movablekeys";
-    private const int NameBytesMax = 32;
-    private const int ShownMax = 128;
+    private const int MaxEchoedLength = 128;
 
-    private static readonly FrozenDictionary<string, Command> ByName =
-        ((IEnumerable<Command>)[
-            .. StringCommands.All, .. ConditionalStringCommands.All, .. BitmapCommands.All, .. HyperLogLogCommands.All,
-            .. ExpiryCommands.All,
-            .. DumpCommands.All, .. HashCommands.All, .. FieldExpiryCommands.All, .. ListCommands.All,
-            .. SetCommands.All,
-            .. SortedSetCommands.All, .. SetAlgebraCommands.All, .. GeoCommands.All, .. StreamCommands.All,
-            .. ConsumerGroupCommands.All,
-            .. EntryDeletionCommands.All, .. IdempotencyCommands.All,
-            .. SortCommands.All, .. ObjectCommands.All, .. KeyspaceCommands.All, .. TransactionCommands.All,
-            .. ConnectionCommands.All,
-            .. ConfigCommands.All, .. MonitorCommands.All, .. PubSubCommands.All, .. ScriptCommands.All,
-            .. FunctionCommands.All,
-            .. ServerCommands.All, .. ReplicationCommands.All, .. AclCommands.All,
-        ]).ToFrozenDictionary(command => command.Name, StringComparer.OrdinalIgnoreCase);
-
-    private static readonly FrozenDictionary<string, Command>.AlternateLookup<ReadOnlySpan<char>> BySpan =
-        ByName.GetAlternateLookup<ReadOnlySpan<char>>();
-
-    static Command()
+    /// <param name="name">The name, in lower case.</param>
+    /// <param name="arity">The number of arguments, including the name; negative for at least that many.</param>
+    /// <param name="categories">
+    /// The ACL categories that do not follow from <paramref name="flags"/>, typically the data type. For a container
+    /// command, the categories that all its subcommands share.
+    /// </param>
+    /// <param name="subcommands">
+    /// The subcommands of a container command, without <c>HELP</c>, which is generated; null for any other command.
+    /// </param>
+    protected Command(
+        string name,
+        int arity,
+        CommandFlags flags,
+        AclCategories categories,
+        KeySpec keys,
+        IReadOnlyList<Subcommand>? subcommands = null)
     {
-        for (var i = 0; i < All.Count; i++)
+        Name = name;
+        Arity = arity;
+        Flags = AddImpliedFlags(flags, keys);
+        Keys = keys;
+        CanAccessMultipleKeys = keys.Last is not (0 or 1) || Has(CommandFlags.MovableKeys);
+        if (subcommands is null)
         {
-            All[i].Number = i;
+            Categories = AddImpliedCategories(categories, Flags);
+            Subcommands = [];
+            return;
         }
+
+        // As in Redis, a container that cannot be called without a subcommand is in no category but @slow.
+        Categories = AclCategories.Slow | (AcceptsArgumentCount(1) ? categories : AclCategories.None);
+        Subcommands =
+        [
+            .. subcommands
+                .Append(new Subcommand("help", Arity: 2, AclCategories.None, Usage: null))
+                .Select(subcommand => subcommand with
+                {
+                    Categories = AddImpliedCategories(categories | subcommand.Categories, CommandFlags.None),
+                }),
+        ];
+        Help = CreateHelp(name, subcommands);
     }
 
-    public static IReadOnlyList<Command> All => ByName.Values;
+    /// <summary>
+    /// Creates the metadata of a container's <c>HELP</c> subcommand, which takes no keys but counts as the container in
+    /// ACL rules and statistics.
+    /// </summary>
+    protected Command(Command container)
+    {
+        Name = container.Name;
+        Arity = 2;
+        Flags = container.Flags;
+        Keys = KeySpec.None;
+        Categories = container.Categories;
+        Subcommands = container.Subcommands;
+        Id = container.Id;
+    }
 
-    /// <summary>Its place among <see cref="All"/>.</summary>
-    public int Number { get; private set; }
+    public string Name { get; }
 
-    /// <summary>Where the first key stands.</summary>
-    public int FirstKey { get; init; } = 1;
+    /// <summary>The number of arguments, including the name; negative for at least that many.</summary>
+    public int Arity { get; }
 
-    /// <summary>How far it is from one key to the next.</summary>
-    public int KeyStep { get; init; } = 1;
+    public CommandFlags Flags { get; }
 
-    /// <summary>How long an argument may be, if it writes.</summary>
+    /// <summary>All ACL categories of the command. Each subcommand has its own.</summary>
+    public AclCategories Categories { get; }
+
+    public KeySpec Keys { get; }
+
+    /// <summary>The arguments that ACL checks as pub/sub channels.</summary>
+    public ChannelArguments Channels { get; init; }
+
+    /// <summary>The subcommands, including <c>HELP</c>; empty unless this is a container command.</summary>
+    public IReadOnlyList<Subcommand> Subcommands { get; }
+
+    /// <summary>The reply to the <c>HELP</c> subcommand, or null if no subcommand has a usage line.</summary>
+    public Reply? Help { get; }
+
+    /// <summary>
+    /// Whether a subcommand with the wrong number of arguments gets an arity error. By default it gets the error for an
+    /// unknown subcommand.
+    /// </summary>
+    public bool ReportsSubcommandArity { get; init; }
+
+    /// <summary>The maximum length of each argument of a write command.</summary>
     public int MaxArgumentBytes { get; init; } = Limits.MaxValueBytes;
 
-    /// <summary>Whether it reads several keys, which must be as they were at one moment.</summary>
-    public bool ReadsSeveral { get; } =
-        LastKey is not (0 or 1) || Flags.Contains(MovableKeys, StringComparison.Ordinal);
+    /// <summary>The index in <see cref="CommandTable.All"/>, which the table assigns.</summary>
+    public int Id { get; set; }
 
-    /// <summary>Whether the number of its keys stands before the first of them.</summary>
-    public bool HasCountedKeys => FirstKey > 1 && Flags.Contains(MovableKeys, StringComparison.Ordinal);
+    /// <summary>Whether a request can name several keys, which must then be read from one consistent state.</summary>
+    public bool CanAccessMultipleKeys { get; }
 
-    /// <summary>Finds the keys whose places other arguments say; null when there are none.</summary>
-    public Func<Arguments, IEnumerable<ReadOnlyMemory<byte>>>? FindMoreKeys { get; init; }
+    public bool IsWrite => Has(CommandFlags.Write);
 
-    /// <summary>Its parts, if rules for users can name them.</summary>
-    public Subcommand[] Subcommands { get; } = CommandCategories.PartsOf(Name);
+    /// <summary>Truncates client input to the length that error messages and the ACL log repeat.</summary>
+    public static string Truncate(string text) => text.Length <= MaxEchoedLength ? text : text[..MaxEchoedLength];
 
-    /// <summary>What rules for users can name it by. Its parts have others.</summary>
-    public AclCategories Categories => field == AclCategories.None ? field = CommandCategories.Of(this) : field;
+    /// <summary>Returns whether the command has any of the given flags.</summary>
+    public bool Has(CommandFlags flags) => (Flags & flags) != 0;
 
-    public bool IsWrite { get; } = Flags.StartsWith("write", StringComparison.Ordinal);
+    /// <summary>Returns whether the command accepts that many arguments, including its name.</summary>
+    public bool AcceptsArgumentCount(int count) => Arity > 0 ? count == Arity : count >= -Arity;
 
-    public bool IsForStrangers { get; } = Flags.Contains("no_auth", StringComparison.Ordinal);
-
-    /// <summary>Whether it is carried out between <c>MULTI</c> and <c>EXEC</c> too, where others wait.</summary>
-    public bool IsNeverQueued { get; init; }
-
-    /// <summary>Whether a client may send it that has subscribed to channels, and speaks RESP2.</summary>
-    public bool IsForSubscribers { get; init; }
-
-    /// <summary>Whether it may wait for others.</summary>
-    public bool IsBlocking { get; } = Flags.Contains("blocking", StringComparison.Ordinal);
-
-    /// <summary>Whether nobody else is shown that it was called: it may have a password among its arguments.</summary>
-    public bool IsPrivate { get; } =
-        Flags.Split(' ').Any(flag => flag is "no_auth" or "admin") || Name is "config" or "acl";
-
-    /// <summary>Whether Redis Sentinel has it too.</summary>
-    public bool IsOfSentinel { get; } =
-        Name is "auth" or "hello" or "ping" or "info" or "role" or "sentinel"
-        || Name.EndsWith("subscribe", StringComparison.Ordinal);
-
-    /// <summary>Carries it out for a client, who gets the reply in its turn.</summary>
-    /// <param name="request">Good until this has ended.</param>
-    /// <returns>Ends when the client's next command may begin.</returns>
-    /// <exception cref="CommandException">The client is told why not.</exception>
-    public abstract ValueTask ExecuteAsync(RedisConnection connection, Arguments request);
-
-    /// <summary>Finds the command that a request names.</summary>
-    /// <param name="client">Who asks; null for somebody who may do everything.</param>
-    /// <param name="context">As <see cref="AclLog.Add"/> has it.</param>
-    /// <exception cref="CommandException">The client cannot have it.</exception>
-    public static Command Of(Arguments request, AclSession? client, string context = "toplevel")
-    {
-        var command = Find(request[0].Span) ?? throw new CommandException(
-            $"ERR unknown command '{Shorten(request.GetString(0))}'"
-            + (UnsupportedCommands.Find(request.GetString(0)) is { } advice
-                ? $": {advice}"
-                : $", with args beginning with: {Describe(request)}"));
-        if (SubcommandHelp.Find(command.Name, request) is { } help)
-        {
-            command = new ConnectionCommand(command.Name, -2, command.Flags, (_, _) => help)
-            {
-                Number = command.Number
-            };
-        }
-
-        CommandException.ThrowIfWrongArity(!command.Takes(request.Count), request);
-        client?.Check(command, request, context);
-        command.Check(request);
-        return command;
-    }
-
-    /// <summary>Looks whether its keys are such, and what it writes is not too long.</summary>
-    /// <exception cref="CommandException">They are not, or it is.</exception>
-    public void Check(Arguments request)
+    /// <summary>Validates the keys at fixed positions and, for a write, the length of every argument.</summary>
+    /// <exception cref="CommandException">A key is invalid or an argument is too long.</exception>
+    public void ValidateArguments(Arguments request)
     {
         for (var i = 1; i < request.Count; i++)
         {
             var argument = request[i].Span;
-            if (IsKeyAt(i, request.Count))
+            if (Keys.IsKeyAt(i, request.Count))
             {
                 CommandException.ThrowIfInvalidKey(argument);
             }
@@ -150,69 +133,94 @@ internal abstract record Command(string Name, int Arity, string Flags, int LastK
         }
     }
 
-    /// <summary>Whether a key stands at a place of a request with so many arguments.</summary>
-    public bool IsKeyAt(int index, int count) =>
-        index >= FirstKey && index <= (LastKey < 0 ? count + LastKey : LastKey) && (index - FirstKey) % KeyStep == 0;
-
-    /// <summary>The keys in a request; none when their number makes no sense.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> KeysOf(Arguments request)
+    /// <summary>Returns the subcommand that a request names, or null if it names none.</summary>
+    public Subcommand? FindSubcommand(Arguments request)
     {
-        var keys = HasCountedKeys ? CountedKeys(request, FirstKey - 1, KeyStep)
-            : Enumerable.Range(1, request.Count - 1).Where(i => IsKeyAt(i, request.Count)).Select(i => request[i]);
-        return FindMoreKeys is null ? keys : keys.Concat(FindMoreKeys(request));
+        for (var i = 0; i < Subcommands.Count && request.Count > 1; i++)
+        {
+            if (Ascii.EqualsIgnoreCase(request[1].Span, Subcommands[i].Name))
+            {
+                return Subcommands[i];
+            }
+        }
+
+        return null;
     }
 
-    /// <summary>The keys that stand behind their number; none when that makes no sense.</summary>
-    /// <param name="step">How far it is from one key to the next.</param>
-    public static IEnumerable<ReadOnlyMemory<byte>> CountedKeys(Arguments request, int countAt, int step = 1)
+    /// <summary>Returns the handler of the subcommand that a request names.</summary>
+    /// <param name="fallback">The handler for a request that matches no implemented subcommand.</param>
+    /// <exception cref="CommandException">No subcommand matches, and there is no fallback.</exception>
+    protected THandler SelectHandler<THandler>(Arguments request, THandler? fallback = null)
+        where THandler : Delegate
     {
-        var hasCount = Arguments.TryParseInteger(request[countAt].Span, out var count)
-            && count <= (request.Count - countAt - 1) / step;
-        return Enumerable.Range(0, hasCount && count > 0 ? (int)count : 0)
-            .Select(i => request[countAt + 1 + (i * step)]);
+        var subcommand = FindSubcommand(request);
+        if (subcommand is Subcommand<THandler> { Handler: { } handler }
+            && subcommand.AcceptsArgumentCount(request.Count))
+        {
+            return handler;
+        }
+
+        if (subcommand is not null && ReportsSubcommandArity)
+        {
+            throw Subcommand.WrongArity(request);
+        }
+
+        return fallback ?? throw Subcommand.Unknown(request);
     }
 
-    /// <summary>The part that a request names; null when it names none.</summary>
-    public Subcommand? PartOf(Arguments request) => Subcommands.Length == 0 || request.Count == 1 ? null
-        : Array.Find(Subcommands, part => Ascii.EqualsIgnoreCase(request[1].Span, part.Name));
-
-    /// <summary>Whether it has so many arguments, with its name.</summary>
-    public bool Takes(int count) => Arity > 0 ? count == Arity : count >= -Arity;
-
-    public static Command? Find(ReadOnlySpan<byte> name)
+    private static CommandFlags AddImpliedFlags(CommandFlags flags, KeySpec keys)
     {
-        Span<char> text = stackalloc char[NameBytesMax];
-        var isText = name.Length <= NameBytesMax && Ascii.ToUtf16(name, text, out _) == OperationStatus.Done;
-        return isText && BySpan.TryGetValue(text[..name.Length], out var command) ? command : null;
+        if (keys.IsMovable)
+        {
+            flags |= CommandFlags.MovableKeys;
+        }
+
+        if ((flags & (CommandFlags.NoAuth | CommandFlags.Admin)) != 0)
+        {
+            flags |= CommandFlags.SkipMonitor;
+        }
+
+        return flags;
     }
 
-    private static string Describe(Arguments request) =>
-        Shorten(string.Concat(
-            request.Rest.Take(ShownMax).Select(argument => $"'{Shorten(Encoding.UTF8.GetString(argument.Span))}' ")));
-
-    /// <summary>As much of what a client has sent as others are shown.</summary>
-    public static string Shorten(string text) => text.Length <= ShownMax ? text : text[..ShownMax];
-}
-
-/// <summary>A command that has to do with the connection or the node, and replies at once.</summary>
-internal sealed record ConnectionCommand(
-    string Name, int Arity, string Flags, Func<RedisConnection, Arguments, Reply> Answer)
-    : Command(Name, Arity, Flags)
-{
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    // Follows setImplicitACLCategories in Redis's server.c.
+    private static AclCategories AddImpliedCategories(AclCategories categories, CommandFlags flags)
     {
-        connection.Replies.Add(Answer(connection, request));
-        return ValueTask.CompletedTask;
-    }
-}
+        // A script is in neither @read nor @write, because each command that it calls is checked separately.
+        if (!categories.HasFlag(AclCategories.Scripting))
+        {
+            AddIf(CommandFlags.Write, AclCategories.Write);
+            AddIf(CommandFlags.ReadOnly, AclCategories.Read);
+        }
 
-/// <summary>
-/// The same, but it takes its time, or what is before it must have its replies first. What is behind it waits.
-/// </summary>
-internal sealed record AsyncCommand(
-    string Name, int Arity, string Flags, Func<RedisConnection, Arguments, Task<Reply>> Answer, int LastKey = 0)
-    : Command(Name, Arity, Flags, LastKey)
-{
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
-        connection.AnswerAsync(Answer, request);
+        AddIf(CommandFlags.PubSub, AclCategories.PubSub);
+        AddIf(CommandFlags.Blocking, AclCategories.Blocking);
+        AddIf(CommandFlags.Admin, AclCategories.Admin);
+        if (categories.HasFlag(AclCategories.Admin))
+        {
+            categories |= AclCategories.Dangerous;
+        }
+
+        return categories | (flags.HasFlag(CommandFlags.Fast) ? AclCategories.Fast : AclCategories.Slow);
+
+        void AddIf(CommandFlags flag, AclCategories category)
+        {
+            if (flags.HasFlag(flag))
+            {
+                categories |= category;
+            }
+        }
+    }
+
+    private static Reply? CreateHelp(string name, IReadOnlyList<Subcommand> subcommands)
+    {
+        var usages = subcommands.SelectMany(subcommand => subcommand.Usage?.Split('\n') ?? []).ToList();
+        if (usages.Count == 0)
+        {
+            return null;
+        }
+
+        var heading = $"{name.ToUpperInvariant()} <subcommand> [<arg> ...]. Subcommands are:";
+        return (Reply)usages.Prepend(heading).Select(Reply.Status).ToArray();
+    }
 }

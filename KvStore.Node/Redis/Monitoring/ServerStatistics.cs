@@ -3,112 +3,125 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Monitoring;
 
-/// <summary>What a node counts of its Redis clients, beside their commands.</summary>
-internal enum Counter
-{
-    Connections,
-    RefusedConnections,
-    BytesIn,
-    BytesOut,
-    Hits,
-    Misses,
-}
-
 /// <summary>
-/// Numbers for <c>INFO</c>. Each processor has its own ones, so that threads which count do not wait for each other;
-/// who asks adds them up.
+/// The counters that <c>INFO</c> reports. Each processor updates its own copy to avoid contention, and reading a
+/// counter sums the copies. Thread-safe.
 /// </summary>
 internal sealed class ServerStatistics : IDisposable
 {
-    private const int ErrorsMax = 128; // Scripts make up words of their own.
+    private const int MaxErrorCodes = 128; // Scripts can return arbitrary error codes.
 
-    private static readonly int CountersEnd = Enum.GetValues<Counter>().Length;
-    // For each command its calls, and the time that they took.
-    private static readonly int End = CountersEnd + (2 * Command.All.Count);
-    private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
+    // Each copy has one slot per Counter, followed by two slots per command: its calls and its total duration.
+    private static readonly int CounterCount = Enum.GetValues<Counter>().Length;
+    private static readonly TimeSpan RateInterval = TimeSpan.FromSeconds(1);
 
-    private readonly long[][] _byProcessor =
-        [.. Enumerable.Range(0, Environment.ProcessorCount).Select(_ => new long[End])];
+    private readonly CommandTable _commands;
+    private readonly long[][] _slotsByProcessor;
     private readonly ConcurrentDictionary<string, long> _errors = [];
-    private readonly ITimer _timer;
-    private long[] _before = new long[End]; // When the counting began.
-    private (long Calls, long BytesIn, long BytesOut) _last;
+    private readonly ITimer _rateTimer;
+    private long[] _baseline; // The sums at the last reset.
+    private (long Calls, long BytesIn, long BytesOut) _previousTotals;
 
-    public ServerStatistics(TimeProvider time) => _timer = time.CreateTimer(_ => CountSecond(), null, Second, Second);
+    public ServerStatistics(TimeProvider time, CommandTable commands)
+    {
+        var slotCount = CounterCount + (2 * commands.All.Count);
+        _commands = commands;
+        _slotsByProcessor = [.. Enumerable.Range(0, Environment.ProcessorCount).Select(_ => new long[slotCount])];
+        _baseline = new long[slotCount];
+        _rateTimer = time.CreateTimer(_ => UpdateRates(), null, RateInterval, RateInterval);
+    }
 
-    /// <summary>What there was in the last second.</summary>
+    /// <summary>The traffic during the last full second.</summary>
     public (long Calls, long BytesIn, long BytesOut) Rates { get; private set; }
 
-    /// <summary>The words that errors began with, and how often.</summary>
+    /// <summary>The number of error replies by error code, which is the first word of the message.</summary>
     public ICollection<KeyValuePair<string, long>> Errors => _errors;
 
-    /// <summary>The commands that were called, how often, and for how many ticks of the clock they ran.</summary>
-    public IReadOnlyList<(Command Command, long Calls, long Ticks)> Calls =>
-    [
-        .. Command.All.Select(command => (command, Total(PlaceOf(command)), Total(PlaceOf(command) + 1)))
-            .Where(call => call.Item2 > 0),
-    ];
+    public long this[Counter counter] => GetTotal((int)counter);
 
-    public long this[Counter counter] => Total((int)counter);
+    /// <summary>Returns the commands that have been called, with their total duration in timestamp ticks.</summary>
+    public List<(Command Command, long Calls, long Ticks)> GetCommandCalls()
+    {
+        var result = new List<(Command, long, long)>();
+        foreach (var command in _commands.All)
+        {
+            var slot = GetSlot(command);
+            var calls = GetTotal(slot);
+            if (calls > 0)
+            {
+                result.Add((command, calls, GetTotal(slot + 1)));
+            }
+        }
 
-    public void Add(Counter counter, long count = 1) => Interlocked.Add(ref OfThisProcessor()[(int)counter], count);
+        return result;
+    }
 
-    /// <summary>A command has looked for keys.</summary>
-    public void Looked((int Hits, int Misses) lookups)
+    /// <summary>Returns the number of calls of all commands.</summary>
+    public long GetTotalCalls() => GetCommandCalls().Sum(command => command.Calls);
+
+    public void Add(Counter counter, long count = 1) => Interlocked.Add(ref GetLocalSlots()[(int)counter], count);
+
+    /// <summary>Records key lookups for <c>keyspace_hits</c> and <c>keyspace_misses</c>.</summary>
+    public void RecordLookups((int Hits, int Misses) lookups)
     {
         if (lookups.Hits > 0)
         {
-            Add(Counter.Hits, lookups.Hits);
+            Add(Counter.KeyspaceHits, lookups.Hits);
         }
 
         if (lookups.Misses > 0)
         {
-            Add(Counter.Misses, lookups.Misses);
+            Add(Counter.KeyspaceMisses, lookups.Misses);
         }
     }
 
-    /// <summary>A command was called so often, and ran for so many ticks of the clock.</summary>
-    public void Called(Command command, long calls, long ticks)
+    /// <summary>Records calls of a command and their total duration in timestamp ticks.</summary>
+    public void RecordCalls(Command command, long calls, long ticks)
     {
-        var counts = OfThisProcessor();
-        var place = PlaceOf(command);
-        Interlocked.Add(ref counts[place], calls);
-        Interlocked.Add(ref counts[place + 1], ticks);
+        var slots = GetLocalSlots();
+        var slot = GetSlot(command);
+        Interlocked.Add(ref slots[slot], calls);
+        Interlocked.Add(ref slots[slot + 1], ticks);
     }
 
-    /// <summary>A client was told an error.</summary>
-    public void Failed(in Reply error)
+    /// <summary>Records an error reply.</summary>
+    public void RecordError(in Reply error)
     {
-        var text = error.Text.Span;
-        var word = Encoding.UTF8.GetString(text[..(text.IndexOf((byte)' ') is > 0 and var end ? end : text.Length)]);
-        if (_errors.Count < ErrorsMax || _errors.ContainsKey(word))
+        var message = error.Text.Span;
+        var space = message.IndexOf((byte)' ');
+        var code = Encoding.UTF8.GetString(space > 0 ? message[..space] : message);
+        if (_errors.Count < MaxErrorCodes || _errors.ContainsKey(code))
         {
-            _errors.AddOrUpdate(word, 1, static (_, count) => count + 1);
+            _errors.AddOrUpdate(code, 1, static (_, count) => count + 1);
         }
     }
 
-    /// <summary>Begins anew.</summary>
+    /// <summary>Resets all counters to zero, for <c>CONFIG RESETSTAT</c>.</summary>
     public void Reset()
     {
-        _before = [.. Enumerable.Range(0, End).Select(place => Total(place) + _before[place])];
+        _baseline = [.. Enumerable.Range(0, _baseline.Length).Select(Sum)];
         _errors.Clear();
     }
 
-    public void Dispose() => _timer.Dispose();
+    public void Dispose() => _rateTimer.Dispose();
 
-    private static int PlaceOf(Command command) => CountersEnd + (2 * command.Number);
+    private static int GetSlot(Command command) => CounterCount + (2 * command.Id);
 
-    private long[] OfThisProcessor() => _byProcessor[Thread.GetCurrentProcessorId() % _byProcessor.Length];
+    private long[] GetLocalSlots() => _slotsByProcessor[Thread.GetCurrentProcessorId() % _slotsByProcessor.Length];
 
-    private long Total(int place) => _byProcessor.Sum(counts => Volatile.Read(ref counts[place])) - _before[place];
+    private long Sum(int slot) => _slotsByProcessor.Sum(slots => Volatile.Read(ref slots[slot]));
 
-    private void CountSecond()
+    private long GetTotal(int slot) => Sum(slot) - _baseline[slot];
+
+    private void UpdateRates()
     {
-        var now = (Calls.Sum(call => call.Calls), this[Counter.BytesIn], this[Counter.BytesOut]);
+        var totals = (Calls: GetTotalCalls(), BytesIn: this[Counter.BytesIn], BytesOut: this[Counter.BytesOut]);
+
+        // The differences are negative right after a reset.
         Rates = (
-            Math.Max(0, now.Item1 - _last.Calls),
-            Math.Max(0, now.Item2 - _last.BytesIn),
-            Math.Max(0, now.Item3 - _last.BytesOut));
-        _last = now;
+            Math.Max(0, totals.Calls - _previousTotals.Calls),
+            Math.Max(0, totals.BytesIn - _previousTotals.BytesIn),
+            Math.Max(0, totals.BytesOut - _previousTotals.BytesOut));
+        _previousTotals = totals;
     }
 }

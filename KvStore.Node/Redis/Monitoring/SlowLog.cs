@@ -1,75 +1,76 @@
-using KvStore.Node.Redis.Commands.Server;
-using KvStore.Node.Redis.Connection;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Monitoring;
 
 /// <summary>
-/// The newest commands that took long, without what they waited for: neither disks nor other nodes count.
+/// The most recent slow commands, for <c>SLOWLOG</c>. A duration excludes the time that a command spends blocked, and
+/// the time that a write spends being persisted and replicated. Thread-safe.
 /// </summary>
 internal sealed class SlowLog(ReplicationLoop loop)
 {
-    /// <summary>The setting that says from how many microseconds on a command is slow; below 0 none is.</summary>
-    public const string Setting = "slowlog-log-slower-than";
+    /// <summary>The name of the <c>CONFIG</c> parameter that holds the threshold.</summary>
+    public const string ThresholdParameter = "slowlog-log-slower-than";
 
-    public const int LengthMax = 128;
+    /// <summary>The number of entries that the log retains.</summary>
+    public const int MaxEntries = 128;
 
-    private const int ArgumentsMax = 32;
-    private const int ArgumentBytesMax = 128;
+    private const int DefaultThresholdMicroseconds = 10_000;
+    private const int MaxArguments = 32;
+    private const int MaxArgumentBytes = 128;
 
-    private readonly ConcurrentQueue<Reply> _slow = [];
+    private readonly ConcurrentQueue<Reply> _entries = [];
     private long _lastId = -1;
 
-    /// <summary>What is not slow yet, in ticks of the clock.</summary>
-    public long TicksMax { get; private set; } = TicksOf(10_000);
+    /// <summary>The duration, in timestamp ticks, above which a command is logged.</summary>
+    public long ThresholdTicks { get; private set; } = ToTicks(DefaultThresholdMicroseconds);
 
-    public void Put(long microseconds) => TicksMax = TicksOf(microseconds);
+    public int Count => _entries.Count;
 
-    public void Add(RedisConnection connection, Arguments request, long ticks)
+    /// <summary>Sets the threshold. A negative value disables the log.</summary>
+    public void SetThreshold(long microseconds) => ThresholdTicks = ToTicks(microseconds);
+
+    /// <summary>Adds an entry, and evicts the oldest ones if the log is full.</summary>
+    public void Add(Arguments request, long ticks, string clientAddress, string clientName)
     {
-        var shown = Enumerable.Range(0, Math.Min(request.Count, ArgumentsMax)).Select(i => (Reply)(
-            i == ArgumentsMax - 1 && request.Count > ArgumentsMax
-                ? Encoding.UTF8.GetBytes($"... ({request.Count - i} more arguments)")
-            : request[i].Length > ArgumentBytesMax ? Shorten(request[i].Span)
-            : request[i].ToArray()));
-        _slow.Enqueue(new Reply[]
+        var arguments = new Reply[Math.Min(request.Count, MaxArguments)];
+        for (var i = 0; i < arguments.Length; i++)
         {
-            Interlocked.Increment(ref _lastId),
-            loop.ClusterTimeMs / 1_000,
-            (long)loop.ToTimeSpan(ticks).TotalMicroseconds,
-            shown.ToArray(),
-            connection.Address, connection.Name,
-        });
-        while (_slow.Count > LengthMax && _slow.TryDequeue(out _))
+            arguments[i] = FormatArgument(request, i);
+        }
+
+        var id = Interlocked.Increment(ref _lastId);
+        var unixSeconds = loop.ClusterTimeMs / 1_000;
+        var microseconds = (long)loop.ToTimeSpan(ticks).TotalMicroseconds;
+        _entries.Enqueue(new Reply[] { id, unixSeconds, microseconds, arguments, clientAddress, clientName });
+        while (_entries.Count > MaxEntries)
         {
-            // The oldest go.
+            _entries.TryDequeue(out _);
         }
     }
 
-    /// <summary>Carries out <c>SLOWLOG</c>.</summary>
-    public Reply Answer(Arguments request)
+    /// <summary>Returns the newest entries, newest first, in the format of <c>SLOWLOG GET</c>.</summary>
+    public Reply[] GetNewest(int count) => [.. _entries.Reverse().Take(count)];
+
+    public void Clear() => _entries.Clear();
+
+    private static byte[] FormatArgument(Arguments request, int index)
     {
-        switch (request.GetString(1).ToUpperInvariant(), request.Count)
+        if (index == MaxArguments - 1 && request.Count > MaxArguments)
         {
-            case ("GET", 2 or 3):
-                var count = request.Count == 2
-                    ? 10
-                    : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
-                return _slow.Reverse().Take(count < 0 ? LengthMax : (int)Math.Min(count, LengthMax)).ToArray();
-            case ("LEN", 2):
-                return _slow.Count;
-            case ("RESET", 2):
-                _slow.Clear();
-                return Reply.Ok;
-            default:
-                throw ServerCommands.UnknownSubcommand(request);
+            return Encoding.UTF8.GetBytes($"... ({request.Count - index} more arguments)");
         }
+
+        var argument = request[index].Span;
+        if (argument.Length <= MaxArgumentBytes)
+        {
+            return argument.ToArray();
+        }
+
+        var suffix = Encoding.UTF8.GetBytes($"... ({argument.Length - MaxArgumentBytes} more bytes)");
+        return [.. argument[..MaxArgumentBytes], .. suffix];
     }
 
-    private static byte[] Shorten(ReadOnlySpan<byte> text) =>
-        [.. text[..ArgumentBytesMax], .. Encoding.UTF8.GetBytes($"... ({text.Length - ArgumentBytesMax} more bytes)")];
-
-    private static long TicksOf(long microseconds) =>
+    private static long ToTicks(long microseconds) =>
         microseconds < 0 ? long.MaxValue : (long)(Math.Min(microseconds, int.MaxValue) * (Stopwatch.Frequency / 1e6));
 }

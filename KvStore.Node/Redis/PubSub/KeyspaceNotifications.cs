@@ -1,4 +1,3 @@
-using KvStore.Node.Redis.Connection;
 using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -6,43 +5,49 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis.PubSub;
 
 /// <summary>
-/// Redis's keyspace notifications: which keys change, as messages on channels. Every node reads them from its own log,
-/// for its own subscribers, and only while there are any.
+/// Publishes Redis's keyspace notifications. Each node derives them from its own log for its own subscribers, and only
+/// while it has any.
 /// </summary>
 internal static class KeyspaceNotifications
 {
-    /// <summary>
-    /// Whether a channel or a pattern is for these messages. Who subscribes to all channels does not get them.
-    /// </summary>
-    public static bool AreMeant(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
-
-    /// <summary>Tells the subscribers, until the node stops.</summary>
-    public static async Task TellAsync(ReplicationLoop loop, PubSubBroker channels, CancellationToken stopping)
+    /// <summary>Publishes notifications until the node stops.</summary>
+    public static async Task RunAsync(ReplicationLoop loop, PubSubBroker broker, CancellationToken stopping)
     {
-        var next = long.MaxValue;
+        var nextIndex = long.MaxValue; // The maximum means to continue with whichever entry comes next.
         while (true)
         {
-            var read = await loop
-                .ReadWhenAsync(HasCome, RedisListener.Forever, replica => replica.CreateChangeReader(next))
-                .WaitAsync(stopping);
-            var entries = read();
-            // What the log no longer has is lost, as messages may be.
-            next = entries is [.., var last] ? last.Index + 1 : long.MaxValue;
+            var readEntries = await loop.ReadWhenAsync(
+                HasNewEntries, replica => replica.CreateChangeReader(nextIndex), stopping);
+            var entries = readEntries();
+
+            // Entries that have been compacted away are skipped, as pub/sub delivers at most once.
+            nextIndex = entries is [.., var last] ? last.Index + 1 : long.MaxValue;
             foreach (var write in (entries ?? []).SelectMany(ElementRow.GetTopLevelWrites))
             {
-                var name = (write.IsExpiration ? "expired"u8 : write.IsDelete ? "del"u8 : "set"u8).ToArray();
-                channels.Hand(
-                    new Publication(PublicationKind.Plain, (byte[])[.. "__keyspace@0__:"u8, .. write.Key.Span], name));
-                channels.Hand(new Publication(
-                    PublicationKind.Plain, (byte[])[.. "__keyevent@0__:"u8, .. name], write.Key.Memory));
+                Notify(broker, write);
             }
         }
 
-        // While nobody listens, what comes is not to be told later.
-        bool HasCome(RaftNode raft)
+        // Without subscribers the position follows the log, so a later subscriber does not receive old events.
+        bool HasNewEntries(RaftNode raft)
         {
-            next = channels.HaveKeyListeners ? Math.Min(next, raft.ApplicableIndex + 1) : raft.ApplicableIndex + 1;
-            return next <= raft.ApplicableIndex;
+            var upcomingIndex = raft.ApplicableIndex + 1;
+            nextIndex = broker.HasKeyspaceSubscribers ? Math.Min(nextIndex, upcomingIndex) : upcomingIndex;
+            return nextIndex <= raft.ApplicableIndex;
         }
+    }
+
+    private static void Notify(PubSubBroker broker, Entry write)
+    {
+        var eventName = write switch
+        {
+            { IsExpiration: true } => "expired"u8.ToArray(),
+            { IsDelete: true } => "del"u8.ToArray(),
+            _ => "set"u8.ToArray(),
+        };
+        broker.DeliverLocally(
+            new Publication(PublicationKind.Plain, KeyspaceChannel.ForKey(write.Key.Span), eventName));
+        broker.DeliverLocally(
+            new Publication(PublicationKind.Plain, KeyspaceChannel.ForEvent(eventName), write.Key.Memory));
     }
 }

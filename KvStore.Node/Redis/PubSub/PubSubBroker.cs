@@ -6,218 +6,250 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Redis.PubSub;
 
-/// <summary>What a client can subscribe to. Each kind has names of its own.</summary>
-internal enum ChannelKind
+/// <summary>
+/// Holds the subscriptions of this node's clients, and delivers to them the messages published on any node.
+/// Thread-safe.
+/// </summary>
+internal sealed class PubSubBroker(PubSubRelay relay)
 {
-    Plain,
-    Pattern,
-    Sharded,
+    // The first element of a pushed message, indexed by ChannelKind.
+    private static readonly string[] MessageTypes = ["message", "pmessage", "smessage", ""];
+    private static readonly TimeSpan CountTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>What clients do, for <c>MONITOR</c>. It has one name, which is empty.</summary>
-    Monitor,
-}
-
-/// <summary>Who of this node's clients has subscribed to what. They hear what is published on any node.</summary>
-internal sealed class PubSubBroker(PubSubRelay broadcast)
-{
-    private static readonly string[] Words = ["message", "pmessage", "smessage", ""];
-    private static readonly TimeSpan AnswerPatience = TimeSpan.FromSeconds(1);
-
+    // Indexed by ChannelKind. The arrays are copied on write, so delivery needs no lock.
     private readonly ConcurrentDictionary<ByteString, Subscriber[]>[] _subscribers =
-        [.. Words.Select(_ => new ConcurrentDictionary<ByteString, Subscriber[]>(KeyComparer.Instance))];
+        [.. MessageTypes.Select(_ => new ConcurrentDictionary<ByteString, Subscriber[]>(KeyComparer.Instance))];
 
-    private readonly ConcurrentDictionary<Guid, ChannelWriter<ReadOnlyMemory<byte>>> _questions = [];
+    // The PUBSUB NUMSUB requests that await responses from other nodes, by request ID.
+    private readonly ConcurrentDictionary<Guid, ChannelWriter<ReadOnlyMemory<byte>>> _pendingCounts = [];
 
-    private int _keyListeners;
-    private int _monitors;
+    private int _keyspaceSubscriptionCount;
+    private int _monitorCount;
 
-    /// <summary>Whether anybody has subscribed to <see cref="KeyspaceNotifications"/>; any thread.</summary>
-    public bool HaveKeyListeners => Volatile.Read(ref _keyListeners) > 0;
+    /// <summary>Whether any client of this node has subscribed to keyspace notifications.</summary>
+    public bool HasKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
 
-    /// <summary>Whether anybody wants to see what clients do; any thread.</summary>
-    public bool HaveMonitors => Volatile.Read(ref _monitors) > 0;
+    /// <summary>Whether any client of this node is running <c>MONITOR</c>.</summary>
+    public bool HasMonitors => Volatile.Read(ref _monitorCount) > 0;
 
-    /// <summary>The channels or patterns that somebody has subscribed to.</summary>
-    public ICollection<ByteString> NamesOf(ChannelKind kind) => _subscribers[(int)kind].Keys;
+    /// <summary>Returns the channels or patterns that have a subscriber on this node.</summary>
+    public ICollection<ByteString> GetActiveNames(ChannelKind kind) => _subscribers[(int)kind].Keys;
 
-    public void Add(ChannelKind kind, ByteString name, Subscriber subscriber)
+    /// <summary>Returns this node's subscribers of a channel.</summary>
+    public IReadOnlyCollection<Subscriber> GetSubscribers(ReadOnlySpan<byte> channel) =>
+        Find(ChannelKind.Plain, channel, out _);
+
+    /// <summary>Adds a subscription, unless it exists.</summary>
+    public void Subscribe(ChannelKind kind, ByteString name, Subscriber subscriber)
     {
         if (subscriber.Add(kind, name))
         {
-            _subscribers[(int)kind].AddOrUpdate(name, [subscriber], (_, others) => [.. others, subscriber]);
-            Interlocked.Add(ref _keyListeners, KeyspaceNotifications.AreMeant(name.Span) ? 1 : 0);
-            Interlocked.Add(ref _monitors, kind == ChannelKind.Monitor ? 1 : 0);
+            _subscribers[(int)kind].AddOrUpdate(name, [subscriber], (_, existing) => [.. existing, subscriber]);
+            AdjustCounts(kind, name, 1);
         }
     }
 
-    public void Remove(ChannelKind kind, ByteString name, Subscriber? subscriber)
+    /// <summary>Removes a subscription, if it exists.</summary>
+    public void Unsubscribe(ChannelKind kind, ByteString name, Subscriber subscriber)
     {
-        if (subscriber?.Remove(kind, name) == true)
+        if (!subscriber.Remove(kind, name))
         {
-            Interlocked.Add(ref _keyListeners, KeyspaceNotifications.AreMeant(name.Span) ? -1 : 0);
-            Interlocked.Add(ref _monitors, kind == ChannelKind.Monitor ? -1 : 0);
-            var all = _subscribers[(int)kind];
-            all.AddOrUpdate(
-                name, [], (_, before) => before.Length == 1 ? [] : Array.FindAll(before, other => other != subscriber));
-            all.TryRemove(new(name, [])); // If there is nobody left: all empty arrays are the same one.
+            return;
         }
+
+        AdjustCounts(kind, name, -1);
+        var subscribers = _subscribers[(int)kind];
+        subscribers.AddOrUpdate(
+            name,
+            [],
+            (_, existing) => existing.Length == 1 ? [] : Array.FindAll(existing, other => other != subscriber));
+
+        // Atomically removes the name only if it has no subscribers left: every [] is the same array instance.
+        subscribers.TryRemove(new(name, []));
     }
 
-    public void RemoveAll(Subscriber subscriber)
+    public void UnsubscribeAll(Subscriber subscriber)
     {
         foreach (var kind in Enum.GetValues<ChannelKind>())
         {
-            subscriber.NamesOf(kind).ToList().ForEach(name => Remove(kind, name, subscriber));
+            foreach (var name in subscriber.GetNames(kind).ToList())
+            {
+                Unsubscribe(kind, name, subscriber);
+            }
         }
     }
 
-    /// <summary>Tells the subscribers on all nodes what a command wants them to be told, now that it is done.</summary>
-    /// <returns>The reply for its client.</returns>
+    /// <summary>Publishes, on all nodes, the messages that a completed command has attached to its reply.</summary>
+    /// <returns>The reply for the client, with every receiver count filled in.</returns>
     public Reply Publish(in Reply reply)
     {
-        var hearers = 0;
-        foreach (var publication in reply.Publications ?? [])
+        var receiverCount = 0;
+        if (reply.Publications is not null)
         {
-            broadcast.Send(publication);
-            hearers = Hand(publication);
+            foreach (var publication in reply.Publications)
+            {
+                relay.Send(publication);
+                receiverCount = DeliverLocally(publication);
+            }
+
+            // In the reply to EXEC, the reply of each queued command carries its own publications.
+            for (var i = 0; i < reply.Items?.Length; i++)
+            {
+                reply.Items[i] = Publish(reply.Items[i]);
+            }
         }
 
-        for (var i = 0; reply.Publications is not null && i < reply.Items?.Length; i++)
-        {
-            reply.Items[i] = Publish(reply.Items[i]); // Of a transaction.
-        }
-
-        return reply.Kind == ReplyKind.ReceiverCount ? hearers : reply;
+        return reply.Kind == ReplyKind.ReceiverCount ? receiverCount : reply;
     }
 
-    /// <summary>Hands on what is published on the other nodes, until this one stops.</summary>
-    public async Task HearAsync(CancellationToken cancellationToken)
+    /// <summary>Delivers a message to the subscribers on this node only.</summary>
+    /// <returns>The number of receivers.</returns>
+    public int DeliverLocally(Publication publication)
     {
-        await foreach (var publication in broadcast.ReadAllAsync(cancellationToken))
+        var channel = publication.Channel;
+        var kind = publication.Kind == PublicationKind.Sharded ? ChannelKind.Sharded : ChannelKind.Plain;
+        var subscribers = Find(kind, channel.Span, out var name);
+        var receiverCount = Deliver(kind, name, subscribers, channel, publication.Body);
+        if (kind == ChannelKind.Sharded)
+        {
+            return receiverCount;
+        }
+
+        foreach (var (pattern, patternSubscribers) in _subscribers[(int)ChannelKind.Pattern])
+        {
+            if (MatchesPattern(pattern.Span, channel.Span))
+            {
+                receiverCount += Deliver(
+                    ChannelKind.Pattern, pattern, patternSubscribers, pattern.Memory, channel, publication.Body);
+            }
+        }
+
+        return receiverCount;
+    }
+
+    /// <summary>Sends a line to every client of this node that is running <c>MONITOR</c>.</summary>
+    public void FeedMonitors(string line)
+    {
+        var message = Encoding.UTF8.GetBytes($"+{line}\r\n");
+        foreach (var subscriber in Find(ChannelKind.Monitor, [], out var name))
+        {
+            subscriber.Enqueue(ChannelKind.Monitor, name, message);
+        }
+    }
+
+    /// <summary>Handles the messages that other nodes relay to this one, until the node stops.</summary>
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        await foreach (var publication in relay.ReadAllAsync(stopping))
         {
             switch (publication.Kind)
             {
                 case PublicationKind.CountRequest:
-                    Answer(publication);
-                    break;
-                case PublicationKind.CountResponse
-                    when _questions.TryGetValue(new Guid(publication.Channel.Span), out var answers):
-                    answers.TryWrite(publication.Body);
+                    HandleCountRequest(publication);
                     break;
                 case PublicationKind.CountResponse:
-                    break; // To somebody else, or too late.
+                    HandleCountResponse(publication);
+                    break;
                 default:
-                    Hand(publication);
+                    DeliverLocally(publication);
                     break;
             }
         }
     }
 
-    /// <summary>Counts the subscribers of channels on all nodes, except those that do not answer in time.</summary>
-    /// <param name="request"><c>PUBSUB NUMSUB</c> or <c>SHARDNUMSUB</c>.</param>
-    public async Task<long[]> CountAsync(Arguments request)
+    /// <summary>Counts the subscribers of each requested channel on all nodes that respond in time.</summary>
+    /// <param name="request">A <c>PUBSUB NUMSUB</c> or <c>PUBSUB SHARDNUMSUB</c> request.</param>
+    public async Task<long[]> CountSubscribersAsync(Arguments request)
     {
-        var counts = Count(request);
-        var question = Guid.NewGuid();
-        var answers = Channel.CreateUnbounded<ReadOnlyMemory<byte>>();
-        using var patience = new CancellationTokenSource(AnswerPatience);
-        _questions[question] = answers.Writer;
+        var counts = CountLocalSubscribers(request);
+        var requestId = Guid.NewGuid();
+        var responses = Channel.CreateUnbounded<ReadOnlyMemory<byte>>();
+        using var timeout = new CancellationTokenSource(CountTimeout);
+        _pendingCounts[requestId] = responses.Writer;
         try
         {
-            broadcast.Send(new Publication(PublicationKind.CountRequest, question.ToByteArray(), request.Raw));
-            for (var left = broadcast.ReachablePeerCount; left > 0; left--)
+            relay.Send(new Publication(PublicationKind.CountRequest, requestId.ToByteArray(), request.Raw));
+            for (var remaining = relay.ReachablePeerCount; remaining > 0; remaining--)
             {
-                var answer = await answers.Reader.ReadAsync(patience.Token);
+                var response = await responses.Reader.ReadAsync(timeout.Token);
                 for (var i = 0; i < counts.Length; i++)
                 {
-                    counts[i] += MemoryMarshal.Cast<byte, long>(answer.Span)[i];
+                    counts[i] += MemoryMarshal.Cast<byte, long>(response.Span)[i];
                 }
             }
         }
         catch (OperationCanceledException)
         {
-            // Who does not answer brings its clients no messages either.
+            // A node that does not respond is not delivering messages either, so its subscribers do not count.
         }
         finally
         {
-            _questions.TryRemove(question, out _);
+            _pendingCounts.TryRemove(requestId, out _);
         }
 
         return counts;
     }
 
-    private void Answer(Publication question)
-    {
-        var text = new ReadOnlySequence<byte>(question.Body);
-        _ = new RequestReader().TryRead(ref text, out var request);
-        var counts = MemoryMarshal.AsBytes<long>(Count(request)).ToArray();
-        broadcast.Send(question with { Kind = PublicationKind.CountResponse, Body = counts });
-    }
+    private static bool MatchesPattern(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel) =>
+        Glob.IsMatch(pattern, channel) && (KeyspaceChannel.IsNamedBy(pattern) || !KeyspaceChannel.IsNamedBy(channel));
 
-    // Those of this node.
-    private long[] Count(Arguments request)
-    {
-        var kind = request.Is(1, "NUMSUB"u8) ? ChannelKind.Plain : ChannelKind.Sharded;
-        return [.. request.Rest.Skip(1).Select(name => (long)Find(kind, name.Span, out _).Length)];
-    }
-
-    /// <summary>Hands a message to the subscribers on this node.</summary>
-    /// <returns>How many there are.</returns>
-    public int Hand(Publication publication)
-    {
-        var channel = publication.Channel;
-        var text = publication.Body;
-        var kind = publication.Kind == PublicationKind.Sharded ? ChannelKind.Sharded : ChannelKind.Plain;
-        var subscribers = Find(kind, channel.Span, out var name);
-        var count = Hand(kind, name, subscribers, channel, text);
-        if (kind == ChannelKind.Plain)
-        {
-            foreach (var (pattern, matching) in _subscribers[(int)ChannelKind.Pattern])
-            {
-                count += Glob.IsMatch(pattern.Span, channel.Span)
-                    && (KeyspaceNotifications.AreMeant(pattern.Span) || !KeyspaceNotifications.AreMeant(channel.Span))
-                    ? Hand(ChannelKind.Pattern, pattern, matching, pattern.Memory, channel, text)
-                    : 0;
-            }
-        }
-
-        return count;
-    }
-
-    /// <summary>Shows a line to those who want to see what clients do.</summary>
-    public void Show(string line)
-    {
-        var message = Encoding.UTF8.GetBytes($"+{line}\r\n");
-        foreach (var subscriber in Find(ChannelKind.Monitor, [], out var name))
-        {
-            subscriber.Hand(ChannelKind.Monitor, name, message);
-        }
-    }
-
-    /// <summary>Those who have subscribed to a channel on this node.</summary>
-    public IReadOnlyCollection<Subscriber> SubscribersOf(ReadOnlySpan<byte> channel) =>
-        Find(ChannelKind.Plain, channel, out _);
-
-    // The message is put into words once, for all of them.
-    private static int Hand(
-        ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> parts)
+    // The message is serialized once and shared by all subscribers.
+    private static int Deliver(
+        ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
     {
         if (subscribers.Length > 0)
         {
             var message = new ArrayBufferWriter<byte>();
-            Reply.Push([Words[(int)kind], .. parts]).WriteTo(message, isResp3: true);
+            Reply.Push([MessageTypes[(int)kind], .. elements]).WriteTo(message, isResp3: true);
             foreach (var subscriber in subscribers)
             {
-                subscriber.Hand(kind, name, message.WrittenMemory);
+                subscriber.Enqueue(kind, name, message.WrittenMemory);
             }
         }
 
         return subscribers.Length;
     }
 
-    private Subscriber[] Find(ChannelKind kind, ReadOnlySpan<byte> name, out ByteString found) =>
-        _subscribers[(int)kind].GetAlternateLookup<ReadOnlySpan<byte>>()
-                .TryGetValue(name, out found!, out var subscribers)
-            ? subscribers
-            : [];
+    private void AdjustCounts(ChannelKind kind, ByteString name, int delta)
+    {
+        if (kind == ChannelKind.Monitor)
+        {
+            Interlocked.Add(ref _monitorCount, delta);
+        }
+        else if (KeyspaceChannel.IsNamedBy(name.Span))
+        {
+            Interlocked.Add(ref _keyspaceSubscriptionCount, delta);
+        }
+    }
+
+    // In a count request and its response, the channel field holds the request ID.
+    private void HandleCountRequest(Publication countRequest)
+    {
+        var input = new ReadOnlySequence<byte>(countRequest.Body);
+        _ = new RequestReader().TryRead(ref input, out var request);
+        var counts = MemoryMarshal.AsBytes<long>(CountLocalSubscribers(request)).ToArray();
+        relay.Send(countRequest with { Kind = PublicationKind.CountResponse, Body = counts });
+    }
+
+    // Responses are broadcast, so an unknown ID belongs to another node's request or to one that has timed out.
+    private void HandleCountResponse(Publication response)
+    {
+        if (_pendingCounts.TryGetValue(new Guid(response.Channel.Span), out var responses))
+        {
+            responses.TryWrite(response.Body);
+        }
+    }
+
+    private long[] CountLocalSubscribers(Arguments request)
+    {
+        var kind = request.Is(1, "NUMSUB"u8) ? ChannelKind.Plain : ChannelKind.Sharded;
+        return [.. request.Rest.Skip(1).Select(name => (long)Find(kind, name.Span, out _).Length)];
+    }
+
+    // Also returns the stored name, which saves the caller from allocating one. It is null if there are no subscribers.
+    private Subscriber[] Find(ChannelKind kind, ReadOnlySpan<byte> name, out ByteString storedName)
+    {
+        var lookup = _subscribers[(int)kind].GetAlternateLookup<ReadOnlySpan<byte>>();
+        return lookup.TryGetValue(name, out storedName!, out var subscribers) ? subscribers : [];
+    }
 }

@@ -1,103 +1,116 @@
-using KvStore.Node.Redis.Connection;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis.PubSub;
 
 /// <summary>
-/// A client that has subscribed to channels. What they bring waits here until its connection writes it between two
-/// replies: whoever publishes never waits for it, and when too much waits it is cut off (BOUNDED).
+/// One client's subscriptions and undelivered messages. Messages are buffered until the connection writes them between
+/// two replies, so a publisher never waits for a subscriber. A client that falls too far behind is disconnected
+/// (Bounded Resources).
 /// </summary>
-internal sealed class Subscriber(RedisConnection connection)
+/// <param name="wakeConnection">Makes the connection write the buffered messages. Called on the thread pool.</param>
+/// <param name="abortConnection">Disconnects the client. Called on the thread pool.</param>
+internal sealed class Subscriber(Action wakeConnection, Action abortConnection)
 {
-    private const int WaitingBytesMax = 32 << 20;
-    private const int OwnBytes = 32; // Of each message, which may be short.
+    private const int MaxBufferedBytes = 32 << 20;
+    private const int MessageOverheadBytes = 32;
 
-    private readonly Lock _gate = new();
+    private static readonly List<ReadOnlyMemory<byte>> NoMessages = [];
+
+    private readonly Lock _lock = new();
+
+    // Indexed by ChannelKind. Only the connection modifies the sets, so it can read them without the lock.
     private readonly HashSet<ByteString>[] _names =
         [.. Enum.GetValues<ChannelKind>().Select(_ => new HashSet<ByteString>(KeyComparer.Instance))];
 
-    private List<ReadOnlyMemory<byte>> _waiting = [];
-    private long _waitingBytes;
+    private List<ReadOnlyMemory<byte>> _buffered = [];
+    private long _bufferedBytes;
 
-    public RedisConnection Connection => connection;
-
-    /// <summary>What it has subscribed to; the connection's alone.</summary>
-    public IReadOnlyCollection<ByteString> NamesOf(ChannelKind kind) => _names[(int)kind];
-
-    /// <summary>Whether there is any of that.</summary>
+    /// <summary>Whether the client has at least one subscription.</summary>
     public bool IsActive => Array.Exists(_names, static names => names.Count > 0);
 
-    /// <summary>Whether all channels and patterns that it has subscribed to are such; any thread.</summary>
-    public bool HearsOnly(Func<ReadOnlyMemory<byte>, bool, bool> isSo)
+    /// <summary>Returns the subscribed channels or patterns. Only the client's connection may enumerate them.</summary>
+    public IReadOnlyCollection<ByteString> GetNames(ChannelKind kind) => _names[(int)kind];
+
+    /// <summary>Returns whether every subscribed channel and pattern satisfies a predicate. Thread-safe.</summary>
+    /// <param name="predicate">Receives the name, and whether it is a pattern.</param>
+    public bool AllSubscriptionsSatisfy(Func<ReadOnlyMemory<byte>, bool, bool> predicate)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            return NamesOf(ChannelKind.Plain).Concat(NamesOf(ChannelKind.Sharded)).All(name => isSo(name.Memory, false))
-                && NamesOf(ChannelKind.Pattern).All(name => isSo(name.Memory, true));
+            var channels = GetNames(ChannelKind.Plain).Concat(GetNames(ChannelKind.Sharded));
+            return channels.All(channel => predicate(channel.Memory, false))
+                && GetNames(ChannelKind.Pattern).All(pattern => predicate(pattern.Memory, true));
         }
     }
 
-    /// <returns>Whether that is new.</returns>
+    /// <summary>Adds a subscription, and returns whether it is new.</summary>
     public bool Add(ChannelKind kind, ByteString name)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return _names[(int)kind].Add(name);
         }
     }
 
-    /// <summary>From now on nothing of that comes to wait.</summary>
-    /// <returns>Whether it was there.</returns>
+    /// <summary>Removes a subscription, and returns whether it existed. No more of its messages are buffered.</summary>
     public bool Remove(ChannelKind kind, ByteString name)
     {
-        lock (_gate)
+        lock (_lock)
         {
             return _names[(int)kind].Remove(name);
         }
     }
 
-    /// <summary>Hands it a message; any thread.</summary>
-    public void Hand(ChannelKind kind, ByteString name, ReadOnlyMemory<byte> message)
+    /// <summary>Buffers a message, which is serialized as RESP3. Thread-safe.</summary>
+    public void Enqueue(ChannelKind kind, ByteString name, ReadOnlyMemory<byte> message)
     {
-        bool isTooMuch;
-        lock (_gate)
+        bool isOverLimit;
+        lock (_lock)
         {
-            if (_waitingBytes > WaitingBytesMax || !_names[(int)kind].Contains(name))
+            if (_bufferedBytes > MaxBufferedBytes || !_names[(int)kind].Contains(name))
             {
-                return; // It is about to end, or has unsubscribed meanwhile.
+                return; // The client is being disconnected, or has just unsubscribed.
             }
 
-            _waiting.Add(message);
-            _waitingBytes += message.Length + OwnBytes;
-            isTooMuch = _waitingBytes > WaitingBytesMax;
-            if (_waiting.Count > 1 && !isTooMuch)
+            _buffered.Add(message);
+            _bufferedBytes += message.Length + MessageOverheadBytes;
+            isOverLimit = _bufferedBytes > MaxBufferedBytes;
+            if (_buffered.Count > 1 && !isOverLimit)
             {
-                return; // The connection is awake.
+                return; // The first buffered message has already woken the connection.
             }
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem<Action>(
-            static act => act(), isTooMuch ? connection.Abort : connection.Wake, preferLocal: false);
+        ThreadPool.UnsafeQueueUserWorkItem(
+            static action => action(), isOverLimit ? abortConnection : wakeConnection, preferLocal: false);
     }
 
-    /// <summary>Writes all messages that wait; the connection alone.</summary>
+    /// <summary>Writes all buffered messages. Only the client's connection may call this.</summary>
     public void WriteTo(IBufferWriter<byte> output, bool isResp3)
     {
-        foreach (var message in TakeAll())
+        // A push differs from a RESP2 array only in its first byte. A MONITOR line is a simple string in both versions.
+        var pushMarker = isResp3 ? ">"u8 : "*"u8;
+        foreach (var message in DequeueAll())
         {
-            output.Write(message.Span[0] == '+' ? "+"u8 : isResp3 ? ">"u8 : "*"u8);
+            output.Write(message.Span[0] == '+' ? "+"u8 : pushMarker);
             output.Write(message.Span[1..]);
         }
     }
 
-    private List<ReadOnlyMemory<byte>> TakeAll()
+    // Never returns the live list, even when it is empty, because publishers keep appending to it.
+    private List<ReadOnlyMemory<byte>> DequeueAll()
     {
-        lock (_gate)
+        lock (_lock)
         {
-            var taken = _waiting;
-            _waiting = taken.Count > 0 ? [] : taken;
-            _waitingBytes = 0;
-            return taken;
+            if (_buffered.Count == 0)
+            {
+                return NoMessages;
+            }
+
+            var messages = _buffered;
+            _buffered = [];
+            _bufferedBytes = 0;
+            return messages;
         }
     }
 }

@@ -1,130 +1,75 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Resp;
-
 namespace KvStore.Node.Redis.Tracking;
 
 /// <summary>
-/// A client that keeps what it reads in a memory of its own, and is told when that changes: <c>CLIENT TRACKING</c>. Its
-/// connection changes it, and any thread reads it.
+/// The client-side caching state of a client that has enabled <c>CLIENT TRACKING</c>. Only the client's connection
+/// modifies it; any thread may read it.
 /// </summary>
-internal sealed class TrackingClient(RedisConnection connection)
+/// <param name="ownQueue">The invalidation queue of the client's own connection.</param>
+internal sealed class TrackingClient(InvalidationQueue ownQueue)
 {
-    private RedisConnection? _connection = connection; // Null when it wants to hear no more: others may know it yet.
-
-    /// <summary>Who is told in its place; null for itself.</summary>
-    public RedisConnection? Redirect { get; set; }
-
-    /// <summary>It hears of all keys that begin so; null when it hears of those that it has read.</summary>
-    public IReadOnlyList<ByteString>? Prefixes { get; set; }
-
-    /// <summary>Whether it keeps only what it reads behind <c>CLIENT CACHING YES</c>.</summary>
-    public bool IsOptIn { get; set; }
-
-    /// <summary>Whether it keeps all but what it reads behind <c>CLIENT CACHING NO</c>.</summary>
-    public bool IsOptOut { get; set; }
-
-    /// <summary>Whether it is not told of what it writes itself.</summary>
-    public bool IsNoLoop { get; set; }
-
-    /// <summary>What <c>CLIENT CACHING</c> says of the next command; null for nothing.</summary>
-    public bool? NextIsKept { get; set; }
-
-    /// <summary>Whether it keeps what the command at hand reads.</summary>
-    public bool KeepsReads => Prefixes is null && (NextIsKept ?? !IsOptIn);
-
-    /// <summary>Whether it has read anything to keep.</summary>
-    public bool HasKept { get; set; }
-
-    /// <summary>Whether nobody hears what it has to forget.</summary>
-    public bool IsRedirectBroken => Redirect?.IsOver == true;
-
-    /// <summary>Tells it to forget a key; any thread.</summary>
-    /// <param name="key">Null for all.</param>
-    public void Forget(ByteString? key) =>
-        (IsRedirectBroken ? _connection : Redirect ?? _connection)?.Forgotten.Add(key);
+    // Null after tracking has stopped, because the tracking table can refer to this object for longer.
+    private InvalidationQueue? _ownQueue = ownQueue;
 
     /// <summary>
-    /// Has it forget all that it keeps before it waits: until its next reply it hears of no change. On its connection's
-    /// thread.
+    /// The queue of the <c>REDIRECT</c> client, or null if the client receives its own invalidations.
     /// </summary>
-    public void ForgetKept()
+    public InvalidationQueue? Redirect { get; set; }
+
+    /// <summary>The key prefixes in broadcast mode, or null in the default mode, which tracks the keys read.</summary>
+    public IReadOnlyList<ByteString>? Prefixes { get; set; }
+
+    /// <summary>Whether only reads that follow <c>CLIENT CACHING YES</c> are tracked.</summary>
+    public bool IsOptIn { get; set; }
+
+    /// <summary>Whether all reads are tracked except those that follow <c>CLIENT CACHING NO</c>.</summary>
+    public bool IsOptOut { get; set; }
+
+    /// <summary>Whether the client's own writes cause no invalidations for it.</summary>
+    public bool IsNoLoop { get; set; }
+
+    /// <summary>
+    /// The <c>CLIENT CACHING</c> choice for the next command or transaction, or null if there is none.
+    /// </summary>
+    public bool? CachesNextCommand { get; set; }
+
+    /// <summary>Whether the keys that the current command reads are tracked.</summary>
+    public bool TracksReads => Prefixes is null && (CachesNextCommand ?? !IsOptIn);
+
+    /// <summary>Whether the client has read a tracked key, and so may have something in its cache.</summary>
+    public bool HasTrackedKeys { get; set; }
+
+    /// <summary>Whether the <c>REDIRECT</c> client has disconnected.</summary>
+    public bool IsRedirectBroken => Redirect?.IsClosed == true;
+
+    /// <summary>Queues the invalidation of a key or, for null, of all keys. Thread-safe.</summary>
+    public void Invalidate(ByteString? key)
     {
-        if (Redirect is null && (HasKept || Prefixes is not null))
-        {
-            HasKept = false;
-            Forget(null);
-            _connection?.Forgotten.Tell(_connection);
-        }
+        // If the redirect is broken, the entry makes the client's own connection report that.
+        var queue = IsRedirectBroken ? _ownQueue : Redirect ?? _ownQueue;
+        queue?.Add(key);
     }
 
-    /// <summary>It hears no more. Who was told in its place forgets all.</summary>
-    public void End()
+    /// <summary>
+    /// Invalidates the client's whole cache before it blocks, because a blocked connection sends no invalidations.
+    /// </summary>
+    /// <returns>Whether an invalidation was queued, which the connection must send before it blocks.</returns>
+    public bool InvalidateBeforeBlocking()
     {
-        Redirect?.Forgotten.Add(null);
-        _connection = null;
+        if (Redirect is not null || (!HasTrackedKeys && Prefixes is null))
+        {
+            return false;
+        }
+
+        HasTrackedKeys = false;
+        Invalidate(null);
+        return true;
+    }
+
+    /// <summary>Stops all invalidations. A <c>REDIRECT</c> client receives a final one for all keys.</summary>
+    public void Stop()
+    {
+        Redirect?.Add(null);
+        _ownQueue = null;
         Redirect = null;
-    }
-}
-
-/// <summary>The keys that a client has to forget, until its connection says so.</summary>
-/// <param name="wake">Has the connection do that; any thread.</param>
-internal sealed class InvalidationQueue(Action wake)
-{
-    private const int Max = 10_000; // With more, it has to forget all (BOUNDED).
-
-    private readonly Lock _gate = new();
-    private List<ByteString> _keys = [];
-    private bool _isAll;
-
-    /// <summary>Whether there are any; any thread.</summary>
-    public bool Any => Volatile.Read(ref _isAll) || Volatile.Read(ref _keys).Count > 0;
-
-    /// <param name="key">Null for all.</param>
-    public void Add(ByteString? key)
-    {
-        lock (_gate)
-        {
-            var isAwake = Any;
-            _isAll |= key is null || _keys.Count == Max;
-            if (!_isAll)
-            {
-                _keys.Add(key!);
-            }
-
-            if (isAwake)
-            {
-                return;
-            }
-        }
-
-        ThreadPool.UnsafeQueueUserWorkItem(static wake => wake(), wake, preferLocal: false);
-    }
-
-    /// <summary>Tells the client, behind all replies that may have what the keys held before.</summary>
-    public void Tell(RedisConnection connection)
-    {
-        if (!Any)
-        {
-            return;
-        }
-
-        Reply keys;
-        lock (_gate)
-        {
-            keys = _isAll ? Reply.Null : _keys.Select(key => (Reply)key.Memory).ToArray();
-            _keys = [];
-            _isAll = false;
-        }
-
-        if (connection.Replies.IsResp3)
-        {
-            connection.Replies.Add(connection.Tracker is { IsRedirectBroken: true, Redirect.Id: var id }
-                ? Reply.Push("tracking-redir-broken", id)
-                : Reply.Push("invalidate", keys));
-        }
-        else if (connection.IsListening)
-        {
-            connection.Replies.Add(Reply.Push("message", "__redis__:invalidate", keys));
-        }
     }
 }

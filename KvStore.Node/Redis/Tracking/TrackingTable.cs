@@ -5,128 +5,140 @@ using KvStore.Storage;
 namespace KvStore.Node.Redis.Tracking;
 
 /// <summary>
-/// Which clients of this node keep which keys. A key is noted before it is read, and whoever has it is told when the
-/// node shows a change: so nobody keeps a value that is older than what the node shows.
+/// Records which of this node's clients cache which keys. A key is registered before it is read, and invalidated after
+/// a change to it becomes visible, so a client always learns that a cached value is stale. Thread-safe.
 /// </summary>
 internal sealed class TrackingTable
 {
-    private const int ChangesMax = 10_000;
-    private const long BytesMax = 64 << 20;
-    private const int OwnBytes = 200; // What the place of a client at a key takes up, more or less.
+    private const int MaxQueuedEntries = 10_000;
+    private const long MaxBytes = 64 << 20;
+    private const int RegistrationOverheadBytes = 200; // An estimate, per client and key.
 
-    private readonly Lock _gate = new();
-    private readonly HashSet<TrackingClient> _trackers = [];
-    private readonly HashSet<TrackingClient> _listeners = []; // Those among them that hear of whatever changes.
-    private readonly Dictionary<ByteString, HashSet<TrackingClient>> _readers = new(KeyComparer.Instance);
-    private readonly Channel<Entry?> _changes = Channel.CreateBounded<Entry?>(ChangesMax);
-    private volatile int _count;
-    private volatile bool _isBehind; // Changes came faster than they could be told.
+    private readonly Lock _lock = new();
+    private readonly HashSet<TrackingClient> _clients = [];
+    private readonly HashSet<TrackingClient> _broadcastClients = [];
+    private readonly Dictionary<ByteString, HashSet<TrackingClient>> _clientsByKey = new(KeyComparer.Instance);
+
+    // The log entries that have become visible. Null means that any key may have changed.
+    private readonly Channel<Entry?> _visibleEntries = Channel.CreateBounded<Entry?>(MaxQueuedEntries);
+    private volatile int _clientCount;
+    private volatile bool _hasDroppedEntries;
     private long _bytes;
 
-    public TrackingTable(ReplicationLoop loop) => loop.OnVisible = Take;
+    public TrackingTable(ReplicationLoop loop) => loop.OnVisible = EnqueueVisibleEntry;
 
-    public void Add(TrackingClient tracker)
+    /// <summary>Starts tracking for a client, or picks up its new options.</summary>
+    public void Add(TrackingClient client)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _trackers.Add(tracker);
-            _count = _trackers.Count;
-            if (tracker.Prefixes is not null)
+            _clients.Add(client);
+            _clientCount = _clients.Count;
+            if (client.Prefixes is not null)
             {
-                _listeners.Add(tracker);
+                _broadcastClients.Add(client);
             }
         }
     }
 
-    /// <summary>A client wants to hear no more, or is gone. Who was told in its place forgets all.</summary>
-    public void Remove(TrackingClient tracker)
+    /// <summary>Stops tracking for a client. Its key registrations are removed lazily, when the keys change.</summary>
+    public void Remove(TrackingClient client)
     {
-        lock (_gate)
+        lock (_lock)
         {
-            _trackers.Remove(tracker);
-            _listeners.Remove(tracker);
-            _count = _trackers.Count;
+            _clients.Remove(client);
+            _broadcastClients.Remove(client);
+            _clientCount = _clients.Count;
         }
 
-        tracker.End();
+        client.Stop();
     }
 
-    /// <summary>A client is about to read a key, and to keep what it finds.</summary>
-    public void Note(TrackingClient tracker, ReadOnlyMemory<byte> key)
+    /// <summary>
+    /// Registers a key that a client is about to read. If the table is full, all caches are invalidated.
+    /// </summary>
+    public void TrackKey(TrackingClient client, ReadOnlyMemory<byte> key)
     {
-        tracker.HasKept = true;
-        lock (_gate)
+        client.HasTrackedKeys = true;
+        lock (_lock)
         {
-            if (_bytes > BytesMax)
+            if (_bytes > MaxBytes)
             {
-                ForgetAll();
+                InvalidateAll();
             }
 
-            var byKey = _readers.GetAlternateLookup<ReadOnlySpan<byte>>();
-            if (!byKey.TryGetValue(key.Span, out var readers))
+            var lookup = _clientsByKey.GetAlternateLookup<ReadOnlySpan<byte>>();
+            if (!lookup.TryGetValue(key.Span, out var readers))
             {
-                byKey[key.Span] = readers = [];
+                readers = [];
+                lookup[key.Span] = readers;
             }
 
-            _bytes += readers.Add(tracker) ? key.Length + OwnBytes : 0;
+            if (readers.Add(client))
+            {
+                _bytes += key.Length + RegistrationOverheadBytes;
+            }
         }
     }
 
-    /// <summary>Tells the clients, until the node stops.</summary>
-    public async Task TellAsync(CancellationToken stopping)
+    /// <summary>Turns visible log entries into invalidations, until the node stops.</summary>
+    public async Task RunAsync(CancellationToken stopping)
     {
-        await foreach (var entry in _changes.Reader.ReadAllAsync(stopping))
+        await foreach (var entry in _visibleEntries.Reader.ReadAllAsync(stopping))
         {
-            lock (_gate)
+            lock (_lock)
             {
-                if (entry is null || _isBehind)
+                if (entry is null || _hasDroppedEntries)
                 {
-                    _isBehind = false;
-                    ForgetAll();
+                    _hasDroppedEntries = false;
+                    InvalidateAll();
                     continue;
                 }
 
                 foreach (var write in ElementRow.GetTopLevelWrites(entry))
                 {
-                    Forget(write.Key, entry.Writer);
+                    Invalidate(write.Key, entry.Writer);
                 }
             }
         }
     }
 
-    // On the loop: whoever begins to track from now on reads what is shown already.
-    private void Take(Entry? entry)
+    // Runs on the replication loop. The barrier guarantees that a client missing from the count reads the new value.
+    private void EnqueueVisibleEntry(Entry? entry)
     {
         Interlocked.MemoryBarrier();
-        if (_count > 0 && !_changes.Writer.TryWrite(entry))
+        if (_clientCount > 0 && !_visibleEntries.Writer.TryWrite(entry))
         {
-            _isBehind = true;
-            _changes.Writer.TryWrite(null); // Whoever tells may have done all meanwhile, and waits.
+            _hasDroppedEntries = true;
+            _visibleEntries.Writer.TryWrite(null); // Wakes RunAsync in case it has just emptied the queue.
         }
     }
 
-    private void Forget(ByteString key, object? writer)
+    private void Invalidate(ByteString key, object? writer)
     {
-        if (_readers.Remove(key, out var readers))
+        if (_clientsByKey.Remove(key, out var readers))
         {
-            _bytes -= readers.Count * (key.Length + OwnBytes);
+            _bytes -= readers.Count * (key.Length + RegistrationOverheadBytes);
         }
 
-        var listeners = _listeners.Where(tracker => tracker.Prefixes!.Any(prefix => key.Span.StartsWith(prefix.Span)));
-        foreach (var tracker in listeners.Concat(readers ?? [])
-            .Where(tracker => !tracker.IsNoLoop || tracker != writer))
+        var broadcastClients = _broadcastClients.Where(
+            client => client.Prefixes!.Any(prefix => key.Span.StartsWith(prefix.Span)));
+        foreach (var client in broadcastClients.Concat(readers ?? []))
         {
-            tracker.Forget(key);
+            if (!client.IsNoLoop || client != writer)
+            {
+                client.Invalidate(key);
+            }
         }
     }
 
-    private void ForgetAll()
+    private void InvalidateAll()
     {
-        _readers.Clear();
+        _clientsByKey.Clear();
         _bytes = 0;
-        foreach (var tracker in _trackers)
+        foreach (var client in _clients)
         {
-            tracker.Forget(null);
+            client.Invalidate(null);
         }
     }
 }

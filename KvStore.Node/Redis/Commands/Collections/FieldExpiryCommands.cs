@@ -1,187 +1,276 @@
 using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Collections;
 
-/// <summary>The commands that say when fields of hashes end.</summary>
+/// <summary>The commands for the TTLs of hash fields, and the other commands that take <c>FIELDS</c>.</summary>
 internal static class FieldExpiryCommands
 {
-    private const long EndMsMax = (1L << 46) - 1; // As in Redis.
-    private const string TooFew = "ERR wrong number of arguments";
-    private const string NoFieldCount = "ERR invalid number of fields";
-    private const string TwoConditions = "ERR Only one of FXX or FNX arguments can be specified";
+    // The latest field expiry that Redis accepts.
+    private const long MaxExpiresAtMs = (1L << 46) - 1;
+
+    // Per-field reply codes.
+    private const int NoSuchField = -2;
+    private const int NoExpiry = -1;
+    private const int ConditionNotMet = 0;
+    private const int Updated = 1;
+    private const int Deleted = 2;
+
+    private const string TooFewArguments = "ERR wrong number of arguments";
+    private const string InvalidFieldCount = "ERR invalid number of fields";
 
     public static DataCommand[] All { get; } =
     [
-        new("httl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Seconds)),
-        new("hpttl", -5, "readonly fast", 1, (keys, request) => Tell(keys, request, ExpiryFormat.Milliseconds)),
-        new("hexpiretime", -5, "readonly fast", 1, (keys, request) =>
-            Tell(keys, request, ExpiryFormat.SecondsSince1970)),
-        new("hpexpiretime", -5, "readonly fast", 1, (keys, request) =>
-            Tell(keys, request, ExpiryFormat.MillisecondsSince1970)),
-        new("hexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Seconds)),
-        new("hpexpire", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.Milliseconds)),
-        new("hexpireat", -6, "write fast", 1, (keys, request) => Expire(keys, request, ExpiryFormat.SecondsSince1970)),
-        new("hpexpireat", -6, "write fast", 1, (keys, request) =>
-            Expire(keys, request, ExpiryFormat.MillisecondsSince1970)),
-        new("hpersist", -5, "write fast", 1, Persist),
-        new("hgetdel", -5, "write fast", 1, (keys, request) =>
-            Find(keys, request) is var hash
-                ? Take(hash, Fields(request), (field, _) => hash!.Remove(field.Span))
-                : default),
-        new("hsetex", -6, StringCommands.Writes, 1, Set),
-        new("hgetex", -5, "write fast", 1, Get),
+        new("httl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HTtl),
+        new("hpttl", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HPTtl),
+        new("hexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HExpireTime),
+        new("hpexpiretime", arity: -5, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HPExpireTime),
+        new("hexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HExpire),
+        new("hpexpire", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPExpire),
+        new("hexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HExpireAt),
+        new("hpexpireat", arity: -6, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPExpireAt),
+        new("hpersist", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HPersist),
+        new("hsetex", arity: -6, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HSetEx),
+        new("hgetex", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.ReadWrite), HGetEx),
+        new("hgetdel", arity: -5, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.ReadWrite), HGetDel),
     ];
 
-    private static RedisHash? Find(Transaction keys, Arguments request) => RedisHash.Find(keys, request[1]);
+    /// <summary><c>HTTL key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HTtl(Transaction txn, Arguments request) => GetExpiries(txn, request, ExpiryFormat.Seconds);
 
-    private static Reply Tell(Transaction keys, Arguments request, ExpiryFormat unit)
-    {
-        var hash = Find(keys, request);
-        return Reply.Array(Fields(request).Select(field => (Reply)(hash?.Get(field.Span) is null ? -2
-            : hash.GetExpiry(field.Span) is > 0 and var endsAtMs
-                ? (endsAtMs - (unit.IsFromNow ? keys.NowMs : 0) + unit.UnitMs - 1) / unit.UnitMs
-            : -1)));
-    }
+    /// <summary><c>HPTTL key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HPTtl(Transaction txn, Arguments request) =>
+        GetExpiries(txn, request, ExpiryFormat.Milliseconds);
 
-    private static Reply Persist(Transaction keys, Arguments request)
+    /// <summary><c>HEXPIRETIME key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HExpireTime(Transaction txn, Arguments request) =>
+        GetExpiries(txn, request, ExpiryFormat.UnixSeconds);
+
+    /// <summary><c>HPEXPIRETIME key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HPExpireTime(Transaction txn, Arguments request) =>
+        GetExpiries(txn, request, ExpiryFormat.UnixMilliseconds);
+
+    /// <summary><c>HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
+    private static Reply HExpire(Transaction txn, Arguments request) => SetExpiries(txn, request, ExpiryFormat.Seconds);
+
+    /// <summary><c>HPEXPIRE key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
+    private static Reply HPExpire(Transaction txn, Arguments request) =>
+        SetExpiries(txn, request, ExpiryFormat.Milliseconds);
+
+    /// <summary><c>HEXPIREAT key unix-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c></summary>
+    private static Reply HExpireAt(Transaction txn, Arguments request) =>
+        SetExpiries(txn, request, ExpiryFormat.UnixSeconds);
+
+    /// <summary>
+    /// <c>HPEXPIREAT key unix-milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]</c>
+    /// </summary>
+    private static Reply HPExpireAt(Transaction txn, Arguments request) =>
+        SetExpiries(txn, request, ExpiryFormat.UnixMilliseconds);
+
+    /// <summary><c>HPERSIST key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HPersist(Transaction txn, Arguments request)
     {
-        var hash = Find(keys, request);
-        return Reply.Array(Fields(request).Select(field =>
+        var hash = RedisHash.Find(txn, request[1]);
+        return Reply.Array(ParseFields(request).Select(Persist));
+
+        Reply Persist(ReadOnlyMemory<byte> field)
         {
-            if (hash?.Get(field.Span) is not { } value || hash.GetExpiry(field.Span) == 0)
+            if (hash?.Get(field.Span) is not { } value)
             {
-                return (Reply)(hash?.Get(field.Span) is null ? -2 : -1);
+                return NoSuchField;
+            }
+
+            if (hash.GetExpiry(field.Span) == 0)
+            {
+                return NoExpiry;
             }
 
             hash.Put(field.Span, value);
-            return 1;
-        }));
+            return Updated;
+        }
     }
 
-    private static Reply Expire(Transaction keys, Arguments request, ExpiryFormat unit)
+    /// <summary>
+    /// <c>HSETEX key [FNX | FXX] [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | KEEPTTL]
+    /// FIELDS numfields field value [field value ...]</c>
+    /// </summary>
+    private static Reply HSetEx(Transaction txn, Arguments request)
     {
-        var hash = Find(keys, request);
-        var endsAtMs = ReadEnd(keys, request, 2, unit);
-        var condition = "";
-        var fields = Fields(request, 3, fieldLength: 1, "ERR Parameter `numFields` should be greater than 0", i =>
+        var expiry = new ExpiryOption(txn, request, keyword: "KEEPTTL");
+        bool? mustExist = null; // True for FXX, false for FNX.
+        var fieldIndexes = ParseFieldsAndOptions(
+            request, start: 2, argumentsPerField: 2, InvalidFieldCount, ParseOption);
+        var hash = RedisHash.FindOrCreate(txn, request[1]);
+        if (mustExist is not null && fieldIndexes.Any(index => Exists(request[index]) != mustExist))
         {
-            var word = request.GetString(i).ToUpperInvariant();
-            if (word is not ("NX" or "XX" or "GT" or "LT"))
+            return 0;
+        }
+
+        foreach (var index in fieldIndexes)
+        {
+            var expiresAtMs = expiry.HasKeyword ? hash.GetExpiry(request[index].Span) : expiry.ExpiresAtMs;
+            PutUnlessExpired(txn, hash, request[index], request[index + 1], expiresAtMs);
+        }
+
+        return 1;
+
+        bool Exists(ReadOnlyMemory<byte> field) => hash.Get(field.Span) is not null;
+
+        int ParseOption(int index)
+        {
+            if (!request.Is(index, "FNX"u8) && !request.Is(index, "FXX"u8))
+            {
+                return expiry.Parse(index);
+            }
+
+            CommandException.ThrowIf(mustExist is not null, "ERR Only one of FXX or FNX arguments can be specified");
+            mustExist = request.Is(index, "FXX"u8);
+            return 1;
+        }
+    }
+
+    /// <summary>
+    /// <c>HGETEX key [EX seconds | PX milliseconds | EXAT unix-seconds | PXAT unix-milliseconds | PERSIST] FIELDS
+    /// numfields field [field ...]</c>
+    /// </summary>
+    private static Reply HGetEx(Transaction txn, Arguments request)
+    {
+        var hash = RedisHash.Find(txn, request[1]);
+        var expiry = new ExpiryOption(txn, request, keyword: "PERSIST");
+        var fieldIndexes = ParseFieldsAndOptions(
+            request, start: 2, argumentsPerField: 1, InvalidFieldCount, expiry.Parse);
+        return GetAndUpdate(hash, [.. fieldIndexes.Select(index => request[index])], UpdateExpiry);
+
+        void UpdateExpiry(ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value)
+        {
+            if (expiry.ExpiresAtMs > 0 || (expiry.HasKeyword && hash!.GetExpiry(field.Span) > 0))
+            {
+                PutUnlessExpired(txn, hash!, field, value, expiry.ExpiresAtMs);
+            }
+        }
+    }
+
+    /// <summary><c>HGETDEL key FIELDS numfields field [field ...]</c></summary>
+    private static Reply HGetDel(Transaction txn, Arguments request)
+    {
+        var hash = RedisHash.Find(txn, request[1]);
+        return GetAndUpdate(hash, ParseFields(request), (field, _) => hash!.Remove(field.Span));
+    }
+
+    private static Reply GetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
+    {
+        var hash = RedisHash.Find(txn, request[1]);
+        return Reply.Array(ParseFields(request).Select(GetExpiry));
+
+        Reply GetExpiry(ReadOnlyMemory<byte> field)
+        {
+            if (hash?.Get(field.Span) is null)
+            {
+                return NoSuchField;
+            }
+
+            // Field TTLs are rounded up, whereas key TTLs are rounded to the nearest unit.
+            var expiresAtMs = hash.GetExpiry(field.Span);
+            return expiresAtMs > 0
+                ? (expiresAtMs - format.GetOriginMs(txn) + format.UnitMs - 1) / format.UnitMs
+                : NoExpiry;
+        }
+    }
+
+    private static Reply SetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
+    {
+        var hash = RedisHash.Find(txn, request[1]);
+        var expiresAtMs = ParseExpiry(txn, request, 2, format);
+        string? condition = null;
+        var fieldIndexes = ParseFieldsAndOptions(
+            request, start: 3, argumentsPerField: 1, "ERR Parameter `numFields` should be greater than 0", ParseOption);
+        return Reply.Array(fieldIndexes.Select(index => SetExpiry(request[index])));
+
+        int ParseOption(int index)
+        {
+            var option = request.GetString(index).ToUpperInvariant();
+            if (option is not ("NX" or "XX" or "GT" or "LT"))
             {
                 return 0;
             }
 
             CommandException.ThrowIf(
-                condition.Length > 0 && condition != word, "ERR Multiple condition flags specified");
-            condition = word;
+                condition is not null && condition != option, "ERR Multiple condition flags specified");
+            condition = option;
             return 1;
-        });
-        return Reply.Array(fields.Select(at => (Reply)(hash?.Get(request[at].Span) is not { } value ? -2
-            : !IsMet(hash.GetExpiry(request[at].Span)) ? 0
-            : Put(keys, hash, request[at], value, endsAtMs) ? 1 : 2)));
-
-        // No end is the latest of all.
-        bool IsMet(long oldMs) => condition switch
-        {
-            "NX" => oldMs == 0,
-            "XX" => oldMs > 0,
-            "GT" => oldMs > 0 && endsAtMs > oldMs,
-            "LT" => oldMs == 0 || endsAtMs < oldMs,
-            _ => true,
-        };
-    }
-
-    private static Reply Set(Transaction keys, Arguments request)
-    {
-        var end = new EndOption(keys, request, "KEEPTTL");
-        var mustBeNew = false;
-        var mustExist = false;
-        var fields = Fields(request, 2, fieldLength: 2, NoFieldCount, i =>
-        {
-            var isNew = request.Is(i, "FNX"u8);
-            var exists = request.Is(i, "FXX"u8);
-            CommandException.ThrowIf((isNew || exists) && (mustBeNew || mustExist), TwoConditions);
-            mustBeNew = mustBeNew || isNew;
-            mustExist = mustExist || exists;
-            return isNew || exists ? 1 : end.Read(i);
-        });
-        var hash = RedisHash.FindOrCreate(keys, request[1]);
-        if ((mustBeNew || mustExist) && Array.Exists(fields, at => hash.Get(request[at].Span) is null == mustExist))
-        {
-            return 0;
         }
 
-        foreach (var at in fields)
+        Reply SetExpiry(ReadOnlyMemory<byte> field)
         {
-            Put(keys, hash, request[at], request[at + 1], end.IsOther ? hash.GetExpiry(request[at].Span) : end.AtMs);
-        }
-
-        return 1;
-    }
-
-    private static Reply Get(Transaction keys, Arguments request)
-    {
-        var hash = Find(keys, request);
-        var end = new EndOption(keys, request, "PERSIST");
-        var fields = Fields(request, 2, fieldLength: 1, NoFieldCount, end.Read);
-        return Take(hash, [.. fields.Select(at => request[at])], (field, value) =>
-        {
-            if (end.AtMs > 0 || (end.IsOther && hash!.GetExpiry(field.Span) > 0))
+            if (hash?.Get(field.Span) is not { } value)
             {
-                Put(keys, hash!, field, value, end.AtMs);
+                return NoSuchField;
             }
-        });
+
+            var oldExpiresAtMs = hash.GetExpiry(field.Span);
+            if (condition is not null && !ExpiryCommands.IsConditionMet(condition, oldExpiresAtMs, expiresAtMs))
+            {
+                return ConditionNotMet;
+            }
+
+            return PutUnlessExpired(txn, hash, field, value, expiresAtMs) ? Updated : Deleted;
+        }
     }
 
-    // Replies with the values of fields, and then changes each, unless the reply is an error. One may stand there
-    // twice, and be gone then.
-    private static Reply Take(
-        RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> change)
+    // Replies with the fields' values and updates each existing field. Nothing is updated if the reply is too large.
+    private static Reply GetAndUpdate(
+        RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> update)
     {
         var reply = Reply.Array(fields.Select(field => (Reply)hash?.Get(field.Span)));
-        for (var i = 0; reply.Kind == ReplyKind.Array && i < fields.Length; i++)
+        if (reply.Kind == ReplyKind.Error)
+        {
+            return reply;
+        }
+
+        for (var i = 0; i < fields.Length; i++)
         {
             if (hash?.Get(fields[i].Span) is { } value)
             {
-                change(fields[i], value);
+                update(fields[i], value);
             }
             else
             {
-                reply.Items![i] = Reply.Null;
+                reply.Items![i] = Reply.Null; // The field may be named twice, and deleted by its first occurrence.
             }
         }
 
         return reply;
     }
 
-    // An end that has passed deletes the field.
-    private static bool Put(
-        Transaction keys, RedisHash hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long endsAtMs)
+    // An expiry in the past deletes the field, and then the result is false.
+    private static bool PutUnlessExpired(
+        Transaction txn, RedisHash hash, ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value, long expiresAtMs)
     {
-        if (endsAtMs > 0 && endsAtMs <= keys.NowMs)
+        if (expiresAtMs > 0 && expiresAtMs <= txn.NowMs)
         {
             hash.Remove(field.Span);
             return false;
         }
 
-        hash.Put(field.Span, value, endsAtMs);
+        hash.Put(field.Span, value, expiresAtMs);
         return true;
     }
 
-    // 1970 is long ago, and 0 stands for no end.
-    private static long ReadEnd(Transaction keys, Arguments request, int index, ExpiryFormat unit)
+    private static long ParseExpiry(Transaction txn, Arguments request, int index, ExpiryFormat format)
     {
         CommandException.ThrowIf(request.GetInteger(index) < 0, "ERR invalid expire time, must be >= 0");
-        return Math.Max(1, unit.Read(keys, request, index, numberMin: 0, EndMsMax));
+
+        // Unix time 0 is a valid expiry in the past, but internally 0 means "no expiry".
+        return Math.Max(1, format.Parse(txn, request, index, minValue: 0, MaxExpiresAtMs));
     }
 
-    // Here FIELDS stands behind the key, and nothing behind the fields.
-    private static ReadOnlyMemory<byte>[] Fields(Arguments request)
+    // For commands without options: FIELDS directly follows the key, and the fields end the request.
+    private static ReadOnlyMemory<byte>[] ParseFields(Arguments request)
     {
         CommandException.ThrowIf(
             !request.Is(2, "FIELDS"u8), "ERR Mandatory argument FIELDS is missing or not at the right position");
@@ -191,58 +280,69 @@ internal static class FieldExpiryCommands
         return [.. request.Rest.Skip(3)];
     }
 
-    /// <summary>Reads <c>FIELDS</c>, with their number and the fields, among options of any order.</summary>
-    /// <param name="fieldLength">How many arguments each field has.</param>
-    /// <param name="readOption">
-    /// Reads the one at a place; returns how many arguments it has, or 0 when it is none.
+    /// <summary>Parses a <c>FIELDS</c> block and the options before and after it.</summary>
+    /// <param name="parseOption">
+    /// Parses the option at an index and returns how many arguments it consumed, or 0 for an unknown option.
     /// </param>
-    /// <returns>Where the fields stand.</returns>
-    private static int[] Fields(Arguments request, int from, int fieldLength, string noCount, Func<int, int> readOption)
+    /// <returns>The argument index of each field name.</returns>
+    private static int[] ParseFieldsAndOptions(
+        Arguments request, int start, int argumentsPerField, string invalidCountError, Func<int, int> parseOption)
     {
-        int[]? fields = null;
-        for (var i = from; i < request.Count;)
+        int[]? fieldIndexes = null;
+        var index = start;
+        while (index < request.Count)
         {
-            if (request.Is(i, "FIELDS"u8))
+            if (request.Is(index, "FIELDS"u8))
             {
-                CommandException.ThrowIf(fields is not null, "ERR FIELDS keyword specified multiple times");
-                CommandException.ThrowIf(i + 1 == request.Count, TooFew);
-                var count = request.GetInteger(i + 1, noCount, min: 1);
-                CommandException.ThrowIf(count > (request.Count - i - 2) / fieldLength, TooFew);
-                fields = [.. Enumerable.Range(0, (int)count).Select(field => i + 2 + (field * fieldLength))];
-                i += 2 + (fields.Length * fieldLength);
+                CommandException.ThrowIf(fieldIndexes is not null, "ERR FIELDS keyword specified multiple times");
+                CommandException.ThrowIf(index + 1 == request.Count, TooFewArguments);
+                var count = request.GetInteger(index + 1, invalidCountError, min: 1);
+                var firstField = index + 2;
+                CommandException.ThrowIf(count > (request.Count - firstField) / argumentsPerField, TooFewArguments);
+                fieldIndexes = [.. Enumerable.Range(0, (int)count).Select(i => firstField + (i * argumentsPerField))];
+                index = firstField + (fieldIndexes.Length * argumentsPerField);
             }
             else
             {
-                var length = readOption(i);
-                CommandException.ThrowIf(length == 0, $"ERR unknown argument: {request.GetString(i)}");
-                i += length;
+                var consumed = parseOption(index);
+                CommandException.ThrowIf(consumed == 0, $"ERR unknown argument: {request.GetString(index)}");
+                index += consumed;
             }
         }
 
-        return fields ?? throw new CommandException("ERR missing FIELDS argument");
+        return fieldIndexes ?? throw new CommandException("ERR missing FIELDS argument");
     }
 
-    /// <summary>When fields end, as an option says.</summary>
-    /// <param name="other">The word that may stand in place of a time.</param>
-    private sealed class EndOption(Transaction keys, Arguments request, string other)
+    /// <summary>The expiry option of <c>HSETEX</c> or <c>HGETEX</c>.</summary>
+    /// <param name="keyword">The alternative to a time: <c>KEEPTTL</c> or <c>PERSIST</c>.</param>
+    private sealed class ExpiryOption(Transaction txn, Arguments request, string keyword)
     {
-        /// <summary>0 when no time is given.</summary>
-        public long AtMs { get; private set; }
+        /// <summary>The expiry in Unix milliseconds, or 0 if the request gives no time.</summary>
+        public long ExpiresAtMs { get; private set; }
 
-        /// <summary>Whether the other word stands there.</summary>
-        public bool IsOther { get; private set; }
+        /// <summary>Whether the request has the keyword instead of a time.</summary>
+        public bool HasKeyword { get; private set; }
 
-        /// <returns>How many arguments it has; 0 when there is none at this place.</returns>
-        public int Read(int index)
+        /// <summary>Returns how many arguments the option at an index has, or 0 if it is another option.</summary>
+        public int Parse(int index)
         {
-            var isOther = request.Is(index, Encoding.ASCII.GetBytes(other));
-            var unit = ExpiryFormat.Of(request, index);
+            var format = ExpiryFormat.FromOption(request, index);
+            if (format is null && !Ascii.EqualsIgnoreCase(request[index].Span, keyword))
+            {
+                return 0;
+            }
+
             CommandException.ThrowIf(
-                (isOther || unit is not null) && (IsOther || AtMs > 0),
-                $"ERR Only one of EX, PX, EXAT, PXAT or {other} arguments can be specified");
-            IsOther |= isOther;
-            AtMs = unit is { } time ? ReadEnd(keys, request, index + 1, time) : AtMs;
-            return unit is not null ? 2 : isOther ? 1 : 0;
+                HasKeyword || ExpiresAtMs > 0,
+                $"ERR Only one of EX, PX, EXAT, PXAT or {keyword} arguments can be specified");
+            if (format is null)
+            {
+                HasKeyword = true;
+                return 1;
+            }
+
+            ExpiresAtMs = ParseExpiry(txn, request, index + 1, format.Value);
+            return 2;
         }
     }
 }

@@ -1,125 +1,145 @@
 using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Collections;
 
-/// <summary>The commands for hashes: each field is an element with its value.</summary>
+/// <summary>The hash commands. Those for per-field TTLs are in <see cref="FieldExpiryCommands"/>.</summary>
 internal static class HashCommands
 {
-    private const int RandomMax = 100_000;
-
     public static DataCommand[] All { get; } =
     [
-        new("hget", 3, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Get(request[2].Span)),
-        new("hmget", -3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request) is var hash
-                ? Reply.Array(request.Rest.Skip(1).Select(field => (Reply)hash?.Get(field.Span)))
-                : default),
-        new("hexists", 3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request)?.Get(request[2].Span) is null ? 0 : 1),
-        new("hstrlen", 3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request)?.Get(request[2].Span)?.Length ?? 0),
-        new("hlen", 2, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Count ?? 0),
-        new("hkeys", 2, "readonly", 1, (keys, request) => Tell(keys, request, static field => [field.Element])),
-        new("hvals", 2, "readonly", 1, (keys, request) => Tell(keys, request, static field => [field.Value])),
-        new("hgetall", 2, "readonly", 1, (keys, request) =>
-            Tell(keys, request, static field => [field.Element, field.Value]).As(ReplyKind.Map)),
-        new("hscan", -3, "readonly", 1, (keys, request) =>
-            ScanRequest.Scan(() => Find(keys, request)?.Collection, request, static (field, value) => [field, value])),
-        new("hrandfield", -2, "readonly", 1, (keys, request) =>
-            Pick(request, Fields(keys, request).Select(field => (field.Element, (Reply)field.Value)), "WITHVALUES"u8)),
-        new("hset", -4, StringCommands.Writes, 1, (keys, request) => Set(keys, request)),
-        new("hmset", -4, StringCommands.Writes, 1, (keys, request) =>
-        {
-            Set(keys, request);
-            return Reply.Ok;
-        }),
-        new("hsetnx", 4, StringCommands.Writes, 1, (keys, request) =>
-            Find(keys, request)?.Get(request[2].Span) is null ? Set(keys, request) : 0),
-        new("hdel", -3, "write fast", 1, Delete),
-        new("hincrby", 4, StringCommands.Writes, 1, Add),
-        new("hincrbyfloat", 4, StringCommands.Writes, 1, AddFraction),
+        new("hget", arity: 3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HGet),
+        new("hmget", arity: -3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HMGet),
+        new("hexists", arity: 3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HExists),
+        new("hstrlen", arity: 3, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HStrLen),
+        new("hlen", arity: 2, ReadOnly | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.None), HLen),
+        new("hkeys", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HKeys),
+        new("hvals", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HVals),
+        new("hgetall", arity: 2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HGetAll),
+        new("hscan", arity: -3, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HScan),
+        new("hrandfield", arity: -2, ReadOnly, AclCategories.Hash, KeySpec.One(KeyAccess.Read), HRandField),
+        new("hset", arity: -4, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HSet),
+        new("hmset", arity: -4, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HMSet),
+        new("hsetnx", arity: 4, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HSetNx),
+        new("hdel", arity: -3, Write | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.Write), HDel),
+        new("hincrby", arity: 4, Write | DenyOom | Fast, AclCategories.Hash, KeySpec.One(KeyAccess.ReadWrite), HIncrBy),
+        new("hincrbyfloat", arity: 4, Write | DenyOom | Fast, AclCategories.Hash,
+            KeySpec.One(KeyAccess.ReadWrite), HIncrByFloat),
     ];
 
-    private static RedisHash? Find(Transaction keys, Arguments request) => RedisHash.Find(keys, request[1]);
+    /// <summary><c>HGET key field</c></summary>
+    private static Reply HGet(Transaction txn, Arguments request) => GetField(txn, request[1], request[2]);
 
-    private static RedisHash FindOrMake(Transaction keys, Arguments request) =>
-        RedisHash.FindOrCreate(keys, request[1]);
+    /// <summary><c>HMGET key field [field ...]</c></summary>
+    private static Reply HMGet(Transaction txn, Arguments request)
+    {
+        var hash = RedisHash.Find(txn, request[1]);
+        return Reply.Array(request.Rest.Skip(1).Select(field => (Reply)hash?.Get(field.Span)));
+    }
 
-    private static IEnumerable<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> Fields(
-        Transaction keys, Arguments request) =>
-        Find(keys, request)?.Collection.Elements() ?? [];
+    /// <summary><c>HEXISTS key field</c></summary>
+    private static Reply HExists(Transaction txn, Arguments request) =>
+        GetField(txn, request[1], request[2]) is null ? 0 : 1;
 
-    private static Reply Tell(
-        Transaction keys,
-        Arguments request,
-        Func<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value), Reply[]> tell) =>
-        Reply.Array(Fields(keys, request).SelectMany(tell));
+    /// <summary><c>HSTRLEN key field</c></summary>
+    private static Reply HStrLen(Transaction txn, Arguments request) =>
+        GetField(txn, request[1], request[2])?.Length ?? 0;
 
-    private static long Set(Transaction keys, Arguments request)
+    /// <summary><c>HLEN key</c></summary>
+    private static Reply HLen(Transaction txn, Arguments request) => RedisHash.Find(txn, request[1])?.Count ?? 0;
+
+    /// <summary><c>HKEYS key</c></summary>
+    private static Reply HKeys(Transaction txn, Arguments request) =>
+        Reply.Array(GetFields(txn, request[1]).Select(field => (Reply)field.Name));
+
+    /// <summary><c>HVALS key</c></summary>
+    private static Reply HVals(Transaction txn, Arguments request) =>
+        Reply.Array(GetFields(txn, request[1]).Select(field => (Reply)field.Value));
+
+    /// <summary><c>HGETALL key</c></summary>
+    private static Reply HGetAll(Transaction txn, Arguments request)
+    {
+        var namesAndValues = GetFields(txn, request[1]).SelectMany(field => new Reply[] { field.Name, field.Value });
+        return Reply.Array(namesAndValues).As(ReplyKind.Map);
+    }
+
+    /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
+    private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
+        request, () => RedisHash.Find(txn, request[1])?.Collection, static (field, value) => [field, value]);
+
+    /// <summary><c>HRANDFIELD key [count [WITHVALUES]]</c></summary>
+    private static Reply HRandField(Transaction txn, Arguments request)
+    {
+        var fields = GetFields(txn, request[1]).Select(field => (field.Name, (Reply)field.Value));
+        return RandomSampling.Sample(request, fields, withValuesKeyword: "WITHVALUES"u8);
+    }
+
+    /// <summary><c>HSET key field value [field value ...]</c></summary>
+    /// <returns>The number of fields that were added rather than updated.</returns>
+    private static Reply HSet(Transaction txn, Arguments request)
     {
         CommandException.ThrowIfWrongArity(request.Count % 2 != 0, request);
-        var hash = FindOrMake(keys, request);
-        return Enumerable.Range(1, (request.Count / 2) - 1)
-            .Count(i => hash.Put(request[2 * i].Span, request[(2 * i) + 1]));
+        var hash = RedisHash.FindOrCreate(txn, request[1]);
+        var added = 0;
+        for (var i = 2; i < request.Count; i += 2)
+        {
+            if (hash.Put(request[i].Span, request[i + 1]))
+            {
+                added++;
+            }
+        }
+
+        return added;
     }
 
-    private static Reply Delete(Transaction keys, Arguments request)
+    /// <summary><c>HMSET key field value [field value ...]</c></summary>
+    private static Reply HMSet(Transaction txn, Arguments request)
     {
-        var hash = Find(keys, request);
-        return request.Rest.Skip(1).Count(field => hash?.Remove(field.Span) == true);
+        HSet(txn, request);
+        return Reply.Ok;
     }
 
-    private static Reply Add(Transaction keys, Arguments request)
+    /// <summary><c>HSETNX key field value</c></summary>
+    private static Reply HSetNx(Transaction txn, Arguments request) =>
+        GetField(txn, request[1], request[2]) is null ? HSet(txn, request) : 0;
+
+    /// <summary><c>HDEL key field [field ...]</c></summary>
+    private static Reply HDel(Transaction txn, Arguments request) =>
+        RedisHash.Find(txn, request[1]) is { } hash ? request.Rest.Skip(1).Count(field => hash.Remove(field.Span)) : 0;
+
+    /// <summary><c>HINCRBY key field increment</c>. The field keeps its TTL.</summary>
+    private static Reply HIncrBy(Transaction txn, Arguments request)
     {
-        var by = request.GetInteger(3);
-        var hash = FindOrMake(keys, request);
-        var sum = StringCommands.AddIntegers(hash.Get(request[2].Span), by, "ERR hash value is not an integer");
-        hash.Put(request[2].Span, Encoding.ASCII.GetBytes($"{sum}"), hash.GetExpiry(request[2].Span));
+        var field = request[2].Span;
+        var increment = request.GetInteger(3);
+        var hash = RedisHash.FindOrCreate(txn, request[1]);
+        var sum = NumericString.AddInteger(hash.Get(field), increment, "ERR hash value is not an integer");
+        hash.Put(field, Encoding.ASCII.GetBytes($"{sum}"), hash.GetExpiry(field));
         return sum;
     }
 
-    private static Reply AddFraction(Transaction keys, Arguments request)
+    /// <summary><c>HINCRBYFLOAT key field increment</c>. The field keeps its TTL.</summary>
+    private static Reply HIncrByFloat(Transaction txn, Arguments request)
     {
-        var hash = FindOrMake(keys, request);
-        var sum = StringCommands.AddFractions(
-            hash.Get(request[2].Span), request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
-        hash.Put(request[2].Span, sum, hash.GetExpiry(request[2].Span));
+        var field = request[2].Span;
+        var hash = RedisHash.FindOrCreate(txn, request[1]);
+        var sum = NumericString.AddFloat(
+            hash.Get(field), request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
+        hash.Put(field, sum, hash.GetExpiry(field));
         return sum;
     }
 
-    /// <summary>Replies with elements picked at random, as many as a request says.</summary>
-    /// <param name="withValuesWord">With which it asks for their values too.</param>
-    public static Reply Pick(
-        Arguments request,
-        IEnumerable<(ReadOnlyMemory<byte> Element, Reply Value)> elements,
-        ReadOnlySpan<byte> withValuesWord)
-    {
-        var withValues = request.Count == 4 && request.Is(3, withValuesWord);
-        CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
-        var all = elements.ToArray();
-        if (request.Count == 2)
-        {
-            return all.Length > 0 ? all[Random.Shared.Next(all.Length)].Element : Reply.Null;
-        }
+    private static ReadOnlyMemory<byte>? GetField(
+        Transaction txn, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> field) =>
+        RedisHash.Find(txn, key)?.Get(field.Span);
 
-        var count = request.GetInteger(2);
-        CommandException.ThrowIf(count is < -RandomMax or > long.MaxValue / 2, "ERR value is out of range");
-        if (count > 0)
-        {
-            Random.Shared.Shuffle(all);
-        }
-
-        // Below zero one may come several times.
-        var picked = count >= 0 ? all.Take((int)Math.Min(count, all.Length))
-            : all.Length == 0 ? []
-            : Random.Shared.GetItems(all, (int)-count);
-        return withValues
-            ? Reply.Array(picked.SelectMany(element => new[] { element.Element, element.Value })).As(ReplyKind.Pairs)
-            : Reply.Array(picked.Select(element => (Reply)element.Element));
-    }
+    private static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> GetFields(
+        Transaction txn, ReadOnlyMemory<byte> key) =>
+        RedisHash.Find(txn, key)?.Collection.Elements() ?? [];
 }

@@ -4,148 +4,233 @@ using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Collections;
 
-/// <summary>One of the sets that a command combines.</summary>
-/// <param name="Set">Null for an empty one.</param>
-/// <param name="Weight">Its scores count so many times.</param>
-/// <param name="IsCounted">Whether each of its members has the score 1.</param>
-internal readonly record struct SetOperand(IScoredSet? Set, double Weight = 1, bool IsCounted = false)
-{
-    public long Count => Set?.Count ?? 0;
-
-    /// <summary>Finds a set or a sorted set.</summary>
-    public static SetOperand Find(Transaction keys, ReadOnlyMemory<byte> key) =>
-        new(keys.Read(key.Span).Type == DataType.Set ? RedisSet.Find(keys, key) : RedisSortedSet.Find(keys, key));
-
-    public IEnumerable<ScoredMember> Members()
-    {
-        var part = this;
-        return Set?.Members().Select(member => member with { Score = OrNothing(part.Weigh(member.Score)) }) ?? [];
-    }
-
-    public double? ScoreOf(ReadOnlySpan<byte> member) => Set?.GetScore(member) is { } score ? Weigh(score) : null;
-
-    /// <summary>No times infinity is nothing, and so is infinity without itself.</summary>
-    public static double OrNothing(double score) => double.IsNaN(score) ? 0 : score;
-
-    private double Weigh(double score) => (IsCounted ? 1 : score) * Weight;
-}
-
-/// <summary>Makes one set of several.</summary>
-/// <param name="aggregate">Makes one score of two.</param>
-internal delegate IEnumerable<ScoredMember> SetOperation(
-    IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate);
-
-/// <summary>
-/// The commands that combine sets, or sorted sets with sets. What is read is read as it is asked for. Each is there
-/// twice: one replies, the other one puts what it has found under its first key.
-/// </summary>
+/// <summary>The commands that compute the union, intersection or difference of sets and sorted sets.</summary>
 internal static class SetAlgebraCommands
 {
+    private static readonly KeySpec Sources = KeySpec.Range(1, -1, KeyAccess.Read);
+    private static readonly KeySpec CountedSources = KeySpec.Counted(countIndex: 1, KeyAccess.Read);
+    private static readonly KeySpec DestinationAndSources = KeySpec.Range(1, -1, KeyAccess.Write, KeyAccess.Read);
+
+    private static readonly KeySpec DestinationAndCountedSources =
+        KeySpec.One(KeyAccess.Write).AndCounted(countIndex: 2, KeyAccess.Read);
+
+    private enum Operation
+    {
+        Union,
+        Intersection,
+        Difference,
+    }
+
     public static DataCommand[] All { get; } =
     [
-        .. Combine("union", Unite), .. Combine("inter", Intersect), .. Combine("diff", Subtract, hasWeights: false),
-        new("sintercard", -3, "readonly movablekeys", 2, (keys, request) =>
-        {
-            var names = request.GetKeys(
-                1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
-            return CountCommon(request, names.Length, names.Select(name => new SetOperand(RedisSet.Find(keys, name))));
-        }) { FirstKey = 2 },
-        new("zintercard", -3, "readonly movablekeys", 2, (keys, request) =>
-            FindAll(keys, request, 1) is var sets ? CountCommon(request, sets.Length, sets) : default) { FirstKey = 2 },
+        new("sunion", arity: -2, ReadOnly, AclCategories.Set, Sources, SUnion),
+        new("sinter", arity: -2, ReadOnly, AclCategories.Set, Sources, SInter),
+        new("sdiff", arity: -2, ReadOnly, AclCategories.Set, Sources, SDiff),
+        new("sunionstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SUnionStore),
+        new("sinterstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SInterStore),
+        new("sdiffstore", arity: -3, Write | DenyOom, AclCategories.Set, DestinationAndSources, SDiffStore),
+        new("sintercard", arity: -3, ReadOnly, AclCategories.Set, CountedSources, SInterCard),
+        new("zunion", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZUnion),
+        new("zinter", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInter),
+        new("zdiff", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZDiff),
+        new("zunionstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
+            DestinationAndCountedSources, ZUnionStore),
+        new("zinterstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
+            DestinationAndCountedSources, ZInterStore),
+        new("zdiffstore", arity: -4, Write | DenyOom, AclCategories.SortedSet,
+            DestinationAndCountedSources, ZDiffStore),
+        new("zintercard", arity: -3, ReadOnly, AclCategories.SortedSet, CountedSources, ZInterCard),
     ];
 
-    private static DataCommand[] Combine(string name, SetOperation combine, bool hasWeights = true) =>
-    [
-        new($"s{name}", -2, "readonly", -1, (keys, request) =>
-            SetCommands.ReplyOf(CombineSets(keys, request.Rest, combine))),
-        new($"s{name}store", -3, "write denyoom", -1, (keys, request) =>
-        {
-            var members = CombineSets(keys, request.Rest.Skip(1), combine).ToList();
-            keys.Delete(request[1]);
-            var set = RedisSet.FindOrCreate(keys, request[1]);
-            return members.Count(member => set.Add(member.Member));
-        }),
-        new($"z{name}", -3, "readonly movablekeys", 2, (keys, request) => SortedSetCommands.ReplyOf(
-            CombineSorted(keys, request, 1, combine, hasWeights, out var withScores), withScores)) { FirstKey = 2 },
-        new($"z{name}store", -4, "write denyoom movablekeys", 1, (keys, request) => SortedSetCommands.Store(
-            keys, request[1], [.. CombineSorted(keys, request, 2, combine, hasWeights, out _)]))
-        {
-            FindMoreKeys = static request => Command.CountedKeys(request, countAt: 2),
-        },
-    ];
+    /// <summary><c>SUNION key [key ...]</c></summary>
+    private static Reply SUnion(Transaction txn, Arguments request) =>
+        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Union));
 
-    private static IEnumerable<ScoredMember> CombineSets(
-        Transaction keys, IEnumerable<ReadOnlyMemory<byte>> names, SetOperation combine) =>
-        combine([.. names.Select(name => new SetOperand(RedisSet.Find(keys, name)))], Math.Max);
+    /// <summary><c>SINTER key [key ...]</c></summary>
+    private static Reply SInter(Transaction txn, Arguments request) =>
+        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Intersection));
 
-    private static IOrderedEnumerable<ScoredMember> CombineSorted(
-        Transaction keys, Arguments request, int countAt, SetOperation combine, bool hasWeights, out bool withScores)
+    /// <summary><c>SDIFF key [key ...]</c></summary>
+    private static Reply SDiff(Transaction txn, Arguments request) =>
+        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Difference));
+
+    /// <summary><c>SUNIONSTORE destination key [key ...]</c></summary>
+    private static Reply SUnionStore(Transaction txn, Arguments request) => StoreSet(txn, request, Operation.Union);
+
+    /// <summary><c>SINTERSTORE destination key [key ...]</c></summary>
+    private static Reply SInterStore(Transaction txn, Arguments request) =>
+        StoreSet(txn, request, Operation.Intersection);
+
+    /// <summary><c>SDIFFSTORE destination key [key ...]</c></summary>
+    private static Reply SDiffStore(Transaction txn, Arguments request) => StoreSet(txn, request, Operation.Difference);
+
+    /// <summary><c>SINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
+    private static Reply SInterCard(Transaction txn, Arguments request)
     {
-        var sets = FindAll(keys, request, countAt);
-        var options =
-            request.ParseOptions(countAt + sets.Length + 1, $"WEIGHTS {sets.Length}", "AGGREGATE 1", "WITHSCORES");
-        var weightsAt = options.ArgumentIndex("WEIGHTS");
-        withScores = options.Has("WITHSCORES");
-        CommandException.ThrowIf(withScores && countAt != 1); // Nobody stores without.
-        CommandException.ThrowIf(!hasWeights && (weightsAt > 0 || options.Has("AGGREGATE")));
-        var aggregate = options.GetString("AGGREGATE")?.ToUpperInvariant();
-        return combine([.. sets.Select((set, i) => set with
+        var keys = request.GetKeys(
+            1, CommandException.InvalidNumKeys, "ERR Number of keys can't be greater than number of args");
+        var limit = ParseLimit(request, keys.Length);
+        return Intersect(FindSets(txn, keys), Math.Max).Take(limit).Count();
+    }
+
+    /// <summary>
+    /// <c>ZUNION numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>
+    /// </summary>
+    private static Reply ZUnion(Transaction txn, Arguments request) => GetSortedSet(txn, request, Operation.Union);
+
+    /// <summary>
+    /// <c>ZINTER numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT] [WITHSCORES]</c>
+    /// </summary>
+    private static Reply ZInter(Transaction txn, Arguments request) =>
+        GetSortedSet(txn, request, Operation.Intersection);
+
+    /// <summary><c>ZDIFF numkeys key [key ...] [WITHSCORES]</c></summary>
+    private static Reply ZDiff(Transaction txn, Arguments request) => GetSortedSet(txn, request, Operation.Difference);
+
+    /// <summary>
+    /// <c>ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>
+    /// </summary>
+    private static Reply ZUnionStore(Transaction txn, Arguments request) =>
+        StoreSortedSet(txn, request, Operation.Union);
+
+    /// <summary>
+    /// <c>ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX | COUNT]</c>
+    /// </summary>
+    private static Reply ZInterStore(Transaction txn, Arguments request) =>
+        StoreSortedSet(txn, request, Operation.Intersection);
+
+    /// <summary><c>ZDIFFSTORE destination numkeys key [key ...]</c></summary>
+    private static Reply ZDiffStore(Transaction txn, Arguments request) =>
+        StoreSortedSet(txn, request, Operation.Difference);
+
+    /// <summary><c>ZINTERCARD numkeys key [key ...] [LIMIT limit]</c></summary>
+    private static Reply ZInterCard(Transaction txn, Arguments request)
+    {
+        var operands = FindCountedOperands(txn, request, numKeysIndex: 1);
+        var limit = ParseLimit(request, operands.Length);
+        return Intersect(operands, Math.Max).Take(limit).Count();
+    }
+
+    private static int ParseLimit(Arguments request, int keyCount)
+    {
+        var options = request.ParseOptions(keyCount + 2, "LIMIT 1");
+        var limit = options.GetInteger("LIMIT", "ERR LIMIT can't be negative", min: 0) ?? 0;
+        return limit == 0 ? int.MaxValue : int.CreateSaturating(limit);
+    }
+
+    private static SetOperand[] FindSets(Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys) =>
+        [.. keys.Select(key => new SetOperand(RedisSet.Find(txn, key)))];
+
+    private static SetOperand[] FindCountedOperands(Transaction txn, Arguments request, int numKeysIndex)
+    {
+        var command = request.GetString(0).ToLowerInvariant();
+        var keys = request.GetKeys(numKeysIndex, $"ERR at least 1 input key is needed for '{command}' command");
+        return Array.ConvertAll(keys, key => SetOperand.Find(txn, key));
+    }
+
+    // The scores of plain sets are never returned, so any aggregate function will do.
+    private static IEnumerable<ScoredMember> CombineSets(
+        Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys, Operation operation) =>
+        Combine(operation, FindSets(txn, keys), Math.Max);
+
+    private static int StoreSet(Transaction txn, Arguments request, Operation operation)
+    {
+        // The result is read in full before the destination is replaced, because it can be one of the sources.
+        var members = CombineSets(txn, request.Rest.Skip(1), operation).ToList();
+        txn.Delete(request[1]);
+        var destination = RedisSet.FindOrCreate(txn, request[1]);
+        return members.Count(member => destination.Add(member.Member));
+    }
+
+    private static Reply GetSortedSet(Transaction txn, Arguments request, Operation operation)
+    {
+        var (members, withScores) = CombineSortedSets(txn, request, operation, isStore: false);
+        return SortedSetCommands.ToReply(members, withScores);
+    }
+
+    private static Reply StoreSortedSet(Transaction txn, Arguments request, Operation operation)
+    {
+        var (members, _) = CombineSortedSets(txn, request, operation, isStore: true);
+        return SortedSetCommands.Store(txn, request[1], [.. members]);
+    }
+
+    private static (IEnumerable<ScoredMember> Members, bool WithScores) CombineSortedSets(
+        Transaction txn, Arguments request, Operation operation, bool isStore)
+    {
+        var numKeysIndex = isStore ? 2 : 1;
+        var operands = FindCountedOperands(txn, request, numKeysIndex);
+        var options = request.ParseOptions(
+            numKeysIndex + operands.Length + 1, $"WEIGHTS {operands.Length}", "AGGREGATE 1", "WITHSCORES");
+        var withScores = options.Has("WITHSCORES");
+        var weightsIndex = options.ArgumentIndex("WEIGHTS");
+        var aggregateName = options.GetString("AGGREGATE")?.ToUpperInvariant();
+        CommandException.ThrowIf(withScores && isStore);
+        CommandException.ThrowIf(operation == Operation.Difference && (weightsIndex > 0 || aggregateName is not null));
+
+        for (var i = 0; i < operands.Length; i++)
         {
-            IsCounted = aggregate == "COUNT",
-            Weight = weightsAt > 0
-                ? SortedSetCommands.ScoreAt(request, weightsAt + i, "ERR weight value is not a float")
-                : 1,
-        })], aggregate switch
+            var weight = weightsIndex > 0
+                ? SortedSetCommands.ParseScore(request, weightsIndex + i, "ERR weight value is not a float")
+                : 1;
+            operands[i] = operands[i] with { Weight = weight, IgnoresScores = aggregateName == "COUNT" };
+        }
+
+        // MIN and MAX skip a NaN operand, as in Redis, whereas Math.Min and Math.Max would return it.
+        Func<double, double, double> aggregate = aggregateName switch
         {
-            null or "SUM" or "COUNT" => static (a, b) => SetOperand.OrNothing(a + b),
-            "MIN" => static (a, b) => b < a ? b : a, // Math.Min would take what is no number.
+            null or "SUM" or "COUNT" => static (a, b) => SetOperand.ZeroIfNaN(a + b),
+            "MIN" => static (a, b) => b < a ? b : a,
             "MAX" => static (a, b) => b > a ? b : a,
             _ => throw new CommandException(),
-        }).Order();
+        };
+        return (Combine(operation, operands, aggregate).Order(), withScores);
     }
 
-    private static Reply CountCommon(Arguments request, int count, IEnumerable<SetOperand> sets)
+    // The result is lazy. The aggregate function merges two scores of the same member.
+    private static IEnumerable<ScoredMember> Combine(
+        Operation operation, SetOperand[] operands, Func<double, double, double> aggregate) => operation switch
+        {
+            Operation.Union => Union(operands, aggregate),
+            Operation.Intersection => Intersect(operands, aggregate),
+            _ => Subtract(operands),
+        };
+
+    // Smaller sets are aggregated first, as in Redis, because the order affects floating-point rounding.
+    private static IEnumerable<ScoredMember> Union(SetOperand[] operands, Func<double, double, double> aggregate) =>
+        operands
+            .OrderBy(operand => operand.Count)
+            .SelectMany(operand => operand.Members())
+            .AggregateBy(
+                member => UnsafeByteOperations.UnsafeWrap(member.Member),
+                seed: (double?)null,
+                (total, member) => total is null ? member.Score : aggregate(total.Value, member.Score),
+                KeyComparer.Instance)
+            .Select(pair => new ScoredMember(pair.Key.Memory, pair.Value!.Value));
+
+    // Scans the smallest set and looks up each of its members in the others.
+    private static IEnumerable<ScoredMember> Intersect(SetOperand[] operands, Func<double, double, double> aggregate)
     {
-        var limit =
-            request.ParseOptions(count + 2, "LIMIT 1").GetInteger("LIMIT", "ERR LIMIT can't be negative", min: 0) ?? 0;
-        return Intersect([.. sets], Math.Max)
-            .Take(limit == 0 ? int.MaxValue : (int)Math.Min(limit, int.MaxValue))
-            .Count();
+        SetOperand[] bySize = [.. operands.OrderBy(operand => operand.Count)];
+        foreach (var member in bySize[0].Members())
+        {
+            double? total = member.Score;
+            for (var i = 1; i < bySize.Length && total is not null; i++)
+            {
+                total = bySize[i].GetScore(member.Member.Span) is { } score ? aggregate(total.Value, score) : null;
+            }
+
+            if (total is not null)
+            {
+                yield return member with { Score = total.Value };
+            }
+        }
     }
 
-    private static SetOperand[] FindAll(Transaction keys, Arguments request, int countAt) => Array.ConvertAll(
-        request.GetKeys(
-            countAt, $"ERR at least 1 input key is needed for '{request.GetString(0).ToLowerInvariant()}' command"),
-        key => SetOperand.Find(keys, key));
-
-    // The smaller sets come first, which decides how sums of fractions are rounded.
-    private static IEnumerable<ScoredMember> Unite(
-        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) => sets
-        .OrderBy(set => set.Count).SelectMany(set => set.Members())
-        .AggregateBy(
-            member => UnsafeByteOperations.UnsafeWrap(member.Member),
-            (double?)null,
-            (score, member) => score is { } before ? aggregate(before, member.Score) : member.Score,
-            KeyComparer.Instance)
-        .Select(member => new ScoredMember(member.Key.Memory, member.Value!.Value));
-
-    private static IEnumerable<ScoredMember> Intersect(
-        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate)
-    {
-        SetOperand[] all = [.. sets.OrderBy(set => set.Count)];
-        return
-            from member in all[0].Members()
-            let score = all.Skip(1).Aggregate((double?)member.Score, (score, set) =>
-                score is { } before && set.ScoreOf(member.Member.Span) is { } other ? aggregate(before, other) : null)
-            where score is not null
-            select member with { Score = score.Value };
-    }
-
-    // The members of the first set that no other has.
-    private static IEnumerable<ScoredMember> Subtract(
-        IReadOnlyList<SetOperand> sets, Func<double, double, double> aggregate) =>
-        sets[0].Members().Where(member => !sets.Skip(1).Any(other => other.ScoreOf(member.Member.Span) is not null));
+    private static IEnumerable<ScoredMember> Subtract(SetOperand[] operands) =>
+        operands[0].Members()
+            .Where(member => operands.Skip(1).All(other => other.GetScore(member.Member.Span) is null));
 }

@@ -1,112 +1,154 @@
 using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Collections;
 
-/// <summary>The commands for sets.</summary>
+/// <summary>The set commands. Unions, intersections and differences are in <see cref="SetAlgebraCommands"/>.</summary>
 internal static class SetCommands
 {
-    private const int RepeatedMax = 100_000;
-
     public static DataCommand[] All { get; } =
     [
-        new("sadd", -3, StringCommands.Writes, 1, Add),
-        new("srem", -3, "write fast", 1, Remove),
-        new("smembers", 2, "readonly", 1, (keys, request) => ReplyOf(Find(keys, request)?.Members() ?? [])),
-        new("sismember", 3, StringCommands.Reads, 1, (keys, request) => Has(Find(keys, request), request[2])),
-        new("smismember", -3, StringCommands.Reads, 1, (keys, request) =>
-            Find(keys, request) is var set
-                ? Reply.Array(request.Rest.Skip(1).Select(member => Has(set, member)))
-                : default),
-        new("scard", 2, StringCommands.Reads, 1, (keys, request) => Find(keys, request)?.Count ?? 0),
-        new("spop", -2, "write fast", 1, Pop),
-        new("srandmember", -2, "readonly", 1, Pick),
-        new("smove", 4, "write fast", 2, Move),
-        new("sscan", -3, "readonly", 1, (keys, request) =>
-            ScanRequest.Scan(
-                () => Find(keys, request)?.Collection, request, static (member, _) => [member], RedisSet.MemberPrefix)),
+        new("sadd", arity: -3, Write | DenyOom | Fast, AclCategories.Set, KeySpec.One(KeyAccess.Write), SAdd),
+        new("srem", arity: -3, Write | Fast, AclCategories.Set, KeySpec.One(KeyAccess.Write), SRem),
+        new("smembers", arity: 2, ReadOnly, AclCategories.Set, KeySpec.One(KeyAccess.Read), SMembers),
+        new("sismember", arity: 3, ReadOnly | Fast, AclCategories.Set, KeySpec.One(KeyAccess.None), SIsMember),
+        new("smismember", arity: -3, ReadOnly | Fast, AclCategories.Set, KeySpec.One(KeyAccess.Read), SMIsMember),
+        new("scard", arity: 2, ReadOnly | Fast, AclCategories.Set, KeySpec.One(KeyAccess.None), SCard),
+        new("spop", arity: -2, Write | Fast, AclCategories.Set, KeySpec.One(KeyAccess.ReadWrite), SPop),
+        new("srandmember", arity: -2, ReadOnly, AclCategories.Set, KeySpec.One(KeyAccess.Read), SRandMember),
+        new("smove", arity: 4, Write | Fast, AclCategories.Set,
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), SMove),
+        new("sscan", arity: -3, ReadOnly, AclCategories.Set, KeySpec.One(KeyAccess.Read), SScan),
     ];
 
-    private static RedisSet? Find(Transaction keys, Arguments request) => RedisSet.Find(keys, request[1]);
-
-    private static Reply Has(RedisSet? set, ReadOnlyMemory<byte> member) => set?.Contains(member.Span) == true ? 1 : 0;
-
-    /// <summary>Replies with members as a set.</summary>
-    public static Reply ReplyOf(IEnumerable<ScoredMember> members) =>
+    /// <summary>Converts members to a set reply, ignoring their scores.</summary>
+    public static Reply ToSetReply(IEnumerable<ScoredMember> members) =>
         Reply.Array(members.Select(member => (Reply)member.Member)).As(ReplyKind.Set);
 
-    private static Reply Add(Transaction keys, Arguments request)
+    /// <summary><c>SADD key member [member ...]</c></summary>
+    private static Reply SAdd(Transaction txn, Arguments request)
     {
-        var set = RedisSet.FindOrCreate(keys, request[1]);
+        var set = RedisSet.FindOrCreate(txn, request[1]);
         return request.Rest.Skip(1).Count(set.Add);
     }
 
-    private static Reply Remove(Transaction keys, Arguments request)
+    /// <summary><c>SREM key member [member ...]</c></summary>
+    private static Reply SRem(Transaction txn, Arguments request) =>
+        RedisSet.Find(txn, request[1]) is { } set ? request.Rest.Skip(1).Count(member => set.Remove(member.Span)) : 0;
+
+    /// <summary><c>SMEMBERS key</c></summary>
+    private static Reply SMembers(Transaction txn, Arguments request) =>
+        ToSetReply(RedisSet.Find(txn, request[1])?.Members() ?? []);
+
+    /// <summary><c>SISMEMBER key member</c></summary>
+    private static Reply SIsMember(Transaction txn, Arguments request) =>
+        TestMembership(RedisSet.Find(txn, request[1]), request[2]);
+
+    /// <summary><c>SMISMEMBER key member [member ...]</c></summary>
+    private static Reply SMIsMember(Transaction txn, Arguments request)
     {
-        var set = Find(keys, request);
-        return request.Rest.Skip(1).Count(member => set?.Remove(member.Span) == true);
+        var set = RedisSet.Find(txn, request[1]);
+        return Reply.Array(request.Rest.Skip(1).Select(member => TestMembership(set, member)));
     }
 
-    private static Reply Move(Transaction keys, Arguments request)
-    {
-        if (Find(keys, request) is not { } from)
-        {
-            return 0;
-        }
+    /// <summary><c>SCARD key</c></summary>
+    private static Reply SCard(Transaction txn, Arguments request) => RedisSet.Find(txn, request[1])?.Count ?? 0;
 
-        var to = RedisSet.Find(keys, request[2]);
-        var isSame = request[1].Span.SequenceEqual(request[2].Span);
-        if (isSame || !from.Contains(request[3].Span))
-        {
-            return Has(from, request[3]);
-        }
-
-        from.Remove(request[3].Span);
-        (to ?? RedisSet.FindOrCreate(keys, request[2])).Add(request[3]);
-        return 1;
-    }
-
-    private static Reply Pop(Transaction keys, Arguments request)
+    /// <summary><c>SPOP key [count]</c></summary>
+    private static Reply SPop(Transaction txn, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var count = request.Count == 3 ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
-        var set = Find(keys, request);
-        var picked = set?.GetRandomMembers(count) ?? [];
-        var reply = request.Count == 3 ? ReplyOf(picked.Select(member => new ScoredMember(member, 1)))
-            : picked.Count == 0 ? Reply.Null
-            : picked[0];
-        if (reply.Kind != ReplyKind.Error && picked.Count == set?.Count)
+        var hasCount = request.Count == 3;
+        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        if (RedisSet.Find(txn, request[1]) is not { } set)
         {
-            keys.Delete(request[1]); // Which names no members, if there are many.
-        }
-        else if (reply.Kind != ReplyKind.Error)
-        {
-            keys.Steps += picked.Count;
-            picked.ToList().ForEach(member => set!.Remove(member.Span));
+            return hasCount ? Reply.Set() : Reply.Null;
         }
 
-        return reply;
+        var members = set.GetRandomMembers(count);
+        var reply = Reply.Array(members.Select(member => (Reply)member));
+        if (reply.Kind == ReplyKind.Error)
+        {
+            return reply;
+        }
+
+        if (members.Count == set.Count)
+        {
+            txn.Delete(request[1]); // Deleting the key logs one range deletion for a large set, not every member.
+        }
+        else
+        {
+            txn.Steps += members.Count;
+            foreach (var member in members)
+            {
+                set.Remove(member.Span);
+            }
+        }
+
+        return hasCount ? reply.As(ReplyKind.Set) : reply.Items!.FirstOrDefault(Reply.Null);
     }
 
-    private static Reply Pick(Transaction keys, Arguments request)
+    /// <summary><c>SRANDMEMBER key [count]</c>. A negative count allows repetitions.</summary>
+    private static Reply SRandMember(Transaction txn, Arguments request)
     {
         CommandException.ThrowIf(request.Count > 3);
-        var set = Find(keys, request);
+        var set = RedisSet.Find(txn, request[1]);
         if (request.Count == 2)
         {
             return set?.GetRandomMember();
         }
 
-        // Below zero one may come several times.
         var count = request.GetInteger(2);
-        CommandException.ThrowIf(count < -RepeatedMax, "ERR value is out of range");
-        return Reply.Array((set is null ? []
-            : count >= 0 ? set.GetRandomMembers(count)
-            : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember()))
-            .Select(member => (Reply)member));
+        CommandException.ThrowIf(count < -RandomSampling.MaxSamplesWithRepetition, "ERR value is out of range");
+        if (set is null)
+        {
+            return Array.Empty<Reply>();
+        }
+
+        var members = count >= 0
+            ? set.GetRandomMembers(count)
+            : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember());
+        return Reply.Array(members.Select(member => (Reply)member));
     }
+
+    /// <summary><c>SMOVE source destination member</c></summary>
+    private static Reply SMove(Transaction txn, Arguments request)
+    {
+        if (RedisSet.Find(txn, request[1]) is not { } source)
+        {
+            return 0;
+        }
+
+        // The destination is looked up first, so that a wrong type fails the command before it changes anything.
+        var destination = RedisSet.Find(txn, request[2]);
+        var member = request[3];
+        if (!source.Contains(member.Span))
+        {
+            return 0;
+        }
+
+        if (!request[1].Span.SequenceEqual(request[2].Span))
+        {
+            source.Remove(member.Span);
+            destination ??= RedisSet.FindOrCreate(txn, request[2]);
+            destination.Add(member);
+        }
+
+        return 1;
+    }
+
+    /// <summary><c>SSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
+    private static Reply SScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
+        request,
+        () => RedisSet.Find(txn, request[1])?.Collection,
+        static (member, _) => [member],
+        RedisSet.MemberPrefix);
+
+    private static Reply TestMembership(RedisSet? set, ReadOnlyMemory<byte> member) =>
+        set?.Contains(member.Span) == true ? 1 : 0;
 }

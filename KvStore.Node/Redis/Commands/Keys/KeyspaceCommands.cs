@@ -1,93 +1,108 @@
-using KvStore.Node.Redis.Commands.Strings;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary>The commands that go through all keys.</summary>
+/// <summary>The commands that count, list or delete all keys.</summary>
 internal static class KeyspaceCommands
 {
-    private const int ListedMax = 100_000;
-    private const int FlushedMax = 4_000;
+    private const AclCategories DangerousKeyspace = AclCategories.Keyspace | AclCategories.Dangerous;
+    private const int MaxListedKeys = 100_000;
+    private const int FlushBatchSize = 4_000;
 
-    public static Command[] All { get; } =
+    public static ExecutableCommand[] All { get; } =
     [
-        new KeyspaceCommand("dbsize", 1, static (keys, _) => keys.ScanKeys().LongCount(), "readonly fast"),
-        new KeyspaceCommand("randomkey", 1, static (keys, _) =>
-            keys.ScanKeys().Select(row => (ReadOnlyMemory<byte>?)row.Key).MaxBy(_ => Random.Shared.Next())),
-        new KeyspaceCommand("keys", 2, List),
-        new KeyspaceCommand("scan", -2, Scan),
-        new AsyncCommand("flushall", -1, "write", FlushAsync),
-        new AsyncCommand("flushdb", -1, "write", FlushAsync),
+        new KeyspaceCommand("dbsize", arity: 1, ReadOnly | Fast, AclCategories.Keyspace, DbSize),
+        new KeyspaceCommand("randomkey", arity: 1, ReadOnly, AclCategories.Keyspace, RandomKey),
+        new KeyspaceCommand("keys", arity: 2, ReadOnly, DangerousKeyspace, Keys),
+        new KeyspaceCommand("scan", arity: -2, ReadOnly, AclCategories.Keyspace, Scan),
+        new AsyncCommand("flushall", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAllAsync),
+        new AsyncCommand("flushdb", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAllAsync),
     ];
 
-    private static Reply List(Transaction keys, Arguments request)
+    /// <summary><c>DBSIZE</c>. Unlike in Redis, it is O(n).</summary>
+    private static Reply DbSize(Transaction txn, Arguments request) => txn.ScanKeys().LongCount();
+
+    /// <summary><c>RANDOMKEY</c>. Unlike in Redis, it is O(n).</summary>
+    private static Reply RandomKey(Transaction txn, Arguments request) =>
+        txn.ScanKeys().Select(row => (ReadOnlyMemory<byte>?)row.Key).MaxBy(_ => Random.Shared.Next());
+
+    /// <summary><c>KEYS pattern</c></summary>
+    private static Reply Keys(Transaction txn, Arguments request)
     {
-        var found = KeysLike(keys, request[1])
-            .Where(row => Glob.IsMatch(request[1].Span, row.Key.Span))
-            .Take(ListedMax + 1)
-            .Select(row => (Reply)row.Key).ToArray();
-        return found.Length <= ListedMax ? found : Reply.Error($"ERR KEYS lists at most {ListedMax} keys: use SCAN");
+        var pattern = request[1];
+        var keys = ScanCandidates(txn, pattern)
+            .Where(row => Glob.IsMatch(pattern.Span, row.Key.Span))
+            .Take(MaxListedKeys + 1)
+            .Select(row => (Reply)row.Key)
+            .ToArray();
+        return keys.Length <= MaxListedKeys
+            ? keys
+            : Reply.Error($"ERR KEYS returns at most {MaxListedKeys} keys: use SCAN");
     }
 
-    private static Reply Scan(Transaction keys, Arguments request)
+    /// <summary><c>SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]</c></summary>
+    private static Reply Scan(Transaction txn, Arguments request)
     {
-        var scan = ScanRequest.Parse(request, cursorAt: 1);
-        var from = ScanCursor.Find(scan.Cursor, keys.ScanKeys().Select(row => row.Key));
-        return scan.Page(
-            KeysLike(keys, scan.Pattern, from).Select(row => (row.Key, row.Type)),
-            (key, kind) => scan.Type is null || scan.Type == StringCommands.NameOf(kind) ? [key] : []);
+        var scan = ScanRequest.Parse(request, cursorIndex: 1);
+        var startKey = ScanCursor.Resolve(scan.Cursor, txn.ScanKeys().Select(row => row.Key));
+        return scan.CreatePage(
+            ScanCandidates(txn, scan.Pattern, startKey).Select(row => (row.Key, row.Type)),
+            (key, type) => scan.TypeName is null || scan.TypeName == KeyCommands.GetTypeName(type) ? [key] : []);
     }
 
-    private static async Task<Reply> FlushAsync(RedisConnection connection, Arguments request)
+    /// <summary><c>FLUSHALL [ASYNC | SYNC]</c>, and its alias <c>FLUSHDB</c>.</summary>
+    /// <remarks>
+    /// Keys are deleted in key order and in batches, so that no single write stalls the replication loop. The flush is
+    /// therefore not atomic: it also deletes keys that other clients write ahead of its current position.
+    /// </remarks>
+    private static async Task<Reply> FlushAllAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(
             !connection.Listener.Options.AllowFlush,
-            "ERR FLUSHALL deletes every key on every node, and is off: ALLOW_FLUSH=true in the settings of the leader turns it on");
+            "ERR FLUSHALL and FLUSHDB are disabled because they delete every key on every node: "
+            + "set ALLOW_FLUSH=true on the leader to enable them");
         CommandException.ThrowIf(
             request.Count > 2 || (request.Count == 2 && !request.Is(1, "ASYNC"u8) && !request.Is(1, "SYNC"u8)));
-        // In several steps, since each holds up the loop. What is written behind the place where it is, goes too.
-        ReadOnlyMemory<byte> last = default;
-        List<ReadOnlyMemory<byte>> deleted;
+
+        ReadOnlyMemory<byte> startKey = default;
+        List<ReadOnlyMemory<byte>> batch;
         Reply reply;
         do
         {
-            deleted = [];
-            var deletion =
-                new SubmittedCommand(connection, "flushall", isWrite: true, key: default, DeleteSome, request: default);
+            batch = [];
+            var deletion = new SubmittedCommand(
+                connection, "flushall", isWrite: true, key: default, DeleteBatch, request: default);
             await deletion.SubmitAsync();
             reply = await deletion.GetReplyAsync();
-            last = deleted.LastOrDefault();
+            startKey = batch.LastOrDefault();
         }
-        while (deleted.Count == FlushedMax && reply.Kind != ReplyKind.Error);
+        while (batch.Count == FlushBatchSize && reply.Kind != ReplyKind.Error);
 
         return reply;
 
-        Reply DeleteSome(Transaction keys, Arguments request)
+        Reply DeleteBatch(Transaction txn, Arguments request)
         {
-            deleted = [.. keys.ScanKeys(last).Take(FlushedMax).Select(row => row.Key)];
-            deleted.ForEach(key => keys.Delete(key));
+            batch = [.. txn.ScanKeys(startKey).Take(FlushBatchSize).Select(row => row.Key)];
+            foreach (var key in batch)
+            {
+                txn.Delete(key);
+            }
+
             return Reply.Ok;
         }
     }
 
-    // No more of them than the pattern needs.
-    private static IEnumerable<StateRow> KeysLike(
-        Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> from = default)
+    // Scans only the keys that start with the pattern's literal prefix. The caller still has to match the pattern.
+    private static IEnumerable<StateRow> ScanCandidates(
+        Transaction txn, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> startKey = default)
     {
         var prefix = Glob.GetLiteralPrefix(pattern);
-        return keys.ScanKeys(from.Span.SequenceCompareTo(prefix.Span) > 0 ? from : prefix)
-            .TakeWhile(row => row.Key.Span.StartsWith(prefix.Span));
+        var start = startKey.Span.SequenceCompareTo(prefix.Span) > 0 ? startKey : prefix;
+        return txn.ScanKeys(start).TakeWhile(row => row.Key.Span.StartsWith(prefix.Span));
     }
-}
-
-/// <summary>A command that reads many keys, and names none. It sees what the client has written before.</summary>
-internal sealed record KeyspaceCommand(string Name, int Arity, DataHandler Run, string Flags = "readonly")
-    : DataCommand(Name, Arity, Flags, LastKey: 0, Run)
-{
-    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
-        connection.AnswerAsync((connection, request) => connection.ReadConsistentAsync(Run, request), request);
 }

@@ -1,96 +1,115 @@
-using KvStore.Node.Redis.Commands.Server;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary>What tools ask about a value: how Redis would keep it, and how much room it takes.</summary>
+/// <summary>
+/// The <c>OBJECT</c> command, for tools that inspect values. Redis's in-memory encodings do not exist here, so it
+/// reports the encoding that Redis would choose for a new value under its default configuration.
+/// </summary>
 internal static class ObjectCommands
 {
-    private const int RowBytes = 48; // What a row takes up beside its key and its value, more or less.
+    private const int MaxEmbeddedStringBytes = 44;
+    private const int MaxHashListpackEntries = 512; // hash-max-listpack-entries
+    private const int MaxIntsetEntries = 512; // set-max-intset-entries
+    private const int MaxSetListpackEntries = 128; // set-max-listpack-entries and zset-max-listpack-entries
+    private const int MaxListpackValueBytes = 64; // hash-, set- and zset-max-listpack-value
+    private const int MaxListListpackBytes = 8 << 10; // list-max-listpack-size -2
+    private const int ListpackOverheadBytes = 7;
+    private const int MinListpackEntryOverheadBytes = 2;
 
     public static DataCommand[] All { get; } =
     [
-        new("object", 3, "readonly", 2, Describe) { FirstKey = 2 },
-        new("memory", -2, "readonly", 2, Measure) { FirstKey = 2 },
+        new("object", arity: 3, ReadOnly, AclCategories.Keyspace, KeySpec.One(KeyAccess.None, index: 2),
+        [
+            new("encoding", arity: 3, AclCategories.Read, "ENCODING <key>", ObjectEncoding),
+            new("freq", arity: 3, AclCategories.Read, "FREQ <key>", ObjectFreq),
+            new("idletime", arity: 3, AclCategories.Read, "IDLETIME <key>", ObjectIdleTime),
+            new("refcount", arity: 3, AclCategories.Read, "REFCOUNT <key>", ObjectRefCount),
+        ]),
     ];
 
-    private static Reply Describe(Transaction keys, Arguments request)
+    /// <summary><c>OBJECT ENCODING key</c></summary>
+    private static Reply ObjectEncoding(Transaction txn, Arguments request)
     {
-        var subcommand = request.GetString(1).ToUpperInvariant();
-        CommandException.ThrowIf(
-            subcommand is not ("ENCODING" or "REFCOUNT" or "IDLETIME" or "FREQ"),
-            ServerCommands.UnknownSubcommand(request).Message);
-        return keys.Read(request[2].Span) is not { Value: { } value, Type: var kind } ? Reply.Null
-            : subcommand == "REFCOUNT" ? 1
-            : subcommand == "IDLETIME" ? throw new CommandException("ERR idle time is not tracked")
-            : subcommand == "FREQ" ? throw new CommandException(
-                "ERR An LFU maxmemory policy is not selected, access frequency not tracked.")
-            : kind != DataType.String ? EncodingOf(keys, request[2], kind)
-            : Arguments.TryParseInteger(value.Span, out _) ? "int"
-            : value.Length <= 44 ? "embstr" : "raw";
-    }
-
-    // By the limits that Redis has when nobody changes them.
-    private static string EncodingOf(Transaction keys, ReadOnlyMemory<byte> key, DataType kind)
-    {
-        var collection = StoredCollection.Find(keys, key, kind)!;
-        return kind switch
-        {
-            DataType.Hash =>
-                collection.Count <= 512
-                        && collection.Elements().All(field => IsShort(field.Element) && IsShort(field.Value))
-                    ? "listpack" : "hashtable",
-            DataType.Set =>
-                collection.Count <= 512
-                        && CollectionElements.Enumerate(keys, key)
-                            .All(member => Arguments.TryParseInteger(member.Span, out _))
-                    ? "intset" : "hashtable",
-            DataType.SortedSet =>
-                collection.Count <= 128 && CollectionElements.Enumerate(keys, key).All(IsShort)
-                    ? "listpack"
-                    : "skiplist",
-            DataType.List => "quicklist",
-            _ => "stream",
-        };
-
-        static bool IsShort(ReadOnlyMemory<byte> element) => element.Length <= 64;
-    }
-
-    private static Reply DescribeMemory(Arguments request) => request.GetString(1).ToUpperInvariant() switch
-    {
-        "DOCTOR" => Reply.Verbatim(
-            "All data is on disk, and memory holds what was written and read last: there is nothing to mend here. INFO memory says how "
-            + "much this node uses.\n"),
-        "STATS" => Reply.Map(
-            "total.allocated", Environment.WorkingSet, "dataset.bytes", GC.GetTotalMemory(forceFullCollection: false)),
-        "MALLOC-STATS" => Reply.Verbatim("The memory is .NET's: GET /metrics of this node has its figures.\n"),
-        "PURGE" => Reply.Ok, // That happens by itself.
-        _ => throw ServerCommands.UnknownSubcommand(request),
-    };
-
-    private static Reply Measure(Transaction keys, Arguments request)
-    {
-        if (request.Count == 2)
-        {
-            return DescribeMemory(request);
-        }
-
-        CommandException.ThrowIf(!request.Is(1, "USAGE"u8), ServerCommands.UnknownSubcommand(request).Message);
-        var samples = request.ParseOptions(3, "SAMPLES 1").GetInteger("SAMPLES", CommandException.Syntax, min: 0) ?? 5;
-        if (keys.Read(request[2].Span) is not { Value: { } value, Type: var kind })
+        var key = request[2];
+        if (txn.Read(key.Span) is not { Value: { } value, Type: var type })
         {
             return Reply.Null;
         }
 
-        // All elements are taken to be like the first ones.
-        var bytes = request[2].Length + value.Length + RowBytes;
-        var collection = kind == DataType.String ? null : StoredCollection.Find(keys, request[2], kind);
-        var average = collection?.Elements().Take(samples == 0 ? int.MaxValue : (int)Math.Min(samples, int.MaxValue))
-            .Select(row => row.Element.Length + row.Value.Length + RowBytes).DefaultIfEmpty().Average();
-        return bytes + (long)((average ?? 0) * (collection?.Count ?? 0));
+        return type == DataType.String ? GetStringEncoding(value.Span) : GetCollectionEncoding(txn, key, type);
+    }
+
+    /// <summary><c>OBJECT FREQ key</c>. It fails for an existing key, as in Redis without an LFU policy.</summary>
+    private static Reply ObjectFreq(Transaction txn, Arguments request) =>
+        txn.Read(request[2].Span).Value is null
+            ? Reply.Null
+            : Reply.Error("ERR An LFU maxmemory policy is not selected, access frequency not tracked.");
+
+    /// <summary><c>OBJECT IDLETIME key</c>. It fails for an existing key.</summary>
+    private static Reply ObjectIdleTime(Transaction txn, Arguments request) =>
+        txn.Read(request[2].Span).Value is null ? Reply.Null : Reply.Error("ERR idle time is not tracked");
+
+    /// <summary><c>OBJECT REFCOUNT key</c></summary>
+    private static Reply ObjectRefCount(Transaction txn, Arguments request) =>
+        txn.Read(request[2].Span).Value is null ? Reply.Null : 1;
+
+    private static string GetStringEncoding(ReadOnlySpan<byte> value)
+    {
+        if (Arguments.TryParseInteger(value, out _))
+        {
+            return "int";
+        }
+
+        return value.Length <= MaxEmbeddedStringBytes ? "embstr" : "raw";
+    }
+
+    private static string GetCollectionEncoding(Transaction txn, ReadOnlyMemory<byte> key, DataType type)
+    {
+        var collection = StoredCollection.Find(txn, key, type)!;
+        return type switch
+        {
+            DataType.Hash => HashFitsListpack() ? "listpack" : "hashtable",
+            DataType.Set when FitsIntset() => "intset",
+            DataType.Set => MembersFitListpack() ? "listpack" : "hashtable",
+            DataType.SortedSet => MembersFitListpack() ? "listpack" : "skiplist",
+            DataType.List => ListFitsListpack(CollectionElements.Enumerate(txn, key)) ? "listpack" : "quicklist",
+            _ => "stream",
+        };
+
+        bool HashFitsListpack() =>
+            collection.Count <= MaxHashListpackEntries
+            && collection.Elements().All(field => IsShort(field.Element) && IsShort(field.Value));
+
+        bool FitsIntset() =>
+            collection.Count <= MaxIntsetEntries
+            && CollectionElements.Enumerate(txn, key).All(member => Arguments.TryParseInteger(member.Span, out _));
+
+        bool MembersFitListpack() =>
+            collection.Count <= MaxSetListpackEntries && CollectionElements.Enumerate(txn, key).All(IsShort);
+
+        static bool IsShort(ReadOnlyMemory<byte> element) => element.Length <= MaxListpackValueBytes;
+    }
+
+    // Estimates the listpack's size, and stops reading as soon as the limit is exceeded.
+    private static bool ListFitsListpack(IEnumerable<ReadOnlyMemory<byte>> elements)
+    {
+        var bytes = ListpackOverheadBytes;
+        foreach (var element in elements)
+        {
+            bytes += element.Length + MinListpackEntryOverheadBytes;
+            if (bytes > MaxListListpackBytes)
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 }

@@ -1,106 +1,175 @@
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary><c>SORT</c>: the elements of a list or a set, by themselves or by what other keys say of them.</summary>
+/// <summary>
+/// <c>SORT</c> and <c>SORT_RO</c>, which order the elements of a list, set or sorted set by their own values or by the
+/// values of other keys.
+/// </summary>
 internal static class SortCommands
 {
-    private const int LookUpsMax = 1_000_000;
+    private const int MaxLookups = 1_000_000;
 
-    private static readonly string[] Words = ["ASC", "DESC", "ALPHA", "LIMIT 2", "BY 1", "GET 1", "STORE 1"];
+    private const AclCategories Categories =
+        AclCategories.Set | AclCategories.SortedSet | AclCategories.List | AclCategories.Dangerous;
+
+    private static readonly string[] KnownOptions = ["ASC", "DESC", "ALPHA", "LIMIT 2", "BY 1", "GET 1", "STORE 1"];
 
     public static DataCommand[] All { get; } =
     [
-        new("sort", -2, "write denyoom movablekeys", 1, (keys, request) => Sort(keys, request, mayStore: true))
-        {
-            FindMoreKeys =
-                static request => new RequestOptions(request, 2, Words)["STORE"] is { } target ? [target] : [],
-        },
-        new("sort_ro", -2, "readonly movablekeys", 1, (keys, request) => Sort(keys, request, mayStore: false)),
+        new("sort", arity: -2, Write | DenyOom, Categories,
+            KeySpec.One(KeyAccess.Read).And(FindStoreKey, KeyAccess.Write), Sort),
+        new("sort_ro", arity: -2, ReadOnly | MovableKeys, Categories, KeySpec.One(KeyAccess.Read), SortReadOnly),
     ];
 
-    private static Reply Sort(Transaction keys, Arguments request, bool mayStore)
+    /// <summary>
+    /// <c>SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE destination]</c>
+    /// </summary>
+    private static Reply Sort(Transaction txn, Arguments request)
     {
-        var options = request.ParseOptions(2, Words);
-        CommandException.ThrowIf(options.Has("STORE") && !mayStore);
-        CommandException.ThrowIfInvalidKey((options["STORE"] ?? request[1]).Span);
-        var (from, count) = options.ArgumentIndex("LIMIT") is > 0 and var limit
-            ? (request.GetInteger(limit), request.GetInteger(limit + 1))
-            : (0, -1);
-        var by = options["BY"];
-        var isDescending = options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC");
-        var patterns = options.All.Where(option => option.Word == "GET").Select(option => request[option.At]).ToList();
-
-        // Who wants them so names a pattern that is none.
-        var isInOrder = by is { } pattern && !pattern.Span.Contains((byte)'*');
-        var isLimited = AclSession.Of(keys)?.User?.CanReadAllKeys == false; // Nobody knows which keys the patterns are.
-        CommandException.ThrowIf(
-            isLimited && ((by is not null && !isInOrder) || patterns.Count > 0),
-            $"ERR {(by is null || isInOrder ? "GET" : "BY")} option of SORT denied due to insufficient ACL permissions.");
-
-        var elements = CollectionElements.Enumerate(keys, request[1], isReverse: isDescending).ToList();
-        var lookUps = (long)elements.Count * (patterns.Count + (by is null ? 0 : 1));
-        CommandException.ThrowIf(
-            lookUps > LookUpsMax, $"ERR SORT looks up at most {LookUpsMax} values: sort fewer elements");
-        keys.Steps += lookUps;
-
-        var sorted = isInOrder ? elements : Order(keys, elements, by, isDescending, isText: options.Has("ALPHA"));
-        var wanted = sorted.Skip((int)Math.Clamp(from, 0, int.MaxValue))
-            .Take(count < 0 ? int.MaxValue : (int)Math.Min(count, int.MaxValue));
-        var shown = patterns.Count == 0 ? wanted.Select(element => (ReadOnlyMemory<byte>?)element)
-            : wanted.SelectMany(element => patterns.Select(pattern => LookUp(keys, pattern, element)));
-        if (options["STORE"] is not { } target)
+        var options = request.ParseOptions(2, KnownOptions);
+        if (options["STORE"] is not { } destination)
         {
-            return Reply.Array(shown.Select(value => (Reply)value));
+            return ToReply(GetSortedValues(txn, request, options));
         }
 
-        var values = shown.Select(value => value ?? default).ToList(); // The target may be among what is read.
-        keys.Delete(target);
-        var list = RedisList.FindOrCreate(keys, target);
-        values.ForEach(value => list.Push(value, isLeft: false));
+        CommandException.ThrowIfInvalidKey(destination.Span);
+
+        // All values are read before the destination is replaced, because it can be one of the source keys.
+        var values = GetSortedValues(txn, request, options).ToList();
+        txn.Delete(destination);
+        var list = RedisList.FindOrCreate(txn, destination);
+        foreach (var value in values)
+        {
+            list.Push(value.GetValueOrDefault(), isLeft: false);
+        }
+
         return values.Count;
     }
 
-    private static List<ReadOnlyMemory<byte>> Order(
-        Transaction keys, List<ReadOnlyMemory<byte>> elements, ReadOnlyMemory<byte>? by, bool isDescending, bool isText)
+    /// <summary><c>SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]</c></summary>
+    private static Reply SortReadOnly(Transaction txn, Arguments request)
     {
-        var weighed = elements.ConvertAll(element => (Element: element, Weight: WeightOf(element)));
-        var sorted = isDescending ? weighed.OrderByDescending(one => one.Weight) : weighed.OrderBy(one => one.Weight);
-        return [.. sorted.Select(one => one.Element)];
+        var options = request.ParseOptions(2, KnownOptions);
+        CommandException.ThrowIf(options.Has("STORE"));
+        return ToReply(GetSortedValues(txn, request, options));
+    }
 
-        ScoredMember WeightOf(ReadOnlyMemory<byte> element)
+    private static IEnumerable<ReadOnlyMemory<byte>> FindStoreKey(Arguments request) =>
+        new RequestOptions(request, 2, KnownOptions)["STORE"] is { } destination ? [destination] : [];
+
+    private static Reply ToReply(IEnumerable<ReadOnlyMemory<byte>?> values) =>
+        Reply.Array(values.Select(value => (Reply)value));
+
+    // A value is null where a GET pattern finds nothing.
+    private static IEnumerable<ReadOnlyMemory<byte>?> GetSortedValues(
+        Transaction txn, Arguments request, RequestOptions options)
+    {
+        var limitIndex = options.ArgumentIndex("LIMIT");
+        var offset = limitIndex > 0 ? request.GetInteger(limitIndex) : 0;
+        var count = limitIndex > 0 ? request.GetInteger(limitIndex + 1) : -1;
+        var isDescending = options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC");
+        var byPattern = options["BY"];
+        var getPatterns = options.All
+            .Where(option => option.Name == "GET")
+            .Select(option => request[option.ArgumentIndex])
+            .ToList();
+
+        // A BY pattern without an asterisk, conventionally "nosort", keeps the stored order.
+        var keepsOrder = byPattern is { } pattern && !pattern.Span.Contains((byte)'*');
+
+        // The keys that a pattern expands to are not known in advance, so the user must be able to read every key.
+        if (!IRedisCaller.Require(txn).CanReadAllKeys)
         {
-            var weight = by is { } pattern ? LookUp(keys, pattern, element) : element;
-            return isText ? new ScoredMember(weight ?? default, 0)
-                : weight is not { } text ? new ScoredMember(element, 0)
-                : Score.TryParse(text.Span, out var number) ? new ScoredMember(element, number)
-                : throw new CommandException("ERR One or more scores can't be converted into double");
+            CommandException.ThrowIf(
+                byPattern is not null && !keepsOrder,
+                "ERR BY option of SORT denied due to insufficient ACL permissions.");
+            CommandException.ThrowIf(
+                getPatterns.Count > 0, "ERR GET option of SORT denied due to insufficient ACL permissions.");
+        }
+
+        var elements = CollectionElements.Enumerate(txn, request[1], isReverse: isDescending).ToList();
+        var lookups = (long)elements.Count * (getPatterns.Count + (byPattern is null ? 0 : 1));
+        CommandException.ThrowIf(
+            lookups > MaxLookups, $"ERR SORT looks up at most {MaxLookups} values: sort fewer elements");
+        txn.Steps += lookups;
+
+        var sorted = keepsOrder ? elements : Order(txn, elements, byPattern, isDescending, options.Has("ALPHA"));
+        var page = sorted
+            .Skip(int.CreateSaturating(offset))
+            .Take(count < 0 ? int.MaxValue : int.CreateSaturating(count));
+        return getPatterns.Count == 0
+            ? page.Select(element => (ReadOnlyMemory<byte>?)element)
+            : page.SelectMany(element => getPatterns.Select(getPattern => LookUp(txn, getPattern, element)));
+    }
+
+    private static List<ReadOnlyMemory<byte>> Order(
+        Transaction txn,
+        List<ReadOnlyMemory<byte>> elements,
+        ReadOnlyMemory<byte>? byPattern,
+        bool isDescending,
+        bool isAlpha)
+    {
+        var keyed = elements.ConvertAll(element => (Element: element, SortKey: GetSortKey(element)));
+        var sorted = isDescending ? keyed.OrderByDescending(item => item.SortKey) : keyed.OrderBy(item => item.SortKey);
+        return [.. sorted.Select(item => item.Element)];
+
+        // ScoredMember compares by number and then by bytes, which serves both numeric and ALPHA sorting.
+        ScoredMember GetSortKey(ReadOnlyMemory<byte> element)
+        {
+            var weight = byPattern is { } pattern ? LookUp(txn, pattern, element) : element;
+            if (isAlpha)
+            {
+                return new ScoredMember(weight.GetValueOrDefault(), 0);
+            }
+
+            var number = 0.0;
+            if (weight is { } text && !Score.TryParse(text.Span, out number))
+            {
+                throw new CommandException("ERR One or more scores can't be converted into double");
+            }
+
+            return new ScoredMember(element, number);
         }
     }
 
-    // By a pattern such as weight_* for a key, or user_*->age for a field of a hash; # is the element itself.
+    // Substitutes an element into a pattern and reads the result: "weight_*" names a string key, "user_*->age" a hash
+    // field, and "#" the element itself. Returns null if there is no such value.
     private static ReadOnlyMemory<byte>? LookUp(
-        Transaction keys, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> element)
+        Transaction txn, ReadOnlyMemory<byte> pattern, ReadOnlyMemory<byte> element)
     {
         var text = pattern.Span;
-        var star = text.IndexOf((byte)'*');
-        if (star < 0)
+        if (text.SequenceEqual("#"u8))
         {
-            return text.SequenceEqual("#"u8) ? element : (ReadOnlyMemory<byte>?)null;
+            return element;
         }
 
-        var arrow = text[star..].IndexOf("->"u8);
-        var hasField = arrow > 0 && star + arrow + 2 < text.Length;
-        byte[] key = [.. text[..star], .. element.Span, .. text[(star + 1)..(hasField ? star + arrow : text.Length)]];
-        return !Limits.IsValidKey(key) ? null
-            : keys.Read(key) is not { Value: { } value, Type: var kind } ? null
-            : kind == DataType.Hash && hasField
-                ? StoredCollection.Find(keys, key, kind)!.Get(text[(star + arrow + 2)..])
-            : kind == DataType.String && !hasField ? value
-            : (ReadOnlyMemory<byte>?)null;
+        var asterisk = text.IndexOf((byte)'*');
+        if (asterisk < 0)
+        {
+            return null;
+        }
+
+        var suffix = text[(asterisk + 1)..];
+        var arrow = suffix.IndexOf("->"u8);
+        var field = arrow < 0 ? [] : suffix[(arrow + 2)..];
+        byte[] key = [.. text[..asterisk], .. element.Span, .. field.IsEmpty ? suffix : suffix[..arrow]];
+        if (!Limits.IsValidKey(key) || txn.Read(key) is not { Value: { } value, Type: var type })
+        {
+            return null;
+        }
+
+        if (type != (field.IsEmpty ? DataType.String : DataType.Hash))
+        {
+            return null;
+        }
+
+        return field.IsEmpty ? value : StoredCollection.Find(txn, key, type)!.Get(field);
     }
 }

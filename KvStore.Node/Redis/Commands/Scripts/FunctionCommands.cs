@@ -1,76 +1,78 @@
 using KvStore.Node.Redis.Commands.Keys;
-using KvStore.Node.Redis.Commands.Server;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
 using KvStore.Scripting;
 using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Scripts;
 
-/// <summary>
-/// The commands for functions: scripts that clients call by name. Those that belong together are a library, and stay.
-/// </summary>
+/// <summary>The commands for Redis Functions: named Lua functions that are stored persistently in libraries.</summary>
 internal static class FunctionCommands
 {
     public static ScriptCommand[] All { get; } =
     [
-        new("fcall", -3, ScriptCommands.Writes, (keys, request) => Call(keys, request, isReadOnly: false))
+        new("fcall", arity: -3, Write | NoScript, AclCategories.Scripting, KeyAccess.ReadWrite,
+            (txn, request) => Call(txn, request, isReadOnly: false)),
+        new("fcall_ro", arity: -3, ReadOnly | NoScript, AclCategories.Scripting, KeyAccess.Read,
+            (txn, request) => Call(txn, request, isReadOnly: true)),
+        new("function", arity: -2, Write | NoScript, AclCategories.Scripting,
+        [
+            new("delete", arity: 3, AclCategories.Write, "DELETE <library>", Delete),
+            new("dump", arity: 2, AclCategories.None, "DUMP", Dump) { IsReadOnly = true },
+            new("flush", arity: -2, AclCategories.Write, "FLUSH [ASYNC|SYNC]", Flush) { MaxArity = 3 },
+            new("kill", arity: 2, AclCategories.None, usage: null, ScriptCommands.Kill),
+            new("list", arity: -2, AclCategories.None, "LIST [LIBRARYNAME <pattern>] [WITHCODE]", List)
+            {
+                IsReadOnly = true,
+            },
+            new("load", arity: -3, AclCategories.Write, "LOAD [REPLACE] <code>", Load),
+            new("restore", arity: -3, AclCategories.Write, "RESTORE <payload> [FLUSH|APPEND|REPLACE]", Restore)
+            {
+                MaxArity = 4,
+            },
+            new("stats", arity: 2, AclCategories.None, "STATS", Stats) { IsReadOnly = true },
+        ])
         {
-            FindMoreKeys = ScriptCommands.KeysOf,
-        },
-        new("fcall_ro", -3, ScriptCommands.Reads, (keys, request) => Call(keys, request, isReadOnly: true))
-        {
-            FindMoreKeys = ScriptCommands.KeysOf,
-        },
-        new("function", -2, "write noscript", Manage)
-        {
-            Questions = ["LIST", "STATS", "DUMP"],
             MaxArgumentBytes = DumpCommands.MaxRestorePayloadBytes,
         },
     ];
 
-    private static Reply Call(Transaction keys, Arguments request, bool isReadOnly)
+    private static Reply Call(Transaction txn, Arguments request, bool isReadOnly)
     {
-        var keyCount = ScriptCommands.KeyCountOf(request, "ERR Bad number of keys provided");
-        var source = FunctionLibraries.FindByFunction(keys, request.GetString(1))
+        var keyCount = ScriptCommand.ParseKeyCount(request, "ERR Bad number of keys provided");
+        var functionName = request.GetString(1);
+        var source = FunctionLibraries.FindSourceByFunction(txn, functionName)
             ?? throw new CommandException("ERR Function not found");
+        var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
         return ScriptEngine.Run(
-            Script.GetOrCompile(source.Span, keys, isLibrary: true),
-            ScriptCommands.Execute,
-            keys,
-            request,
-            keyCount,
-            isReadOnly,
-            request.GetString(1));
+            library, ScriptCommands.ExecuteFromScript, txn, request, keyCount, isReadOnly, functionName);
     }
 
-    private static Reply Manage(Transaction keys, Arguments request) =>
-        (request.GetString(1).ToUpperInvariant(), request.Count) switch
+    private static Reply Load(Transaction txn, Arguments request)
+    {
+        var replace = request.Count == 4 && request.Is(2, "REPLACE"u8);
+        if (request.Count > 3 && !replace)
         {
-            ("LOAD", 3) => FunctionLibraries.Add(keys, [request[2]], replaces: false)[0],
-            ("LOAD", 4) when request.Is(2, "REPLACE"u8) => FunctionLibraries.Add(keys, [request[3]], replaces: true)[0],
-            ("LOAD", > 3) => Reply.Error($"ERR Unknown option given: {request.GetString(2)}"),
-            ("DELETE", 3) =>
-                FunctionLibraries.Delete(keys, request.GetString(2)) ? Reply.Ok : Reply.Error("ERR Library not found"),
-            ("FLUSH", 2 or 3) => Flush(keys, request),
-            ("LIST", _) => List(keys, request),
-            ("DUMP", 2) => RdbPayload.WriteLibraries(FunctionLibraries.All(keys).Select(library => library.Source)),
-            ("RESTORE", 3 or 4) => Restore(keys, request),
-            ("STATS", 2) => Count(keys),
-            ("KILL", 2) => ScriptCommands.NotBusy,
-            _ => throw ServerCommands.UnknownSubcommand(request),
-        };
+            return Reply.Error($"ERR Unknown option given: {request.GetString(2)}");
+        }
 
-    private static Reply Flush(Transaction keys, Arguments request)
+        return FunctionLibraries.Add(txn, [request[request.Count - 1]], replace)[0];
+    }
+
+    private static Reply Delete(Transaction txn, Arguments request) =>
+        FunctionLibraries.Delete(txn, request.GetString(2)) ? Reply.Ok : Reply.Error("ERR Library not found");
+
+    private static Reply Flush(Transaction txn, Arguments request)
     {
         CommandException.ThrowIf(
-            request.Count == 3 && !request.Is(2, "ASYNC"u8) && !request.Is(2, "SYNC"u8),
-            "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-        FunctionLibraries.Clear(keys);
+            !ScriptCommands.HasValidFlushMode(request), "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
+        FunctionLibraries.Clear(txn);
         return Reply.Ok;
     }
 
-    private static Reply List(Transaction keys, Arguments request)
+    private static Reply List(Transaction txn, Arguments request)
     {
         var options = new RequestOptions(request, 2, "LIBRARYNAME 1", "WITHCODE");
         if (options.NextIndex < request.Count)
@@ -79,20 +81,28 @@ internal static class FunctionCommands
         }
 
         var pattern = options["LIBRARYNAME"] ?? "*"u8.ToArray();
-        return Reply.Array(FunctionLibraries.All(keys)
+        return Reply.Array(FunctionLibraries.GetAll(txn)
             .Where(library => Glob.IsMatch(pattern.Span, Encoding.UTF8.GetBytes(library.Name)))
-            .Select(library => Reply.Map([
-                "library_name", library.Name, "engine", "LUA", "functions", Describe(keys, library.Source),
-                .. options.Has("WITHCODE") ? ["library_code", library.Source] : Array.Empty<Reply>()])));
+            .Select(library => DescribeLibrary(txn, library.Name, library.Source, options.Has("WITHCODE"))));
     }
 
-    private static Reply Describe(Transaction keys, ReadOnlyMemory<byte> source) =>
-        ScriptEngine.LoadLibrary(Script.GetOrCompile(source.Span, keys, isLibrary: true), keys)
-            .Select(function => Reply.Map(
-                "name", function.Name, "description", function.Description is { } text ? text : Reply.Null,
-                "flags", Reply.Set([.. function.Flags.Select(flag => Reply.Status(flag))]))).ToArray();
+    private static Reply DescribeLibrary(Transaction txn, string name, ReadOnlyMemory<byte> source, bool withCode)
+    {
+        var functions = ScriptEngine.LoadLibrary(Script.GetOrCompile(source.Span, txn, isLibrary: true), txn);
+        var descriptions = functions.Select(DescribeFunction).ToArray();
+        Reply[] fields = ["library_name", name, "engine", "LUA", "functions", descriptions];
+        return Reply.Map(withCode ? [.. fields, "library_code", source] : fields);
+    }
 
-    private static Reply Restore(Transaction keys, Arguments request)
+    private static Reply DescribeFunction(LibraryFunction function) => Reply.Map(
+        "name", function.Name,
+        "description", function.Description is { } description ? description : Reply.Null,
+        "flags", Reply.Set([.. function.Flags.Select(Reply.Status)]));
+
+    private static Reply Dump(Transaction txn, Arguments request) =>
+        RdbPayload.WriteLibraries(FunctionLibraries.GetAll(txn).Select(library => library.Source));
+
+    private static Reply Restore(Transaction txn, Arguments request)
     {
         var policy = request.Count == 4 ? request.GetString(3).ToUpperInvariant() : "APPEND";
         CommandException.ThrowIf(
@@ -102,7 +112,7 @@ internal static class FunctionCommands
         try
         {
             var sources = RdbPayload.ReadLibraries(request[2], Transaction.MaxWrittenBytes);
-            FunctionLibraries.Add(keys, sources, replaces: policy == "REPLACE", isAlone: policy == "FLUSH");
+            FunctionLibraries.Add(txn, sources, replace: policy == "REPLACE", deleteOthers: policy == "FLUSH");
             return Reply.Ok;
         }
         catch (RdbException e)
@@ -111,10 +121,11 @@ internal static class FunctionCommands
         }
     }
 
-    private static Reply Count(Transaction keys)
+    private static Reply Stats(Transaction txn, Arguments request)
     {
-        var functions = FunctionLibraries.Functions(keys);
-        return Reply.Map("running_script", Reply.Null, "engines", Reply.Map("LUA", Reply.Map(
-            "libraries_count", functions.Values.Distinct().Count(), "functions_count", functions.Count)));
+        var functions = FunctionLibraries.ReadFunctionIndex(txn);
+        var luaStats = Reply.Map(
+            "libraries_count", functions.Values.Distinct().Count(), "functions_count", functions.Count);
+        return Reply.Map("running_script", Reply.Null, "engines", Reply.Map("LUA", luaStats));
     }
 }

@@ -6,111 +6,133 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Redis.Commands.Scripts;
 
 /// <summary>
-/// The libraries of functions. They stand among the rows of the state, so every node has them, also after a failover:
-/// each library by its name, and for each function the name of its library.
+/// The stored function libraries. They are rows of the state machine, so they are replicated and survive a failover:
+/// one row per library with its source, and one row per function with the name of its library.
 /// </summary>
 internal static class FunctionLibraries
 {
-    private const int FunctionsMax = 1_000;
-    private const byte Library = 0;
-    private const byte Function = 1;
+    private const int MaxFunctions = 1_000;
 
-    // It is written with each change of the others.
-    private static readonly byte[] CountRow = RowOf(2, "");
+    // The first byte of a row's name. These values are part of the disk format.
+    private const byte LibraryTag = 0;
+    private const byte FunctionTag = 1;
+    private const byte CountTag = 2;
 
-    public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> All(Transaction keys) =>
-        Scan(keys, Library).Select(row => (Encoding.UTF8.GetString(row.Name.Span), row.Value));
+    // Holds the number of functions. Every change rewrites this row, so reading it detects conflicts with a scan.
+    private static readonly byte[] CountRowKey = CreateRowKey(CountTag, "");
 
-    /// <summary>The functions that there are, in small letters, each with the name of its library.</summary>
-    public static Dictionary<string, string> Functions(Transaction keys) => Scan(keys, Function)
-        .ToDictionary(row => Encoding.UTF8.GetString(row.Name.Span), row => Encoding.UTF8.GetString(row.Value.Span));
+    public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>
+        Scan(txn, LibraryTag);
 
-    /// <summary>The source of the library that has a function; null when none has.</summary>
-    /// <param name="name">In capitals or not.</param>
-    public static ReadOnlyMemory<byte>? FindByFunction(Transaction keys, string name) =>
-        keys.Read(RowOf(Function, name.ToLowerInvariant())).Value is { } library
-            ? keys.Read(RowOf(Library, Encoding.UTF8.GetString(library.Span))).Value : null;
+    /// <summary>Returns the library name of each function, keyed by the function's name in lower case.</summary>
+    public static Dictionary<string, string> ReadFunctionIndex(Transaction txn) =>
+        Scan(txn, FunctionTag).ToDictionary(row => row.Name, row => Encoding.UTF8.GetString(row.Value.Span));
 
-    /// <summary>Adds libraries: all of them, or none.</summary>
-    /// <param name="replaces">Whether they may take the place of others with their names.</param>
-    /// <param name="isAlone">Whether all others go.</param>
-    /// <returns>Their names.</returns>
-    /// <exception cref="CommandException">One is none, or what it has is there already.</exception>
-    public static List<string> Add(
-        Transaction keys, List<ReadOnlyMemory<byte>> sources, bool replaces, bool isAlone = false)
+    /// <summary>Returns the source of the library that defines a function, or null if none does.</summary>
+    /// <param name="functionName">The name, in any case.</param>
+    public static ReadOnlyMemory<byte>? FindSourceByFunction(Transaction txn, string functionName)
     {
-        var before = Functions(keys);
-        var functions = isAlone ? [] : new Dictionary<string, string>(before);
-        var names = sources.ConvertAll(source =>
+        if (txn.Read(CreateRowKey(FunctionTag, functionName.ToLowerInvariant())).Value is not { } libraryName)
         {
-            var library = Script.GetOrCompile(source.Span, keys, isLibrary: true);
-            CommandException.ThrowIf(
-                Remove(functions, library.Name) && !replaces, $"ERR Library '{library.Name}' already exists");
-            var named = ScriptEngine.LoadLibrary(library, keys).ConvertAll(function => function.Name);
-            CommandException.ThrowIf(named.Count == 0, "ERR No functions registered");
-            foreach (var name in named)
-            {
-                CommandException.ThrowIf(
-                    !functions.TryAdd(name.ToLowerInvariant(), library.Name), $"ERR Function {name} already exists");
-            }
+            return null;
+        }
 
-            return library.Name;
-        });
-        CommandException.ThrowIf(functions.Count > FunctionsMax, $"ERR there can be {FunctionsMax} functions at most");
-        Save(keys, before, functions);
+        return txn.Read(CreateRowKey(LibraryTag, Encoding.UTF8.GetString(libraryName.Span))).Value;
+    }
+
+    /// <summary>Adds libraries atomically.</summary>
+    /// <param name="replace">Whether a library may replace an existing one with the same name.</param>
+    /// <param name="deleteOthers">Whether all existing libraries are deleted first.</param>
+    /// <returns>The names of the libraries.</returns>
+    /// <exception cref="CommandException">A library is invalid, or its name or a function's name is in use.</exception>
+    public static List<string> Add(
+        Transaction txn, List<ReadOnlyMemory<byte>> sources, bool replace, bool deleteOthers = false)
+    {
+        var oldIndex = ReadFunctionIndex(txn);
+        var newIndex = deleteOthers ? [] : new Dictionary<string, string>(oldIndex);
+        var names = sources.ConvertAll(source => AddToIndex(txn, newIndex, source, replace));
+        CommandException.ThrowIf(newIndex.Count > MaxFunctions, $"ERR there can be at most {MaxFunctions} functions");
+        WriteIndex(txn, oldIndex, newIndex);
         foreach (var (name, source) in names.Zip(sources))
         {
-            keys.PutRow(RowOf(Library, name), source, DataType.String);
+            txn.PutRow(CreateRowKey(LibraryTag, name), source, DataType.String);
         }
 
         return names;
     }
 
-    /// <returns>Whether it was there.</returns>
-    public static bool Delete(Transaction keys, string name)
+    /// <summary>Deletes a library, and returns whether it existed.</summary>
+    public static bool Delete(Transaction txn, string libraryName)
     {
-        var before = Functions(keys);
-        var functions = new Dictionary<string, string>(before);
-        if (!Remove(functions, name))
+        var oldIndex = ReadFunctionIndex(txn);
+        var newIndex = new Dictionary<string, string>(oldIndex);
+        if (!RemoveFromIndex(newIndex, libraryName))
         {
             return false;
         }
 
-        Save(keys, before, functions);
+        WriteIndex(txn, oldIndex, newIndex);
         return true;
     }
 
-    public static void Clear(Transaction keys) => Save(keys, Functions(keys), []);
+    public static void Clear(Transaction txn) => WriteIndex(txn, ReadFunctionIndex(txn), []);
 
-    private static bool Remove(Dictionary<string, string> functions, string library)
+    // Runs the library's source to learn which functions it registers. Returns the library's name.
+    private static string AddToIndex(
+        Transaction txn, Dictionary<string, string> index, ReadOnlyMemory<byte> source, bool replace)
     {
-        var own = functions.Where(function => function.Value == library).Select(function => function.Key).ToList();
-        own.ForEach(name => functions.Remove(name));
-        return own.Count > 0;
-    }
+        var library = Script.GetOrCompile(source.Span, txn, isLibrary: true);
+        var existed = RemoveFromIndex(index, library.Name);
+        CommandException.ThrowIf(existed && !replace, $"ERR Library '{library.Name}' already exists");
 
-    private static void Save(Transaction keys, Dictionary<string, string> before, Dictionary<string, string> now)
-    {
-        keys.RequireFormat(format: 1);
-        foreach (var row in before.Keys.Except(now.Keys).Select(name => RowOf(Function, name))
-            .Concat(before.Values.Except(now.Values).Select(name => RowOf(Library, name))))
+        var functions = ScriptEngine.LoadLibrary(library, txn);
+        CommandException.ThrowIf(functions.Count == 0, "ERR No functions registered");
+        foreach (var function in functions)
         {
-            keys.DeleteRow(row);
+            if (!index.TryAdd(function.Name.ToLowerInvariant(), library.Name))
+            {
+                throw new CommandException($"ERR Function {function.Name} already exists");
+            }
         }
 
-        foreach (var (name, library) in now.Except(before))
-        {
-            keys.PutRow(RowOf(Function, name), Encoding.UTF8.GetBytes(library), DataType.String);
-        }
-
-        keys.PutRow(CountRow, Encoding.ASCII.GetBytes($"{now.Count}"), DataType.String);
+        return library.Name;
     }
 
-    private static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> Scan(
-        Transaction keys, byte kind) =>
-        keys.Scan(CountRow, ElementRow.GetRange(ElementRow.FunctionsId, [kind]))
-            .Select(row => (ElementRow.GetElement(row.Key)[1..], row.Value));
+    // Every library has at least one function, so the result also says whether the library existed.
+    private static bool RemoveFromIndex(Dictionary<string, string> index, string libraryName)
+    {
+        var functionNames = index.Where(pair => pair.Value == libraryName).Select(pair => pair.Key).ToList();
+        functionNames.ForEach(name => index.Remove(name));
+        return functionNames.Count > 0;
+    }
 
-    private static byte[] RowOf(byte kind, string name) =>
-        ElementRow.CreateKey(ElementRow.FunctionsId, [kind, .. Encoding.UTF8.GetBytes(name)]);
+    // Writes the difference between two indexes, and deletes the source of each library that has no functions left.
+    private static void WriteIndex(
+        Transaction txn, Dictionary<string, string> oldIndex, Dictionary<string, string> newIndex)
+    {
+        txn.RequireFormat(format: 1);
+        foreach (var functionName in oldIndex.Keys.Except(newIndex.Keys))
+        {
+            txn.DeleteRow(CreateRowKey(FunctionTag, functionName));
+        }
+
+        foreach (var libraryName in oldIndex.Values.Except(newIndex.Values))
+        {
+            txn.DeleteRow(CreateRowKey(LibraryTag, libraryName));
+        }
+
+        foreach (var (functionName, libraryName) in newIndex.Except(oldIndex))
+        {
+            txn.PutRow(CreateRowKey(FunctionTag, functionName), Encoding.UTF8.GetBytes(libraryName), DataType.String);
+        }
+
+        txn.PutRow(CountRowKey, Encoding.ASCII.GetBytes($"{newIndex.Count}"), DataType.String);
+    }
+
+    private static IEnumerable<(string Name, ReadOnlyMemory<byte> Value)> Scan(Transaction txn, byte tag) =>
+        txn.Scan(CountRowKey, ElementRow.GetRange(ElementRow.FunctionsId, [tag]))
+            .Select(row => (Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span[1..]), row.Value));
+
+    private static byte[] CreateRowKey(byte tag, string name) =>
+        ElementRow.CreateKey(ElementRow.FunctionsId, [tag, .. Encoding.UTF8.GetBytes(name)]);
 }

@@ -3,119 +3,163 @@ using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Connection.AsyncCommand;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary><c>ACL</c>: who may use the store, and for what.</summary>
+/// <summary>The <c>ACL</c> command, which manages users and their permissions.</summary>
 internal static class AclCommands
 {
-    private const int PasswordBits = 256;
-    private const int PasswordBitsMax = 4096;
+    private const int DefaultPasswordBits = 256;
+    private const int MaxPasswordBits = 4096;
+    private const int DefaultLogCount = 10;
 
-    public static Command[] All { get; } = [new AsyncCommand("acl", -2, "noscript loading stale", AnswerAsync)];
+    private const string SetUserUsage =
+        "SETUSER <user> [on|off] [nopass|resetpass|><password>|<<password>|#<sha256>] [~<keys>|%R~<keys>|%W~<keys>] "
+        + "[&<channels>] [+<command>|-<command>|+@<category>|-@<category>] [reset|resetkeys|resetchannels] "
+        + "[(<rules>)] ...";
 
-    private static Task<Reply> AnswerAsync(RedisConnection connection, Arguments request)
-    {
-        var listener = connection.Listener;
-        var users = connection.Listener.Users.Current;
-        var subcommand = request.GetString(1).ToUpperInvariant();
-        return (subcommand, request.Count) switch
+    public static AsyncCommand[] All { get; } =
+    [
+        new("acl", arity: -2, NoScript | Loading | Stale | SkipMonitor, AclCategories.None,
+        [
+            new("cat", arity: -2, AclCategories.None, "CAT [<category>]", Sync(Cat)) { MaxArity = 3 },
+            new("deluser", arity: -3, AclCategories.Admin, "DELUSER <user> ...", DeleteUsersAsync),
+            new("dryrun", arity: -4, AclCategories.Admin, "DRYRUN <user> <command> [<arg> ...]", Sync(DryRun)),
+            new("genpass", arity: -2, AclCategories.None, "GENPASS [<bits>]", Sync(GeneratePassword)) { MaxArity = 3 },
+            new("getuser", arity: 3, AclCategories.Admin, "GETUSER <user>", Sync(GetUser)),
+            new("list", arity: 2, AclCategories.Admin, "LIST", Sync(ListRules)),
+            new("load", arity: 2, AclCategories.Admin, usage: null, Sync(Load)),
+            new("log", arity: -2, AclCategories.Admin, "LOG [<count>|RESET]", Sync(Log)) { MaxArity = 3 },
+            new("save", arity: 2, AclCategories.Admin, usage: null, Sync(Save)),
+            new("setuser", arity: -3, AclCategories.Admin, SetUserUsage, SetUserAsync),
+            new("users", arity: 2, AclCategories.Admin, "USERS", Sync(ListNames)),
+            new("whoami", arity: 2, AclCategories.None, "WHOAMI", Sync(WhoAmI)),
+        ])
         {
-            ("SETUSER", > 2) => ChangeAsync(connection, keys =>
-            {
-                listener.Users.Put(keys, request.GetString(2), Words(request, 3));
-                return Reply.Ok;
-            }),
-            ("DELUSER", > 2) => ChangeAsync(connection, keys => UserStore.Delete(keys, [.. Words(request, 2)])),
-            _ => Task.FromResult((subcommand, request.Count) switch
-            {
-                ("GETUSER", 3) => users.Find(request.GetString(2)) is { } user ? Describe(user) : Reply.Null,
-                ("LIST", 2) => Each(users, static user => $"user {user.Name} {user}"),
-                ("USERS", 2) => Each(users, static user => user.Name),
-                ("WHOAMI", 2) => connection.Login.User!.Name,
-                ("CAT", 2) =>
-                    CommandRule.AllCategories.Select(category => (Reply)CommandRule.NameOf(category)).ToArray(),
-                ("CAT", 3) => ListCommands(request.GetString(2)),
-                ("DRYRUN", > 3) => Try(users, request),
-                ("GENPASS", 2 or 3) => MakePassword(request),
-                ("LOG", 2 or 3) => listener.Users.Log.Answer(request),
-                ("SAVE", 2) => Reply.Ok, // They are in the log.
-                ("LOAD", 2) =>
-                    Reply.Error("ERR there is no file with users: the log has them, and every node knows them already"),
-                _ => throw Misused(request),
-            }),
-        };
-    }
+            ReportsSubcommandArity = true,
+        },
+    ];
 
-    private static CommandException Misused(Arguments request) =>
-        Command.Find("acl"u8)!.PartOf(request) is { Name: var part }
-            ? new CommandException($"ERR wrong number of arguments for 'acl|{part}' command")
-            : ServerCommands.UnknownSubcommand(request);
+    private static Task<Reply> SetUserAsync(RedisConnection connection, Arguments request) =>
+        ModifyUsersAsync(connection, (txn, _) =>
+        {
+            connection.Listener.Users.Put(txn, request.GetString(2), GetStrings(request, start: 3));
+            return Reply.Ok;
+        });
 
-    private static IEnumerable<string> Words(Arguments request, int from) =>
-        Enumerable.Range(from, request.Count - from).Select(request.GetString);
+    private static Task<Reply> DeleteUsersAsync(RedisConnection connection, Arguments request) =>
+        ModifyUsersAsync(connection, (txn, _) => UserStore.Delete(txn, GetStrings(request, start: 2)));
 
-    private static Reply Each(UserSnapshot users, Func<User, string> tell) =>
-        users.ByName.Values
-            .OrderBy(static user => user.Name, StringComparer.Ordinal)
-            .Select(user => (Reply)tell(user))
-            .ToArray();
-
-    private static async Task<Reply> ChangeAsync(RedisConnection connection, Func<Transaction, Reply> change)
+    private static async Task<Reply> ModifyUsersAsync(RedisConnection connection, DataHandler modify)
     {
-        connection.Login.Keep();
-        var write = new SubmittedCommand(
-            connection,
-            "acl",
-            isWrite: true,
-            key: default,
-            DataCommand.WithFlushAndErrorReplies((keys, _) => change(keys)),
-            request: default);
+        connection.Session.MarkAuthenticated();
+        var handler = DataCommand.WithFlushAndErrorReplies(modify);
+        var write = new SubmittedCommand(connection, "acl", isWrite: true, key: default, handler, request: default);
         await write.SubmitAsync();
         var reply = await write.GetReplyAsync();
-        _ = connection.Listener.Users.Current; // From here on every client of this node is held to it.
+
+        // Reloads the users, so that the change applies to every client of this node before the reply is sent.
+        _ = connection.Listener.Users.Current;
         return reply;
     }
 
-    private static Reply Describe(User user)
+    private static string[] GetStrings(Arguments request, int start) =>
+        [.. Enumerable.Range(start, request.Count - start).Select(request.GetString)];
+
+    private static Reply GetUser(RedisConnection connection, Arguments request)
     {
-        return Reply.Map([
+        if (connection.Listener.Users.Current.Find(request.GetString(2)) is not { } user)
+        {
+            return Reply.Null;
+        }
+
+        return Reply.Map(
+        [
             "flags", Reply.Set([.. user.Flags.Select(flag => (Reply)flag)]),
-            "passwords", user.Passwords.Select(hash => (Reply)hash).ToArray(), .. Tell(user.Permissions[0]),
-            "selectors", user.Permissions.Skip(1).Select(more => Reply.Map(Tell(more))).ToArray()]);
-
-        static Reply[] Tell(AclSelector own) => ["commands", own.Commands, "keys", own.Keys, "channels", own.Channels];
+            "passwords", user.PasswordHashes.Select(hash => (Reply)hash).ToArray(),
+            .. DescribeSelector(user.Selectors[0]),
+            "selectors", user.Selectors.Skip(1).Select(selector => Reply.Map(DescribeSelector(selector))).ToArray(),
+        ]);
     }
 
-    private static Reply ListCommands(string name)
+    private static Reply[] DescribeSelector(AclSelector selector) =>
+        ["commands", selector.CommandRules, "keys", selector.KeyRules, "channels", selector.ChannelRules];
+
+    private static Reply ListRules(RedisConnection connection, Arguments request) =>
+        GetSortedUsers(connection).Select(user => (Reply)$"user {user.Name} {user}").ToArray();
+
+    private static Reply ListNames(RedisConnection connection, Arguments request) =>
+        GetSortedUsers(connection).Select(user => (Reply)user.Name).ToArray();
+
+    private static IEnumerable<User> GetSortedUsers(RedisConnection connection) =>
+        connection.Listener.Users.Current.ByName.Values.OrderBy(user => user.Name, StringComparer.Ordinal);
+
+    private static Reply WhoAmI(RedisConnection connection, Arguments request) => connection.Session.User!.Name;
+
+    private static Reply Cat(RedisConnection connection, Arguments request)
     {
-        var category = CommandRule.CategoryOf(name);
-        CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{name}'");
-        return Command.All.Where(command => command.Categories.HasFlag(category)).Select(command => (Reply)command.Name)
-            .Concat(Command.All.SelectMany(command => command.Subcommands.Where(part =>
-                part.Categories.HasFlag(category))
-                .Select(part => (Reply)$"{command.Name}|{part.Name}")))
-            .ToArray();
+        if (request.Count == 2)
+        {
+            return CommandRule.AllCategories.Select(each => (Reply)CommandRule.GetCategoryName(each)).ToArray();
+        }
+
+        var category = CommandRule.ParseCategory(request.GetString(2));
+        CommandException.ThrowIf(category == AclCategories.None, $"ERR Unknown category '{request.GetString(2)}'");
+        var commands = connection.Listener.Commands.All;
+        var commandNames =
+            from command in commands
+            where command.Categories.HasFlag(category)
+            select command.Name;
+        var subcommandNames =
+            from command in commands
+            from subcommand in command.Subcommands
+            where subcommand.Categories.HasFlag(category)
+            select $"{command.Name}|{subcommand.Name}";
+        return commandNames.Concat(subcommandNames).Select(name => (Reply)name).ToArray();
     }
 
-    private static Reply Try(UserSnapshot users, Arguments request)
+    private static Reply DryRun(RedisConnection connection, Arguments request)
     {
-        var user = users.Find(request.GetString(2))
+        var user = connection.Listener.Users.Current.Find(request.GetString(2))
             ?? throw new CommandException($"ERR User '{request.GetString(2)}' not found");
-        var tried = request.Slice(3);
-        var command =
-            Command.Find(tried[0].Span) ?? throw new CommandException($"ERR Command '{tried.GetString(0)}' not found");
-        CommandException.ThrowIfWrongArity(!command.Takes(tried.Count), tried);
-        return user.Check(command, tried) is { } denial ? denial.Describe(user) : Reply.Ok;
+        var simulated = request.Slice(3);
+        var command = connection.Listener.Commands.Find(simulated[0].Span)
+            ?? throw new CommandException($"ERR Command '{simulated.GetString(0)}' not found");
+        CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(simulated.Count), simulated);
+        return user.Check(command, simulated) is { } denial ? denial.Describe(user) : Reply.Ok;
     }
 
-    // Four bits are a letter.
-    private static Reply MakePassword(Arguments request)
+    private static Reply GeneratePassword(RedisConnection connection, Arguments request)
     {
-        var bits = request.Count == 2 ? PasswordBits : request.GetInteger(2);
+        var bits = request.Count == 2 ? DefaultPasswordBits : request.GetInteger(2);
         CommandException.ThrowIf(
-            bits is < 1 or > PasswordBitsMax, $"ERR ACL GENPASS takes a number of bits from 1 to {PasswordBitsMax}");
-        return RandomNumberGenerator.GetHexString((int)((bits + 3) / 4), lowercase: true);
+            bits is < 1 or > MaxPasswordBits, $"ERR ACL GENPASS takes a number of bits from 1 to {MaxPasswordBits}");
+        var hexDigits = (int)((bits + 3) / 4);
+        return RandomNumberGenerator.GetHexString(hexDigits, lowercase: true);
     }
+
+    private static Reply Log(RedisConnection connection, Arguments request)
+    {
+        var log = connection.Listener.Users.Log;
+        if (request.Count == 2)
+        {
+            return log.Describe(DefaultLogCount);
+        }
+
+        if (request.Is(2, "RESET"u8))
+        {
+            log.Clear();
+            return Reply.Ok;
+        }
+
+        return log.Describe((int)Math.Clamp(request.GetInteger(2), 0, AclLog.MaxEntries));
+    }
+
+    // Users are persisted through the log as soon as they change.
+    private static Reply Save(RedisConnection connection, Arguments request) => Reply.Ok;
+
+    private static Reply Load(RedisConnection connection, Arguments request) =>
+        Reply.Error("ERR there is no ACL file: users are replicated, and every node already has them");
 }

@@ -4,133 +4,163 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>The settings that a Redis has: clients look some up when they connect, and set others.</summary>
+/// <summary>The <c>CONFIG</c> command, with the Redis parameters that clients read or set when they connect.</summary>
 internal static class ConfigCommands
 {
-    private const string AtAnyTime = "noscript loading stale";
+    private const string KeyspaceEventsParameter = "notify-keyspace-events";
+    private const string KeyspaceEventClasses = "Ag$lshzxeKEtmdn";
 
-    // What is so here, and stays so.
-    private static readonly Dictionary<string, string> Facts = Enumerable.ToDictionary<string, string>(
-    [
-        ("appendonly", "yes"),
-        ("databases", "1"),
-        ("latency-monitor-threshold", "0"),
-        ("maxclients", $"{ClientConnections.MaxClients}"),
-        ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("proto-max-bulk-len", $"{Limits.MaxValueBytes}"),
-        ("replica-read-only", "yes"),
-        ("save", ""),
-        ("slave-read-only", "yes"),
-        ("slowlog-max-len", $"{SlowLog.LengthMax}"),
-        ("timeout", "0"),
-    ]);
+    // These parameters describe how the store behaves, and can be set only to the value that they have.
+    private static readonly Dictionary<string, string> ImmutableParameters = new()
+    {
+        ["appendonly"] = "yes",
+        ["databases"] = "1",
+        ["latency-monitor-threshold"] = "0",
+        ["maxclients"] = $"{ClientConnections.MaxClients}",
+        ["maxmemory"] = "0",
+        ["maxmemory-policy"] = "noeviction",
+        ["proto-max-bulk-len"] = $"{Limits.MaxValueBytes}",
+        ["replica-read-only"] = "yes",
+        ["save"] = "",
+        ["slave-read-only"] = "yes",
+        ["slowlog-max-len"] = $"{SlowLog.MaxEntries}",
+        ["timeout"] = "0",
+    };
 
-    // How Redis uses its memory and its time. Nothing here depends on it but the slow log, so clients may set it as
-    // they like.
-    private static readonly Dictionary<string, string> Tuning = Enumerable.ToDictionary<string, string>(
-    [
-        ("active-expire-effort", "1"),
-        ("activedefrag", "no"),
-        ("activerehashing", "yes"),
-        ("hash-max-listpack-entries", "512"),
-        ("hash-max-listpack-value", "64"), ("hash-max-ziplist-entries", "512"), ("hash-max-ziplist-value", "64"),
-        ("hll-sparse-max-bytes", "3000"),
-        ("hz", "10"),
-        ("lazyfree-lazy-eviction", "no"),
-        ("lazyfree-lazy-expire", "no"),
-        ("lazyfree-lazy-server-del", "no"), ("lazyfree-lazy-user-del", "no"), ("list-compress-depth", "0"),
-        ("list-max-listpack-size", "-2"),
-        ("list-max-ziplist-size", "-2"),
-        ("maxmemory-samples", "5"),
-        ("notify-keyspace-events", "AKE"),
-        ("set-max-intset-entries", "512"), (SlowLog.Setting, "10000"),
-        ("stream-node-max-bytes", "4096"), ("stream-node-max-entries", "100"),
-        ("zset-max-listpack-entries", "128"), ("zset-max-listpack-value", "64"), ("zset-max-ziplist-entries", "128"),
-        ("zset-max-ziplist-value", "64"),
-    ]);
+    // The defaults of the parameters that clients may set. Only the slow log threshold has any effect.
+    private static readonly Dictionary<string, string> MutableParameters = new()
+    {
+        ["active-expire-effort"] = "1",
+        ["activedefrag"] = "no",
+        ["activerehashing"] = "yes",
+        ["hash-max-listpack-entries"] = "512",
+        ["hash-max-listpack-value"] = "64",
+        ["hash-max-ziplist-entries"] = "512",
+        ["hash-max-ziplist-value"] = "64",
+        ["hll-sparse-max-bytes"] = "3000",
+        ["hz"] = "10",
+        ["lazyfree-lazy-eviction"] = "no",
+        ["lazyfree-lazy-expire"] = "no",
+        ["lazyfree-lazy-server-del"] = "no",
+        ["lazyfree-lazy-user-del"] = "no",
+        ["list-compress-depth"] = "0",
+        ["list-max-listpack-size"] = "-2",
+        ["list-max-ziplist-size"] = "-2",
+        ["maxmemory-samples"] = "5",
+        [KeyspaceEventsParameter] = "AKE",
+        ["set-max-intset-entries"] = "512",
+        [SlowLog.ThresholdParameter] = "10000",
+        ["stream-node-max-bytes"] = "4096",
+        ["stream-node-max-entries"] = "100",
+        ["zset-max-listpack-entries"] = "128",
+        ["zset-max-listpack-value"] = "64",
+        ["zset-max-ziplist-entries"] = "128",
+        ["zset-max-ziplist-value"] = "64",
+    };
 
     public static ConnectionCommand[] All { get; } =
     [
-        new("config", -2, AtAnyTime, Config),
-        new("latency", -2, AtAnyTime, static (_, request) => DescribeLatency(request)),
+        new("config", arity: -2, NoScript | Loading | Stale | SkipMonitor, AclCategories.None,
+        [
+            new("get", arity: -3, AclCategories.Admin, "GET <pattern> ...", Get),
+            new("resetstat", arity: 2, AclCategories.Admin, "RESETSTAT", ResetStatistics),
+            new("rewrite", arity: 2, AclCategories.Admin, usage: null, Rewrite),
+            new("set", arity: -4, AclCategories.Admin, "SET <name> <value> ...", Set),
+        ])
+        {
+            ReportsSubcommandArity = true,
+        },
     ];
 
-    // It is off, as the setting says.
-    private static Reply DescribeLatency(Arguments request) => request.GetString(1).ToUpperInvariant() switch
-    {
-        "LATEST" or "HISTORY" => Array.Empty<Reply>(),
-        "HISTOGRAM" => Reply.Map(),
-        "RESET" => 0,
-        "DOCTOR" => Reply.Verbatim(
-            "Latency is not monitored here. SLOWLOG GET has the slowest commands, INFO commandstats how long each command takes, and "
-            + "GET /metrics of this node how long writes wait for the other nodes.\n"),
-        _ => throw ServerCommands.UnknownSubcommand(request),
-    };
-
-    private static Reply Config(RedisConnection connection, Arguments request) =>
-        request.GetString(1).ToUpperInvariant() switch
-        {
-            "GET" when request.Count > 2 => Get(connection.Listener.Tuning, request),
-            "SET" when request.Count > 3 && request.Count % 2 == 0 => Set(connection.Listener, request),
-            "RESETSTAT" when request.Count == 2 => Reset(connection.Listener.Statistics),
-            "REWRITE" when request.Count == 2 => Reply.Error("ERR The server is running without a config file"),
-            "GET" or "SET" or "RESETSTAT" or "REWRITE" => throw new CommandException(
-                $"ERR wrong number of arguments for 'config|{request.GetString(1).ToLowerInvariant()}' command"),
-            _ => throw ServerCommands.UnknownSubcommand(request),
-        };
-
-    private static Reply Reset(ServerStatistics statistics)
-    {
-        statistics.Reset();
-        return Reply.Ok;
-    }
-
-    private static Reply Get(ConcurrentDictionary<string, string> tuned, Arguments request)
+    private static Reply Get(RedisConnection connection, Arguments request)
     {
         var patterns = Enumerable.Range(2, request.Count - 2)
-            .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant())).ToList();
-        var found = Facts.Concat(Tuning)
-            .Where(setting => patterns.Exists(like => Glob.IsMatch(like, Encoding.ASCII.GetBytes(setting.Key))));
-        return Reply.Map(
-            [
-                .. found.SelectMany(setting =>
-                    new Reply[] { setting.Key, tuned.GetValueOrDefault(setting.Key, setting.Value) })
-            ]);
-    }
-
-    // All of them, or none.
-    private static Reply Set(RedisListener listener, Arguments request)
-    {
-        var settings = Enumerable.Range(1, (request.Count / 2) - 1)
-            .Select(i => (Name: request.GetString(2 * i).ToLowerInvariant(), Value: request.GetString((2 * i) + 1)))
+            .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant()))
             .ToList();
-        foreach (var (name, value) in settings)
+        var fields = new List<Reply>();
+        foreach (var (name, defaultValue) in ImmutableParameters.Concat(MutableParameters))
         {
-            CommandException.ThrowIf(
-                !Facts.ContainsKey(name) && !Tuning.ContainsKey(name),
-                $"ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
-            var fault = FaultOf(name, value);
-            CommandException.ThrowIf(
-                fault is not null, $"ERR CONFIG SET failed (possibly related to argument '{name}') - {fault}");
+            if (patterns.Exists(pattern => Glob.IsMatch(pattern, Encoding.ASCII.GetBytes(name))))
+            {
+                fields.Add(name);
+                fields.Add(connection.Listener.ConfigOverrides.GetValueOrDefault(name, defaultValue));
+            }
         }
 
-        // What is a fact is set to what it was.
-        settings.ForEach(setting => listener.Tuning[setting.Name] = setting.Value);
-        if (listener.Tuning.TryGetValue(SlowLog.Setting, out var microseconds))
+        return Reply.Map([.. fields]);
+    }
+
+    // Validates all parameters before it sets any.
+    private static Reply Set(RedisConnection connection, Arguments request)
+    {
+        if (request.Count % 2 != 0)
         {
-            listener.SlowLog.Put(int.Parse(microseconds, CultureInfo.InvariantCulture));
+            throw Subcommand.WrongArity(request);
+        }
+
+        var parameters = new Dictionary<string, string>();
+        for (var i = 2; i < request.Count; i += 2)
+        {
+            var name = request.GetString(i).ToLowerInvariant();
+            var value = request.GetString(i + 1);
+            if (Validate(name, value) is { } error)
+            {
+                throw new CommandException($"ERR CONFIG SET failed (possibly related to argument '{name}') - {error}");
+            }
+
+            parameters[name] = value;
+        }
+
+        foreach (var (name, value) in parameters)
+        {
+            connection.Listener.ConfigOverrides[name] = value;
+        }
+
+        if (parameters.TryGetValue(SlowLog.ThresholdParameter, out var microseconds))
+        {
+            connection.Listener.SlowLog.SetThreshold(int.Parse(microseconds, CultureInfo.InvariantCulture));
         }
 
         return Reply.Ok;
     }
 
-    private static string? FaultOf(string name, string value) =>
-        Facts.TryGetValue(name, out var fact) ? value == fact ? null : "can't set immutable config"
-        : Tuning[name] is "yes" or "no" ? value is "yes" or "no" ? null : "argument must be 'yes' or 'no'"
-        : name == "notify-keyspace-events"
-            ? value.All("Ag$lshzxeKEtmdn".Contains) ? null : "Invalid event class character"
-        : int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _) ? null
-        : "argument couldn't be parsed into an integer";
+    // Returns why the value is invalid, or null if it is valid. Throws if the parameter is unknown.
+    private static string? Validate(string name, string value)
+    {
+        if (ImmutableParameters.TryGetValue(name, out var fixedValue))
+        {
+            return value == fixedValue ? null : "can't set immutable config";
+        }
+
+        if (!MutableParameters.TryGetValue(name, out var defaultValue))
+        {
+            throw new CommandException($"ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
+        }
+
+        if (defaultValue is "yes" or "no")
+        {
+            return value is "yes" or "no" ? null : "argument must be 'yes' or 'no'";
+        }
+
+        if (name == KeyspaceEventsParameter)
+        {
+            return value.All(KeyspaceEventClasses.Contains) ? null : "Invalid event class character";
+        }
+
+        var isInteger = int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);
+        return isInteger ? null : "argument couldn't be parsed into an integer";
+    }
+
+    private static Reply ResetStatistics(RedisConnection connection, Arguments request)
+    {
+        connection.Listener.Statistics.Reset();
+        return Reply.Ok;
+    }
+
+    private static Reply Rewrite(RedisConnection connection, Arguments request) =>
+        Reply.Error("ERR The server is running without a config file");
 }

@@ -3,118 +3,153 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
 using KvStore.Storage;
+using static KvStore.Node.Redis.Connection.AsyncCommand;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>The commands on channels, which bring messages from one client to others. No log holds them.</summary>
+/// <summary>The pub/sub commands. Messages are relayed between the nodes directly, and never enter the log.</summary>
 internal static class PubSubCommands
 {
-    private const int ChannelsMax = 200_000;
-    private const int PatternsMax = 1_000; // Each is held against every message.
+    private const int MaxChannels = 200_000;
+    private const int MaxPatterns = 1_000; // Every message is matched against every pattern.
 
-    private static readonly string TooMany =
-        $"ERR a client subscribes to at most {ChannelsMax} channels and {PatternsMax} patterns";
-    private static readonly string TooLong = $"ERR a client subscribes to names of at most {Limits.MaxKeyBytes} bytes";
+    private const CommandFlags Common = CommandFlags.PubSub | Loading | Stale;
+    private const CommandFlags Subscription = Common | NoScript | AllowedWhileSubscribed | Sentinel;
 
-    public static Command[] All { get; } =
+    private static readonly string TooManySubscriptions =
+        $"ERR a client can subscribe to at most {MaxChannels} channels and {MaxPatterns} patterns";
+
+    private static readonly string NameTooLong = $"ERR a channel name can have at most {Limits.MaxKeyBytes} bytes";
+
+    public static ExecutableCommand[] All { get; } =
     [
-        .. CommandsOf(ChannelKind.Plain, ""),
-        .. CommandsOf(ChannelKind.Pattern, "p"),
-        .. CommandsOf(ChannelKind.Sharded, "s"),
-        new DataCommand(
-            "publish",
-            3,
-            "pubsub loading stale fast",
-            LastKey: 0,
-            static (_, request) => Publish(PublicationKind.Plain, request)),
-        new DataCommand(
-            "spublish",
-            3,
-            "pubsub loading stale fast",
-            LastKey: 0,
-            static (_, request) => Publish(PublicationKind.Sharded, request)),
-        new AsyncCommand("pubsub", -2, "pubsub loading stale", DescribeAsync),
+        // An AsyncCommand waits for all earlier replies, so no message can overtake the confirmation of its
+        // subscription.
+        new AsyncCommand("subscribe", arity: -2, Subscription, AclCategories.PubSub,
+            (connection, request) => Subscribe(connection, request, ChannelKind.Plain))
+        {
+            Channels = ChannelArguments.All,
+        },
+        new AsyncCommand("psubscribe", arity: -2, Subscription, AclCategories.PubSub,
+            (connection, request) => Subscribe(connection, request, ChannelKind.Pattern))
+        {
+            Channels = ChannelArguments.Patterns,
+        },
+        new AsyncCommand("ssubscribe", arity: -2, Subscription, AclCategories.PubSub,
+            (connection, request) => Subscribe(connection, request, ChannelKind.Sharded))
+        {
+            Channels = ChannelArguments.All,
+        },
+        new AsyncCommand("unsubscribe", arity: -1, Subscription, AclCategories.PubSub,
+            (connection, request) => Unsubscribe(connection, request, ChannelKind.Plain)),
+        new AsyncCommand("punsubscribe", arity: -1, Subscription, AclCategories.PubSub,
+            (connection, request) => Unsubscribe(connection, request, ChannelKind.Pattern)),
+        new AsyncCommand("sunsubscribe", arity: -1, Subscription, AclCategories.PubSub,
+            (connection, request) => Unsubscribe(connection, request, ChannelKind.Sharded)),
+        new DataCommand("publish", arity: 3, Common | Fast, AclCategories.PubSub, KeySpec.None,
+            (_, request) => Publish(request, PublicationKind.Plain))
+        {
+            Channels = ChannelArguments.First,
+        },
+        new DataCommand("spublish", arity: 3, Common | Fast, AclCategories.PubSub, KeySpec.None,
+            (_, request) => Publish(request, PublicationKind.Sharded))
+        {
+            Channels = ChannelArguments.First,
+        },
+        new AsyncCommand("pubsub", arity: -2, Common, AclCategories.None,
+        [
+            new("channels", arity: -2, AclCategories.PubSub, "CHANNELS [<pattern>]", Sync(ListChannels))
+            {
+                MaxArity = 3,
+            },
+            new("numpat", arity: 2, AclCategories.PubSub, "NUMPAT", Sync(CountPatterns)),
+            new("numsub", arity: -2, AclCategories.PubSub, "NUMSUB [<channel> ...]", CountSubscribersAsync),
+            new("shardchannels", arity: -2, AclCategories.PubSub, "SHARDCHANNELS [<pattern>]", Sync(ListShardChannels))
+            {
+                MaxArity = 3,
+            },
+            new("shardnumsub", arity: -2, AclCategories.PubSub, "SHARDNUMSUB [<channel> ...]", CountSubscribersAsync),
+        ]),
     ];
 
-    private static Command[] CommandsOf(ChannelKind kind, string prefix)
+    // A handler may run more than once, so it only attaches the message to its reply. The reply queue publishes it.
+    private static Reply Publish(Arguments request, PublicationKind kind)
     {
-        return [Of($"{prefix}subscribe", -2, Subscribe), Of($"{prefix}unsubscribe", -1, Unsubscribe)];
+        CommandException.ThrowIf(request[1].Length > Limits.MaxKeyBytes, NameTooLong);
+        var publication = new Publication(kind, request[1].ToArray(), request[2].ToArray());
+        return new Reply(ReplyKind.ReceiverCount) { Publications = [publication] };
+    }
 
-        // What is before them has its replies first, and so messages never come before the reply to their subscription.
-        Command Of(string name, int arity, Func<RedisConnection, ChannelKind, Arguments, Reply> run) =>
-            new AsyncCommand(
-                name,
-                arity,
-                "pubsub noscript loading stale",
-                (connection, request) => Task.FromResult(run(connection, kind, request)))
+    private static Reply Subscribe(RedisConnection connection, Arguments request, ChannelKind kind)
+    {
+        var maxCount = kind == ChannelKind.Pattern ? MaxPatterns : MaxChannels;
+        var newCount = connection.CountSubscriptions(kind) + request.Count - 1;
+        CommandException.ThrowIf(newCount > maxCount, TooManySubscriptions);
+        CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxKeyBytes), NameTooLong);
+
+        var subscriber = connection.GetOrCreateSubscriber();
+        var confirmations = new List<Reply>();
+        foreach (var name in CopyNames(request))
+        {
+            connection.Listener.PubSub.Subscribe(kind, name, subscriber);
+            confirmations.Add(CreateConfirmation(connection, request, kind, name.Memory));
+        }
+
+        return new Reply(ReplyKind.Sequence, Items: [.. confirmations]);
+    }
+
+    private static Reply Unsubscribe(RedisConnection connection, Arguments request, ChannelKind kind)
+    {
+        var subscriber = connection.Subscriber;
+        var names = request.Count > 1 ? CopyNames(request) : subscriber?.GetNames(kind).ToList() ?? [];
+        var confirmations = new List<Reply>();
+        foreach (var name in names)
+        {
+            if (subscriber is not null)
             {
-                IsForSubscribers = true,
-            };
+                connection.Listener.PubSub.Unsubscribe(kind, name, subscriber);
+            }
+
+            confirmations.Add(CreateConfirmation(connection, request, kind, name.Memory));
+        }
+
+        connection.WriteMessages(); // Messages that have already arrived must precede the confirmations.
+        return names.Count > 0
+            ? new Reply(ReplyKind.Sequence, Items: [.. confirmations])
+            : CreateConfirmation(connection, request, kind, Reply.Null);
     }
 
-    private static Reply Publish(PublicationKind kind, Arguments request)
-    {
-        CommandException.ThrowIf(request[1].Length > Limits.MaxKeyBytes, TooLong);
-        return new Reply(ReplyKind.ReceiverCount)
-        {
-            Publications = [new Publication(kind, request[1].ToArray(), request[2].ToArray())]
-        };
-    }
-
-    private static Reply Subscribe(RedisConnection connection, ChannelKind kind, Arguments request)
-    {
-        var max = kind == ChannelKind.Pattern ? PatternsMax : ChannelsMax;
-        CommandException.ThrowIf(connection.CountOf(kind) + request.Count - 1 > max, TooMany);
-        CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxKeyBytes), TooLong);
-        var channels = connection.Listener.Channels;
-        var subscriber = connection.Subscriber ??= new Subscriber(connection);
-        return Several(NamesIn(request).Select(name =>
-        {
-            channels.Add(kind, name, subscriber);
-            return Confirm(connection, kind, request, name.Memory);
-        }));
-    }
-
-    private static Reply Unsubscribe(RedisConnection connection, ChannelKind kind, Arguments request)
-    {
-        var names = request.Count > 1 ? NamesIn(request) : connection.Subscriber?.NamesOf(kind).ToList() ?? [];
-        var replies = Several(names.Select(name =>
-        {
-            connection.Listener.Channels.Remove(kind, name, connection.Subscriber);
-            return Confirm(connection, kind, request, name.Memory);
-        }));
-        connection.WriteMessages(); // What has come before leaves before.
-        return names.Count > 0 ? replies : Confirm(connection, kind, request, Reply.Null);
-    }
-
-    private static List<ByteString> NamesIn(Arguments request) =>
+    private static List<ByteString> CopyNames(Arguments request) =>
         [.. request.Rest.Select(name => ByteString.CopyFrom(name.Span))];
 
-    private static Reply Several(IEnumerable<Reply> replies) => new(ReplyKind.Sequence, Items: [.. replies]);
-
-    // Redis counts patterns along with channels.
-    private static Reply Confirm(RedisConnection connection, ChannelKind kind, Arguments request, Reply name) =>
-        Reply.Push(
-            request.GetString(0).ToLowerInvariant(), name, kind == ChannelKind.Sharded
-                ? connection.CountOf(kind)
-                : connection.CountOf(ChannelKind.Plain) + connection.CountOf(ChannelKind.Pattern));
-
-    private static async Task<Reply> DescribeAsync(RedisConnection connection, Arguments request)
+    private static Reply CreateConfirmation(RedisConnection connection, Arguments request, ChannelKind kind, Reply name)
     {
-        var channels = connection.Listener.Channels;
-        return (request.GetString(1).ToUpperInvariant(), request.Count) switch
-        {
-            ("CHANNELS", <= 3) => List(ChannelKind.Plain),
-            ("SHARDCHANNELS", <= 3) => List(ChannelKind.Sharded),
-            ("NUMSUB" or "SHARDNUMSUB", _) => request.Rest.Skip(1).Zip(await channels.CountAsync(request))
-                .SelectMany(channel => (Reply[])[channel.First, channel.Second]).ToArray(),
-            ("NUMPAT", 2) => channels.NamesOf(ChannelKind.Pattern).Count,
-            _ => throw ServerCommands.UnknownSubcommand(request),
-        };
+        // Redis counts channels and patterns together, and shard channels separately.
+        var count = kind == ChannelKind.Sharded
+            ? connection.CountSubscriptions(ChannelKind.Sharded)
+            : connection.CountSubscriptions(ChannelKind.Plain) + connection.CountSubscriptions(ChannelKind.Pattern);
+        return Reply.Push(request.GetString(0).ToLowerInvariant(), name, count);
+    }
 
-        Reply List(ChannelKind kind) => channels.NamesOf(kind)
+    private static Reply ListChannels(RedisConnection connection, Arguments request) =>
+        ListActiveNames(connection, request, ChannelKind.Plain);
+
+    private static Reply ListShardChannels(RedisConnection connection, Arguments request) =>
+        ListActiveNames(connection, request, ChannelKind.Sharded);
+
+    private static Reply ListActiveNames(RedisConnection connection, Arguments request, ChannelKind kind) =>
+        connection.Listener.PubSub.GetActiveNames(kind)
             .Where(name => request.Count == 2 || Glob.IsMatch(request[2].Span, name.Span))
             .Select(name => (Reply)name.Memory)
             .ToArray();
+
+    private static Reply CountPatterns(RedisConnection connection, Arguments request) =>
+        connection.Listener.PubSub.GetActiveNames(ChannelKind.Pattern).Count;
+
+    private static async Task<Reply> CountSubscribersAsync(RedisConnection connection, Arguments request)
+    {
+        var counts = await connection.Listener.PubSub.CountSubscribersAsync(request);
+        return request.Rest.Skip(1).SelectMany((channel, i) => new Reply[] { channel, counts[i] }).ToArray();
     }
 }

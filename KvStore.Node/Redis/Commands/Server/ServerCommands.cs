@@ -2,128 +2,72 @@ using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>The commands by which clients find out what they talk to, and who leads.</summary>
+/// <summary>
+/// The commands that describe the server, and stubs for Redis Cluster and modules, which clients probe.
+/// </summary>
 internal static class ServerCommands
 {
-    private static readonly TimeSpan WaitMax = TimeSpan.FromMinutes(1);
-
-    private const string AtAnyTime = "noscript loading stale";
-
-    public static Command[] All { get; } =
+    private static readonly string[] ClusterQueries =
     [
-        new DataCommand("info", -1, "loading stale", LastKey: 0, Info),
-        new AsyncCommand("wait", 3, "noscript blocking", WaitAsync),
-        new AsyncCommand("waitaof", 4, "noscript blocking", WaitForDisksAsync),
-        new DataCommand("time", 1, "loading stale fast", LastKey: 0, static (keys, _) =>
-        {
-            var now = keys.ClockUs;
-            return new Reply[] { $"{now / 1_000_000}", $"{now % 1_000_000}" };
-        }),
-        new ConnectionCommand("command", -1, "loading stale", DescribeCommands),
-        .. Array.ConvertAll<string, ConnectionCommand>(["cluster", "readonly", "readwrite"], static name =>
-            new(
-                name, -1, name == "cluster" ? AtAnyTime : $"{AtAnyTime} fast",
-                static (_, _) => Reply.Error("ERR This instance has cluster support disabled"))),
-        new ConnectionCommand("module", -2, AtAnyTime, static (_, request) =>
-            request.Is(1, "LIST"u8) ? Array.Empty<Reply>() : Reply.Error("ERR there are no modules here")),
-        // All is on disk.
-        new DataCommand("lastsave", 1, "loading stale fast", LastKey: 0, static (keys, _) => keys.NowMs / 1_000),
+        "countkeysinslot", "getkeysinslot", "info", "keyslot", "links", "myid", "myshardid", "nodes", "shards",
+        "slot-stats", "slots",
     ];
 
-    public static CommandException UnknownSubcommand(Arguments request) =>
-        new($"ERR unknown subcommand '{request.GetString(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");
+    private static readonly string[] ClusterAdminSubcommands =
+    [
+        "addslots", "addslotsrange", "bumpepoch", "count-failure-reports", "delslots", "delslotsrange", "failover",
+        "flushslots", "forget", "meet", "migration", "replicas", "replicate", "reset", "saveconfig", "set-config-epoch",
+        "setslot", "slaves", "syncslots",
+    ];
 
-    private static Reply Info(Transaction keys, Arguments request) => Reply.Verbatim(
-        keys.Caller?.Describe(
-            keys, request.Rest.Select(section => Encoding.UTF8.GetString(section.Span).ToLowerInvariant()).ToHashSet())
-        ?? "");
-
-    // How many followers have confirmed the connection's last write.
-    private static async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
-    {
-        var followers = request.GetInteger(1);
-        var patienceMs = request.GetInteger(2, "ERR timeout is not an integer or out of range");
-        var (loop, (version, replicatedTo)) = (connection.Listener.Loop, connection.LastWrite);
-        CommandException.ThrowIf(patienceMs < 0, "ERR timeout is negative");
-        CommandException.ThrowIf(!loop.Status.IsWritableLeader, "ERR WAIT cannot be used with replica instances.");
-        if (replicatedTo >= followers)
+    public static ExecutableCommand[] All { get; } =
+    [
+        new DataCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, KeySpec.None, Info),
+        new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),
+        new DataCommand("lastsave", arity: 1, Loading | Stale | Fast, AclCategories.Admin, KeySpec.None, LastSave),
+        new ConnectionCommand(
+            "readonly", arity: -1, NoScript | Loading | Stale | Fast, AclCategories.Connection, ClusterDisabled),
+        new ConnectionCommand(
+            "readwrite", arity: -1, NoScript | Loading | Stale | Fast, AclCategories.Connection, ClusterDisabled),
+        new ConnectionCommand("cluster", arity: -1, NoScript | Loading | Stale, AclCategories.None,
+        [
+            .. ClusterQueries.Select(name => new Subcommand<ConnectionHandler>(name, AclCategories.None)),
+            .. ClusterAdminSubcommands.Select(name => new Subcommand<ConnectionHandler>(name, AclCategories.Admin)),
+        ])
         {
-            return replicatedTo; // The write has waited for them already.
-        }
-
-        var patience = patienceMs == 0
-            ? WaitMax
-            : TimeSpan.FromMilliseconds(Math.Min(patienceMs, WaitMax.TotalMilliseconds));
-        return await loop.ReadWhenAsync(
-            raft => raft.CountAcknowledgements(version) >= followers,
-            patience,
-            replica => replica.Raft.CountAcknowledgements(version));
-    }
-
-    // What is answered is on the leader's disk, and a follower confirms nothing that is not on its own.
-    private static async Task<Reply> WaitForDisksAsync(RedisConnection connection, Arguments request)
-    {
-        CommandException.ThrowIf(
-            request.GetInteger(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
-        request.GetInteger(2, CommandException.NotPositive, min: 0);
-        return new Reply[] { 1, await WaitAsync(connection, request.Slice(1)) };
-    }
-
-    private static Reply DescribeCommands(RedisConnection connection, Arguments request) =>
-        (request.Count == 1 ? "" : request.GetString(1).ToUpperInvariant()) switch
+            Fallback = ClusterDisabled,
+        },
+        new ConnectionCommand("module", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        [
+            new("list", arity: -2, AclCategories.Admin, usage: null, (_, _) => Array.Empty<Reply>()),
+            new("load", AclCategories.Admin),
+            new("loadex", AclCategories.Admin),
+            new("unload", AclCategories.Admin),
+        ])
         {
-            "" => Command.All.Select(Describe).ToArray(),
-            "COUNT" => Command.All.Count,
-            "DOCS" => Reply.Map(), // For people who type; redis-cli does without.
-            "INFO" when request.Count == 2 => Command.All.Select(Describe).ToArray(),
-            "INFO" => request.Rest.Skip(1).Select(name => Describe(Command.Find(name.Span))).ToArray(),
-            "LIST" => ListCommands(request),
-            "GETKEYS" when request.Count > 2 => FindKeys(request, static (key, _) => key.ToArray()),
-            "GETKEYSANDFLAGS" when request.Count > 2 => FindKeys(
-                request,
-                static (key, access) =>
-                    new Reply[] { key.ToArray(), Reply.Set([.. FlagsOf(access).Select(Reply.Status)]) }),
-            _ => throw UnknownSubcommand(request),
-        };
+            Fallback = (_, _) => Reply.Error("ERR modules are not supported"),
+        },
+    ];
 
-    private static Reply ListCommands(Arguments request)
+    private static Reply Info(Transaction txn, Arguments request)
     {
-        CommandException.ThrowIf(
-            request.Count != 2 && !(request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8)));
-        var pattern = request.Count == 2 ? "*"u8.ToArray() : request[4];
-        return Command.All.Where(command => Glob.IsMatch(pattern.Span, Encoding.ASCII.GetBytes(command.Name)))
-            .Select(command => (Reply)command.Name).ToArray();
+        var sections = request.Rest.Select(name => Encoding.UTF8.GetString(name.Span).ToLowerInvariant()).ToHashSet();
+        return Reply.Verbatim(IRedisCaller.Require(txn).GetInfo(txn, sections));
     }
 
-    // The command begins at the third argument.
-    private static Reply FindKeys(Arguments request, Func<ReadOnlyMemory<byte>, KeyAccess, Reply> tell)
+    private static Reply Time(Transaction txn, Arguments request)
     {
-        var command = Command.Find(request[2].Span) ?? throw new CommandException("ERR Invalid command specified");
-        var count = request.Count - 2;
-        CommandException.ThrowIf(
-            command.LastKey == 0 && command.FindMoreKeys is null, "ERR The command has no key arguments");
-        CommandException.ThrowIf(
-            command.Arity > 0 ? count != command.Arity : count < -command.Arity,
-            "ERR Invalid number of arguments specified for command");
-        Reply[] keys = [.. KeyAccesses.Of(command, request.Slice(2)).Select(found => tell(found.Key, found.Access))];
-        return keys.Length > 0 || command.FindMoreKeys is not null ? keys
-            : throw new CommandException("ERR Invalid arguments specified for command");
+        var microseconds = txn.ClockUs;
+        return new Reply[] { $"{microseconds / 1_000_000}", $"{microseconds % 1_000_000}" };
     }
 
-    private static string[] FlagsOf(KeyAccess access) => access switch
-    {
-        KeyAccess.None => ["RO"],
-        KeyAccess.Read => ["RO", "access"],
-        KeyAccess.Write => ["OW", "update"],
-        _ => ["RW", "access", "update"],
-    };
+    // Every acknowledged write is already on disk, so the last save is always now.
+    private static Reply LastSave(Transaction txn, Arguments request) => txn.NowMs / 1_000;
 
-    private static Reply Describe(Command? command) => command is null ? Reply.Null : new Reply[]
-    {
-        command.Name, command.Arity, Reply.Set([.. command.Flags.Split(' ').Select(Reply.Status)]),
-        command.LastKey == 0 ? 0 : command.FirstKey, command.LastKey, command.LastKey == 0 ? 0 : command.KeyStep,
-    };
+    private static Reply ClusterDisabled(RedisConnection connection, Arguments request) =>
+        Reply.Error("ERR This instance has cluster support disabled");
 }

@@ -5,105 +5,147 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Redis.Commands.Server;
 
-/// <summary>What <c>CLIENT</c> has for clients that keep in their own memory what they read.</summary>
+/// <summary>The handlers of the <c>CLIENT</c> subcommands for client-side caching.</summary>
 internal static class TrackingCommands
 {
-    private const int PrefixesMax = 1_000; // Each is held against every change.
+    private const int MaxPrefixes = 1_000; // Every changed key is compared with every prefix.
 
-    public static Reply Track(RedisConnection connection, Arguments request)
+    /// <summary>Handles <c>CLIENT TRACKING</c>.</summary>
+    public static Reply SetTracking(RedisConnection connection, Arguments request)
     {
         var options = request.ParseOptions(3, "REDIRECT 1", "PREFIX 1", "BCAST", "OPTIN", "OPTOUT", "NOLOOP");
-        var isOn = request.Is(2, "ON"u8);
-        var tracker = connection.Tracker;
-        CommandException.ThrowIf(!isOn && !request.Is(2, "OFF"u8));
-        if (!isOn)
+        if (request.Is(2, "OFF"u8))
         {
             connection.StopTracking();
             return Reply.Ok;
         }
 
-        var id = options.GetInteger("REDIRECT");
+        CommandException.ThrowIf(!request.Is(2, "ON"u8));
+        var redirect = FindRedirectTarget(connection, options);
+        ValidateModes(options, connection.Tracking);
+        var existingPrefixes = connection.Tracking?.Prefixes ?? [];
+        var prefixes = options.Has("BCAST") ? MergePrefixes(request, options, existingPrefixes) : null;
+
+        connection.Tracking ??= new TrackingClient(connection.Invalidations);
+        var tracking = connection.Tracking;
+        tracking.Redirect = redirect?.Invalidations;
+        tracking.Prefixes = prefixes;
+        tracking.IsNoLoop = options.Has("NOLOOP");
+        tracking.IsOptIn = options.Has("OPTIN");
+        tracking.IsOptOut = options.Has("OPTOUT");
+        tracking.CachesNextCommand = null;
+        connection.Listener.Tracking.Add(tracking);
+        return Reply.Ok;
+    }
+
+    /// <summary>Handles <c>CLIENT CACHING</c>.</summary>
+    public static Reply Caching(RedisConnection connection, Arguments request)
+    {
+        var isYes = request.Is(2, "YES"u8);
+        CommandException.ThrowIf(!isYes && !request.Is(2, "NO"u8));
+        var tracking = connection.Tracking ?? throw new CommandException(
+            "ERR CLIENT CACHING can be called only when the client is in tracking mode "
+            + "with OPTIN or OPTOUT mode enabled");
+        CommandException.ThrowIf(
+            isYes && !tracking.IsOptIn, "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.");
+        CommandException.ThrowIf(
+            !isYes && !tracking.IsOptOut,
+            "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.");
+        tracking.CachesNextCommand = isYes;
+        return Reply.Ok;
+    }
+
+    /// <summary>Handles <c>CLIENT TRACKINGINFO</c>.</summary>
+    public static Reply GetTrackingInfo(RedisConnection connection, Arguments request)
+    {
+        var tracking = connection.Tracking;
+        (string Name, bool IsSet)[] flags =
+        [
+            ("off", tracking is null),
+            ("on", tracking is not null),
+            ("bcast", tracking?.Prefixes is not null),
+            ("optin", tracking?.IsOptIn == true),
+            ("caching-yes", tracking?.CachesNextCommand == true),
+            ("optout", tracking?.IsOptOut == true),
+            ("caching-no", tracking?.CachesNextCommand == false),
+            ("noloop", tracking?.IsNoLoop == true),
+            ("broken_redirect", tracking?.IsRedirectBroken == true),
+        ];
+        return Reply.Map(
+            "flags", Reply.Set([.. flags.Where(flag => flag.IsSet).Select(flag => (Reply)flag.Name)]),
+            "redirect", GetRedirect(connection, request),
+            "prefixes", (tracking?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
+    }
+
+    /// <summary>
+    /// Handles <c>CLIENT GETREDIR</c>: -1 if tracking is off, 0 without a redirect, else the target's ID.
+    /// </summary>
+    public static Reply GetRedirect(RedisConnection connection, Arguments request) =>
+        connection.Tracking is { } tracking ? tracking.Redirect?.ClientId ?? 0 : -1;
+
+    private static RedisConnection? FindRedirectTarget(RedisConnection connection, RequestOptions options)
+    {
+        if (options.GetInteger("REDIRECT") is not { } id)
+        {
+            return null;
+        }
+
+        return connection.Listener.Connections.FirstOrDefault(client => client.Id == id)
+            ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
+    }
+
+    private static void ValidateModes(RequestOptions options, TrackingClient? current)
+    {
+        const string SwitchAdvice =
+            "before disabling tracking for this client, and then re-enabling it with a different mode.";
         var isBroadcast = options.Has("BCAST");
         var isOptIn = options.Has("OPTIN");
         var isOptOut = options.Has("OPTOUT");
-        var redirect = id is null ? null : connection.Listener.Connections.FirstOrDefault(other => other.Id == id)
-            ?? throw new CommandException("ERR The client ID you want redirect to does not exist");
-        var fault = options.Has("PREFIX") && !isBroadcast ? "PREFIX option requires BCAST mode to be enabled"
-            : tracker is not null && isBroadcast != tracker.Prefixes is not null ? Switching("BCAST mode on/off")
-            : isBroadcast && (isOptIn || isOptOut) ? "OPTIN and OPTOUT are not compatible with BCAST"
-            : isOptIn && isOptOut ? "You can't specify both OPTIN mode and OPTOUT mode"
-            : (isOptIn && tracker?.IsOptOut == true) || (isOptOut && tracker?.IsOptIn == true)
-                ? Switching("OPTIN/OPTOUT mode")
-            : null;
-        CommandException.ThrowIf(fault is not null, $"ERR {fault}");
-        var prefixes = isBroadcast ? PrefixesIn(request, options, tracker?.Prefixes ?? []) : null;
-
-        tracker = connection.Tracker ??= new TrackingClient(connection);
-        (tracker.Redirect, tracker.Prefixes, tracker.IsNoLoop) = (redirect, prefixes, options.Has("NOLOOP"));
-        tracker.IsOptIn = isOptIn;
-        tracker.IsOptOut = isOptOut;
-        tracker.NextIsKept = null;
-        connection.Listener.Tracking.Add(tracker);
-        return Reply.Ok;
-
-        static string Switching(string what) =>
-            $"You can't switch {what} before disabling tracking for this client, and then "
-                + "re-enabling it with a different mode.";
+        CommandException.ThrowIf(
+            options.Has("PREFIX") && !isBroadcast, "ERR PREFIX option requires BCAST mode to be enabled");
+        CommandException.ThrowIf(
+            current is not null && isBroadcast != (current.Prefixes is not null),
+            $"ERR You can't switch BCAST mode on/off {SwitchAdvice}");
+        CommandException.ThrowIf(
+            isBroadcast && (isOptIn || isOptOut), "ERR OPTIN and OPTOUT are not compatible with BCAST");
+        CommandException.ThrowIf(isOptIn && isOptOut, "ERR You can't specify both OPTIN mode and OPTOUT mode");
+        CommandException.ThrowIf(
+            (isOptIn && current?.IsOptOut == true) || (isOptOut && current?.IsOptIn == true),
+            $"ERR You can't switch OPTIN/OPTOUT mode {SwitchAdvice}");
     }
 
-    public static Reply KeepNext(RedisConnection connection, Arguments request)
+    // Prefixes must not overlap, so that no change is reported twice.
+    private static List<ByteString> MergePrefixes(
+        Arguments request, RequestOptions options, IReadOnlyList<ByteString> existing)
     {
-        var isKept = request.Is(2, "YES"u8);
-        var tracker = connection.Tracker;
-        CommandException.ThrowIf(!isKept && !request.Is(2, "NO"u8));
+        var added = options.All
+            .Where(option => option.Name == "PREFIX")
+            .Select(option => request[option.ArgumentIndex])
+            .ToList();
         CommandException.ThrowIf(
-            tracker is null,
-            "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled");
-        CommandException.ThrowIf(
-            isKept ? !tracker!.IsOptIn : !tracker!.IsOptOut,
-            $"ERR CLIENT CACHING {(isKept ? "YES" : "NO")} is only valid when tracking is enabled in {(isKept ? "OPTIN" : "OPTOUT")} mode.");
-        tracker.NextIsKept = isKept;
-        return Reply.Ok;
-    }
-
-    public static Reply Describe(TrackingClient? tracker)
-    {
-        (string Flag, bool Has)[] flags =
-        [
-            ("off", tracker is null), ("on", tracker is not null), ("bcast", tracker?.Prefixes is not null),
-            ("optin", tracker?.IsOptIn == true), ("caching-yes", tracker?.NextIsKept == true),
-            ("optout", tracker?.IsOptOut == true), ("caching-no", tracker?.NextIsKept == false),
-            ("noloop", tracker?.IsNoLoop == true), ("broken_redirect", tracker?.IsRedirectBroken == true),
-        ];
-        return Reply.Map(
-            "flags",
-            Reply.Set([.. flags.Where(flag => flag.Has).Select(flag => (Reply)flag.Flag)]),
-            "redirect",
-            RedirectOf(tracker),
-            "prefixes",
-            (tracker?.Prefixes ?? []).Select(prefix => (Reply)prefix.Memory).ToArray());
-    }
-
-    public static Reply RedirectOf(TrackingClient? tracker) => tracker is null ? -1 : tracker.Redirect?.Id ?? 0;
-
-    // Those that it has, and new ones. No change is told twice.
-    private static List<ByteString> PrefixesIn(Arguments request, RequestOptions options, IReadOnlyList<ByteString> old)
-    {
-        List<ByteString> prefixes = [.. old];
-        var added = options.All.Where(option => option.Word == "PREFIX").Select(option => request[option.At]).ToList();
-        CommandException.ThrowIf(
-            old.Count + added.Count > PrefixesMax || added.Exists(prefix => prefix.Length > Limits.MaxKeyBytes),
-            $"ERR a client has at most {PrefixesMax} prefixes, each of up to {Limits.MaxKeyBytes} bytes");
-        foreach (var prefix in added.Count == 0 && old.Count == 0 ? [default] : added)
+            existing.Count + added.Count > MaxPrefixes || added.Exists(prefix => prefix.Length > Limits.MaxKeyBytes),
+            $"ERR a client can have at most {MaxPrefixes} prefixes, each of up to {Limits.MaxKeyBytes} bytes");
+        if (added.Count == 0 && existing.Count == 0)
         {
-            var other =
-                prefixes.FindIndex(other => other.Span.StartsWith(prefix.Span) || prefix.Span.StartsWith(other.Span));
-            CommandException.ThrowIf(
-                other >= 0, $"ERR Prefix '{Encoding.UTF8.GetString(prefix.Span)}' overlaps with an existing prefix "
-                    + $"'{(other < 0 ? "" : prefixes[other].ToStringUtf8())}'. Prefixes for a single client must not overlap.");
+            return [ByteString.Empty]; // The empty prefix matches every key.
+        }
+
+        List<ByteString> prefixes = [.. existing];
+        foreach (var prefix in added)
+        {
+            if (prefixes.Find(other => Overlap(other.Span, prefix.Span)) is { } overlapping)
+            {
+                throw new CommandException(
+                    $"ERR Prefix '{Encoding.UTF8.GetString(prefix.Span)}' overlaps with an existing prefix "
+                    + $"'{overlapping.ToStringUtf8()}'. Prefixes for a single client must not overlap.");
+            }
+
             prefixes.Add(ByteString.CopyFrom(prefix.Span));
         }
 
         return prefixes;
     }
+
+    private static bool Overlap(ReadOnlySpan<byte> first, ReadOnlySpan<byte> second) =>
+        first.StartsWith(second) || second.StartsWith(first);
 }

@@ -1,131 +1,181 @@
-using KvStore.Node.Redis.Commands.Server;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Streams;
 
-/// <summary><c>XINFO</c>: what a stream, its groups and their consumers are doing.</summary>
+/// <summary>The <c>XINFO</c> command, which describes a stream, its consumer groups and their consumers.</summary>
 internal static class StreamInfoCommand
 {
-    private const int NodeEntries = 100;
-    private const int ShownEntries = 10;
+    // The default number of entries in a node of the radix tree in which Redis stores a stream.
+    private const int EntriesPerNode = 100;
+    private const int DefaultFullCount = 10;
 
-    public static Reply Describe(Transaction keys, Arguments request)
+    public static DataCommand[] All { get; } =
+    [
+        new("xinfo", arity: -3, ReadOnly, AclCategories.Stream, KeySpec.One(KeyAccess.Read, index: 2),
+        [
+            new("consumers", arity: 4, AclCategories.Read, "CONSUMERS <key> <group>", XInfoConsumers),
+            new("groups", arity: 3, AclCategories.Read, "GROUPS <key>", XInfoGroups),
+            new("stream", arity: -3, AclCategories.Read, "STREAM <key> [FULL [COUNT <count>]]", XInfoStream),
+        ]),
+    ];
+
+    /// <summary><c>XINFO CONSUMERS key group</c></summary>
+    private static Reply XInfoConsumers(Transaction txn, Arguments request)
     {
-        var describe = (request.GetString(1).ToUpperInvariant(), request.Count) switch
+        var group = ConsumerGroupCommands.GetSubcommandGroup(GetStream(txn, request), request);
+        var nowMs = txn.NowMs;
+        var pendingCounts = group.PendingEntries().CountBy(item => item.Entry.Consumer).ToDictionary();
+        return Reply.Array(group.Consumers().Select(consumer => Describe(consumer.Name, consumer.State)));
+
+        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state) => Reply.Map(
+            "name", name,
+            "pending", pendingCounts.GetValueOrDefault(UnsafeByteOperations.UnsafeWrap(name)),
+            "idle", Math.Max(0, nowMs - state.SeenTimeMs),
+            "inactive", state.ActiveTimeMs == 0 ? -1 : Math.Max(0, nowMs - state.ActiveTimeMs));
+    }
+
+    /// <summary><c>XINFO GROUPS key</c></summary>
+    private static Reply XInfoGroups(Transaction txn, Arguments request)
+    {
+        var stream = GetStream(txn, request);
+        return Reply.Array(ConsumerGroup.GetAll(stream).Select(Describe));
+
+        Reply Describe(ConsumerGroup group) => Reply.Map(
+        [
+            "name", group.Name,
+            "consumers", group.Consumers().Count(),
+            "pending", group.PendingEntries().Count(),
+            .. GetProgressFields(stream, group),
+        ]);
+    }
+
+    /// <summary><c>XINFO STREAM key [FULL [COUNT count]]</c></summary>
+    private static Reply XInfoStream(Transaction txn, Arguments request)
+    {
+        var isFull = request.Count > 3;
+        if (isFull && !request.Is(3, "FULL"u8))
         {
-            ("STREAM", 3) => (Func<RedisStream, Reply>)Describe,
-            ("STREAM", _) when request.Is(3, "FULL"u8) =>
-                stream => DescribeFully(stream, request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") ?? ShownEntries),
-            ("GROUPS", 3) =>
-                static stream => Reply.Array(ConsumerGroup.GetAll(stream).Select(group => Describe(stream, group))),
-            ("CONSUMERS", 4) => stream => DescribeConsumers(stream, request, keys.NowMs),
-            _ => throw ServerCommands.UnknownSubcommand(request),
-        };
-        return describe(RedisStream.Find(keys, request[2]) ?? throw new CommandException("ERR no such key"));
-    }
-
-    private static Reply Describe(RedisStream stream)
-    {
-        return Reply.Map([
-            .. Count(stream), "groups", ConsumerGroup.GetAll(stream).Count(),
-            "first-entry", TellOne(isReverse: false), "last-entry", TellOne(isReverse: true)]);
-
-        Reply TellOne(bool isReverse) =>
-            StreamCommands.Tell(stream.Entries(isReverse, count: 1)).Items is [var entry] ? entry : Reply.Null;
-    }
-
-    // With so many entries, and of each group and consumer so many that they have not acknowledged.
-    private static Reply DescribeFully(RedisStream stream, long wanted)
-    {
-        var count = wanted < 0 ? ShownEntries : wanted == 0 ? int.MaxValue : (int)Math.Min(wanted, int.MaxValue);
-        return Reply.Map([
-            .. Count(stream), "entries", StreamCommands.Tell(stream.Entries(count: count)),
-            "groups", Reply.Array(ConsumerGroup.GetAll(stream).Select(group => DescribeFully(stream, group, count)))]);
-    }
-
-    private static Reply DescribeFully(RedisStream stream, ConsumerGroup group, int count)
-    {
-        var given = group.PendingEntries().ToList();
-        var givenTo = given.ToLookup(entry => entry.Entry.Consumer);
-        return Reply.Map([
-            "name",
-            group.Name,
-            "last-delivered-id",
-            $"{group.LastDeliveredId}",
-            .. Progress(stream, group),
-            "pel-count",
-            given.Count,
-            "pending",
-            Tell(given, entry =>
-                [$"{entry.Id}", entry.Entry.Consumer.Memory, entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]),
-            "consumers", Reply.Array(group.Consumers().Select(DescribeOne))]);
-
-        Reply DescribeOne((ReadOnlyMemory<byte> Name, ConsumerState State) consumer)
-        {
-            var own = givenTo[UnsafeByteOperations.UnsafeWrap(consumer.Name)].ToList();
-            return Reply.Map(
-                "name",
-                consumer.Name,
-                "seen-time",
-                consumer.State.SeenTimeMs,
-                "active-time",
-                consumer.State.ActiveTimeMs == 0 ? -1 : consumer.State.ActiveTimeMs,
-                "pel-count",
-                own.Count,
-                "pending",
-                Tell(own, entry => [$"{entry.Id}", entry.Entry.DeliveryTimeMs, entry.Entry.DeliveryCount]));
+            throw Subcommand.Unknown(request);
         }
 
-        Reply Tell(
-            List<(StreamId Id, PendingEntry Entry)> entries, Func<(StreamId Id, PendingEntry Entry), Reply[]> tell) =>
-            Reply.Array(entries.Take(count).Select(entry => (Reply)tell(entry)));
+        var stream = GetStream(txn, request);
+        if (!isFull)
+        {
+            return Reply.Map(
+            [
+                .. GetStreamFields(txn, stream),
+                "groups", ConsumerGroup.GetAll(stream).Count(),
+                "first-entry", FormatFirst(stream.Entries(count: 1)),
+                "last-entry", FormatFirst(stream.Entries(isReverse: true, count: 1)),
+            ]);
+        }
+
+        // COUNT limits the entries and each list of pending entries.
+        var count = request.ParseOptions(4, "COUNT 1").GetInteger("COUNT") switch
+        {
+            null or < 0 => DefaultFullCount,
+            0 => int.MaxValue,
+            { } requested => int.CreateSaturating(requested),
+        };
+        return Reply.Map(
+        [
+            .. GetStreamFields(txn, stream),
+            "entries", StreamReplies.FormatEntries(stream.Entries(count: count)),
+            "groups", Reply.Array(ConsumerGroup.GetAll(stream).Select(group => DescribeInFull(stream, group, count))),
+        ]);
     }
 
-    private static Reply[] Count(RedisStream stream)
+    private static RedisStream GetStream(Transaction txn, Arguments request) =>
+        RedisStream.Find(txn, request[2]) ?? throw new CommandException("ERR no such key");
+
+    private static Reply FormatFirst(IEnumerable<(StreamId Id, StreamEntry? Entry)> entries) =>
+        StreamReplies.FormatEntries(entries).Items is [var entry] ? entry : Reply.Null;
+
+    private static Reply[] GetStreamFields(Transaction txn, RedisStream stream)
     {
-        var nodes = (stream.Count + NodeEntries - 1) / NodeEntries; // Of Redis, more or less: some clients need them.
+        // Clients expect every field that Redis has. There is no radix tree here, so its size is an estimate, and the
+        // two lifetime counters of idempotent IDs are not kept.
+        var radixTreeKeys = (stream.Count + EntriesPerNode - 1) / EntriesPerNode;
+        var producers = new IdempotentProducers(stream, txn);
+        var (producerCount, idempotentIdCount) = producers.CountTracked();
         return
         [
-            "length",
-            stream.Count,
-            "radix-tree-keys",
-            nodes,
-            "radix-tree-nodes",
-            nodes + 1,
-            "last-generated-id",
-            $"{stream.LastId}",
-            "max-deleted-entry-id", $"{stream.MaxDeletedId}", "entries-added", stream.Collection.Metadata.EntriesAdded,
+            "length", stream.Count,
+            "radix-tree-keys", radixTreeKeys,
+            "radix-tree-nodes", radixTreeKeys + 1,
+            "last-generated-id", $"{stream.LastId}",
+            "max-deleted-entry-id", $"{stream.MaxDeletedId}",
+            "entries-added", stream.Collection.Metadata.EntriesAdded,
             "recorded-first-entry-id", $"{stream.Entries(count: 1).Select(entry => entry.Id).FirstOrDefault()}",
+            "idmp-duration", producers.DurationSeconds,
+            "idmp-maxsize", producers.MaxSize,
+            "pids-tracked", producerCount,
+            "iids-tracked", idempotentIdCount,
+            "iids-added", 0,
+            "iids-duplicates", 0,
         ];
     }
 
-    private static Reply Describe(RedisStream stream, ConsumerGroup group) => Reply.Map([
-        "name", group.Name, "consumers", group.Consumers().Count(), "pending", group.PendingEntries().Count(),
-        "last-delivered-id", $"{group.LastDeliveredId}", .. Progress(stream, group)]);
-
-    private static Reply[] Progress(RedisStream stream, ConsumerGroup group)
+    private static Reply[] GetProgressFields(RedisStream stream, ConsumerGroup group)
     {
-        var read = group.State.EntriesRead < 0 ? null : (long?)group.State.EntriesRead;
-        var isBeforeAll =
-            stream.Entries(count: 1).All(first => group.LastDeliveredId < first.Id && stream.MaxDeletedId < first.Id);
-        var behind = isBeforeAll ? stream.Count
-            : stream.Collection.Metadata.EntriesAdded
-                - (read is null || stream.HasTombstonesFrom(group.LastDeliveredId)
-                    ? stream.CountUpTo(group.LastDeliveredId)
-                    : read);
-        return ["entries-read", read ?? Reply.Null, "lag", behind ?? Reply.Null];
+        long? entriesRead = group.State.EntriesRead < 0 ? null : group.State.EntriesRead;
+        return
+        [
+            "last-delivered-id", $"{group.LastDeliveredId}",
+            "entries-read", entriesRead ?? Reply.Null,
+            "lag", GetLag(stream, group.LastDeliveredId, entriesRead) ?? Reply.Null,
+        ];
     }
 
-    private static Reply DescribeConsumers(RedisStream stream, Arguments request, long nowMs)
+    // The number of entries not yet delivered to a group, or null if deletions make it impossible to compute.
+    private static long? GetLag(RedisStream stream, StreamId lastDeliveredId, long? entriesRead)
     {
-        var group = ConsumerGroup.Find(stream, request[3]) ?? throw ConsumerGroupCommands.NoGroup(request);
-        var given = group.PendingEntries().CountBy(entry => entry.Entry.Consumer).ToDictionary();
-        return Reply.Array(group.Consumers().Select(consumer => Reply.Map(
-            "name", consumer.Name, "pending", given.GetValueOrDefault(ByteString.CopyFrom(consumer.Name.Span)),
-            "idle", Math.Max(0, nowMs - consumer.State.SeenTimeMs),
-            "inactive", consumer.State.ActiveTimeMs == 0 ? -1 : Math.Max(0, nowMs - consumer.State.ActiveTimeMs))));
+        var isBeforeAllEntries = stream.Entries(count: 1)
+            .All(first => lastDeliveredId < first.Id && stream.MaxDeletedId < first.Id);
+        if (isBeforeAllEntries)
+        {
+            return stream.Count;
+        }
+
+        var isCounterUsable = entriesRead is not null && !stream.HasTombstonesFrom(lastDeliveredId);
+        var position = isCounterUsable ? entriesRead : stream.CountUpTo(lastDeliveredId);
+        return stream.Collection.Metadata.EntriesAdded - position;
+    }
+
+    private static Reply DescribeInFull(RedisStream stream, ConsumerGroup group, int count)
+    {
+        var pending = group.PendingEntries().ToList();
+        var pendingByConsumer = pending.ToLookup(item => item.Entry.Consumer);
+        return Reply.Map(
+        [
+            "name", group.Name,
+            .. GetProgressFields(stream, group),
+            "pel-count", pending.Count,
+            "pending", Reply.Array(pending.Take(count).Select(item => FormatWithConsumer(item.Id, item.Entry))),
+            "consumers", Reply.Array(group.Consumers().Select(consumer => Describe(consumer.Name, consumer.State))),
+        ]);
+
+        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state)
+        {
+            var owned = pendingByConsumer[UnsafeByteOperations.UnsafeWrap(name)].ToList();
+            return Reply.Map(
+                "name", name,
+                "seen-time", state.SeenTimeMs,
+                "active-time", state.ActiveTimeMs == 0 ? -1 : state.ActiveTimeMs,
+                "pel-count", owned.Count,
+                "pending", Reply.Array(owned.Take(count).Select(item => Format(item.Id, item.Entry))));
+        }
+
+        static Reply FormatWithConsumer(StreamId id, PendingEntry entry) =>
+            new Reply[] { $"{id}", entry.Consumer.Memory, entry.DeliveryTimeMs, entry.DeliveryCount };
+
+        static Reply Format(StreamId id, PendingEntry entry) =>
+            new Reply[] { $"{id}", entry.DeliveryTimeMs, entry.DeliveryCount };
     }
 }

@@ -1,207 +1,227 @@
 using System.Numerics;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
-/// <summary>The commands for the bits of a string. Bit 0 is the highest one of the first byte.</summary>
+/// <summary>
+/// The commands that treat a string as an array of bits. Bit 0 is the most significant bit of the first byte.
+/// </summary>
 internal static class BitmapCommands
 {
-    private const string Writes = "write denyoom";
-    private const int StepBytes = 4_096; // It takes about as long to combine them as to read a row.
+    // Combining this many bytes takes about as long as reading a row; see Transaction.Steps.
+    private const int BytesPerStep = 4_096;
 
     public static DataCommand[] All { get; } =
     [
-        new("getbit", 3, StringCommands.Reads, 1, (keys, request) =>
-            BitField.Bit(request[2].Span).Read(Read(keys, request[1]))),
-        new("setbit", 4, Writes, 1, SetBit),
-        new("bitcount", -2, "readonly", 1, Count),
-        new("bitpos", -3, "readonly", 1, FindBit),
-        new("bitop", -4, Writes, -1, Combine) { FirstKey = 2 },
-        new("bitfield", -2, Writes, 1, (keys, request) => Run(keys, request, BitOperation.Parse(request))),
-        new("bitfield_ro", -2, StringCommands.Reads, 1, RunReads),
+        new("getbit", arity: 3, ReadOnly | Fast, AclCategories.Bitmap, KeySpec.One(KeyAccess.Read), GetBit),
+        new("setbit", arity: 4, Write | DenyOom, AclCategories.Bitmap, KeySpec.One(KeyAccess.ReadWrite), SetBit),
+        new("bitcount", arity: -2, ReadOnly, AclCategories.Bitmap, KeySpec.One(KeyAccess.Read), BitCount),
+        new("bitpos", arity: -3, ReadOnly, AclCategories.Bitmap, KeySpec.One(KeyAccess.Read), BitPos),
+        new("bitop", arity: -4, Write | DenyOom, AclCategories.Bitmap,
+            KeySpec.Range(2, -1, KeyAccess.Write, KeyAccess.Read), BitOp),
+        new("bitfield", arity: -2, Write | DenyOom, AclCategories.Bitmap,
+            KeySpec.One(GetKeyAccessOfBitField), BitFieldReadWrite),
+        new("bitfield_ro", arity: -2, ReadOnly | Fast, AclCategories.Bitmap,
+            KeySpec.One(KeyAccess.Read), BitFieldReadOnly),
     ];
 
-    private static ReadOnlySpan<byte> Read(Transaction keys, ReadOnlyMemory<byte> key) =>
-        keys.Read(key.Span, DataType.String).Value.GetValueOrDefault().Span;
+    /// <summary><c>GETBIT key offset</c></summary>
+    private static Reply GetBit(Transaction txn, Arguments request) =>
+        BitField.ParseSingleBit(request[2].Span).Read(ReadBitmap(txn, request[1]).Span);
 
-    private static Reply SetBit(Transaction keys, Arguments request)
+    /// <summary><c>SETBIT key offset value</c></summary>
+    private static Reply SetBit(Transaction txn, Arguments request)
     {
-        const string NoBit = "ERR bit is not an integer or out of range";
-        var field = BitField.Bit(request[2].Span);
-        var bit = request.GetInteger(3, NoBit);
-        CommandException.ThrowIf(bit is not (0 or 1), NoBit);
-        return Run(keys, request, [new BitOperation("SET", field, bit)]).Items![0];
+        const string InvalidBit = "ERR bit is not an integer or out of range";
+        var field = BitField.ParseSingleBit(request[2].Span);
+        var bit = request.GetInteger(3, InvalidBit);
+        CommandException.ThrowIf(bit is not (0 or 1), InvalidBit);
+        return ApplyOperations(txn, request[1], [new BitFieldOperation(BitFieldOpcode.Set, field, bit)])[0];
     }
 
-    private static Reply RunReads(Transaction keys, Arguments request)
+    /// <summary><c>BITCOUNT key [start end [BYTE | BIT]]</c></summary>
+    private static Reply BitCount(Transaction txn, Arguments request)
     {
-        var operations = BitOperation.Parse(request);
-        CommandException.ThrowIf(
-            operations.Exists(operation => operation.Verb != "GET"),
-            "ERR BITFIELD_RO only supports the GET subcommand");
-        return Run(keys, request, operations);
-    }
-
-    private static Reply Run(Transaction keys, Arguments request, List<BitOperation> operations)
-    {
-        var old = StringCommands.Text(keys, request);
-        var value = old.Value ?? default;
-        var end = operations.Max(operation => operation.Verb == "GET" ? null : (int?)operation.Field.End);
-        if (end is null)
+        CommandException.ThrowIf(request.Count == 3);
+        var range = BitRange.Parse(request, 2);
+        var bitmap = ReadBitmap(txn, request[1]).Span;
+        var (firstBit, lastBit) = range.Resolve(bitmap.Length);
+        if (firstBit > lastBit || range.Indexes.IsInverted)
         {
-            return operations.Select(operation => (Reply)operation.Field.Read(value.Span)).ToArray();
+            return 0;
         }
 
-        CommandException.ThrowIf(end > Limits.MaxValueBytes, CommandException.StringTooLong);
-        var changed = new byte[Math.Max(value.Length, end.Value)];
-        value.CopyTo(changed);
-        var replies =
-            operations.Select(operation => operation.Run(changed) is { } number ? number : Reply.Null).ToArray();
-        if (old.Value is null || !value.Span.SequenceEqual(changed))
+        // Count whole bytes, then subtract the bits of the first and last byte that are outside the range.
+        var bytes = bitmap[(int)(firstBit / 8)..(int)((lastBit / 8) + 1)];
+        var count = 0;
+        foreach (var value in bytes)
         {
-            // It may be long, so it is sent to all nodes only if it is another one.
-            keys.Put(request[1], changed, old.ExpiresAtMs);
+            count += BitOperations.PopCount(value);
+        }
+
+        var bitsBefore = (uint)bytes[0] >> (int)(8 - (firstBit % 8));
+        var bitsAfter = bytes[^1] & (0xFFu >> (int)((lastBit % 8) + 1));
+        return count - BitOperations.PopCount(bitsBefore) - BitOperations.PopCount(bitsAfter);
+    }
+
+    /// <summary><c>BITPOS key bit [start [end [BYTE | BIT]]]</c></summary>
+    private static Reply BitPos(Transaction txn, Arguments request)
+    {
+        var bit = request.GetInteger(2);
+        CommandException.ThrowIf(bit is not (0 or 1), "ERR The bit argument must be 1 or 0.");
+        var range = BitRange.Parse(request, 3);
+        if (txn.Read(request[1].Span, DataType.String).Value is not { } bitmap)
+        {
+            return bit == 0 ? 0 : -1; // A missing key counts as an infinite run of zeros.
+        }
+
+        var (firstBit, lastBit) = range.Resolve(bitmap.Length);
+        var position = IndexOfBit(bitmap.Span, bit, firstBit, lastBit);
+
+        // Without an explicit end, the string counts as padded with zeros on the right.
+        var hasEnd = request.Count >= 5;
+        var findsPadding = position < 0 && bit == 0 && !hasEnd && firstBit <= lastBit;
+        return findsPadding ? bitmap.Length * 8L : position;
+    }
+
+    /// <summary><c>BITOP AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE destination key [key ...]</c></summary>
+    private static Reply BitOp(Transaction txn, Arguments request)
+    {
+        // Each result byte is folded over the sources in a 16-bit accumulator, and then finished together with the
+        // first source. Only ONE uses the high byte, to remember the bits that were set in more than one source.
+        var operation = request.GetString(1).ToUpperInvariant();
+        Func<int, int, int> accumulate = operation switch
+        {
+            "AND" => static (bits, source) => bits & source,
+            "OR" or "DIFF" or "DIFF1" or "ANDOR" => static (bits, source) => bits | source,
+            "XOR" => static (bits, source) => bits ^ source,
+            "NOT" => static (_, source) => ~source,
+            "ONE" => static (bits, source) => bits | source | ((bits & source & 0xFF) << 8),
+            _ => throw new CommandException(),
+        };
+        Func<int, int, int> finish = operation switch
+        {
+            "DIFF" => static (others, first) => first & ~others,
+            "DIFF1" => static (others, first) => others & ~first,
+            "ANDOR" => static (others, first) => others & first,
+            "ONE" => static (bits, _) => bits & ~(bits >> 8),
+            _ => static (bits, _) => bits,
+        };
+        var comparesFirstWithOthers = operation is "DIFF" or "DIFF1" or "ANDOR";
+        var sourceCount = request.Count - 3;
+        CommandException.ThrowIf(
+            operation == "NOT" && sourceCount > 1, "ERR BITOP NOT must be called with a single source key.");
+        CommandException.ThrowIf(
+            comparesFirstWithOthers && sourceCount < 2,
+            $"ERR BITOP {operation} must be called with at least two source keys.");
+
+        var sources = request.Rest.Skip(2).Select(key => ReadBitmap(txn, key)).ToList();
+        var accumulators = new ushort[sources.Max(source => source.Length)];
+        Array.Fill(accumulators, (ushort)(operation == "AND" ? 0xFF : 0));
+        foreach (var source in sources.Skip(comparesFirstWithOthers ? 1 : 0))
+        {
+            Fold(txn, accumulators, source.Span, accumulate);
+        }
+
+        Fold(txn, accumulators, sources[0].Span, finish);
+        var result = Array.ConvertAll(accumulators, static bits => (byte)bits);
+        if (result.Length > 0)
+        {
+            txn.Put(request[2], result);
+        }
+        else
+        {
+            txn.Delete(request[2]);
+        }
+
+        return result.Length;
+    }
+
+    /// <summary>
+    /// <c>BITFIELD key [GET encoding offset | SET encoding offset value | INCRBY encoding offset increment | OVERFLOW
+    /// WRAP | SAT | FAIL] ...</c>
+    /// </summary>
+    private static Reply BitFieldReadWrite(Transaction txn, Arguments request) =>
+        ApplyOperations(txn, request[1], BitFieldOperation.ParseAll(request));
+
+    private static KeyAccess GetKeyAccessOfBitField(Arguments request)
+    {
+        var writes = request.Rest.Skip(1).Any(static argument =>
+            Ascii.EqualsIgnoreCase(argument.Span, "SET"u8) || Ascii.EqualsIgnoreCase(argument.Span, "INCRBY"u8));
+        return writes ? KeyAccess.ReadWrite : KeyAccess.Read;
+    }
+
+    /// <summary><c>BITFIELD_RO key [GET encoding offset ...]</c></summary>
+    private static Reply BitFieldReadOnly(Transaction txn, Arguments request)
+    {
+        var operations = BitFieldOperation.ParseAll(request);
+        CommandException.ThrowIf(
+            operations.Exists(operation => operation.IsWrite), "ERR BITFIELD_RO only supports the GET subcommand");
+        return ApplyOperations(txn, request[1], operations);
+    }
+
+    // A missing key reads as an empty bitmap.
+    private static ReadOnlyMemory<byte> ReadBitmap(Transaction txn, ReadOnlyMemory<byte> key) =>
+        txn.Read(key.Span, DataType.String).Value.GetValueOrDefault();
+
+    // Returns one reply per operation.
+    private static Reply[] ApplyOperations(
+        Transaction txn, ReadOnlyMemory<byte> key, List<BitFieldOperation> operations)
+    {
+        var old = txn.Read(key.Span, DataType.String);
+        var oldValue = old.Value.GetValueOrDefault();
+        if (!operations.Exists(operation => operation.IsWrite))
+        {
+            return [.. operations.Select(operation => (Reply)operation.Field.Read(oldValue.Span))];
+        }
+
+        var requiredBytes = operations.Max(operation => operation.IsWrite ? operation.Field.RequiredBytes : 0);
+        CommandException.ThrowIf(requiredBytes > Limits.MaxValueBytes, CommandException.StringTooLong);
+        var newValue = new byte[Math.Max(oldValue.Length, requiredBytes)];
+        oldValue.CopyTo(newValue);
+        Reply[] replies = [.. operations.Select(operation => operation.Apply(newValue) ?? Reply.Null)];
+
+        // The whole string is replicated, and it can be large, so an unchanged value is not written.
+        if (old.Value is null || !oldValue.Span.SequenceEqual(newValue))
+        {
+            txn.Put(key, newValue, old.ExpiresAtMs);
         }
 
         return replies;
     }
 
-    private static Reply Count(Transaction keys, Arguments request)
+    private static long IndexOfBit(ReadOnlySpan<byte> bitmap, long bit, long firstBit, long lastBit)
     {
-        CommandException.ThrowIf(request.Count == 3);
-        var range = BitRange.Parse(request, 2);
-        var value = Read(keys, request[1]);
-        var (from, to) = range.Within(value.Length);
-        if (from > to || range.Places.IsInverted)
+        var byteWithoutBit = bit == 0 ? 0xFF : 0;
+        for (var position = firstBit; position <= lastBit; position++)
         {
-            return 0;
-        }
-
-        // Without the bits before the range in its first byte, and those behind it in its last.
-        var bytes = value[(int)(from / 8)..(int)((to / 8) + 1)];
-        var count = -BitOperations.PopCount((uint)bytes[0] >> (int)(8 - (from % 8)))
-            - BitOperations.PopCount(bytes[^1] & (0xFFu >> (int)((to % 8) + 1)));
-        foreach (var part in bytes)
-        {
-            count += BitOperations.PopCount(part);
-        }
-
-        return count;
-    }
-
-    private static Reply FindBit(Transaction keys, Arguments request)
-    {
-        var bit = request.GetInteger(2);
-        CommandException.ThrowIf(bit is not (0 or 1), "ERR The bit argument must be 1 or 0.");
-        var range = BitRange.Parse(request, 3);
-        var found = StringCommands.Text(keys, request).Value;
-        var value = found.GetValueOrDefault().Span;
-        var (from, to) = range.Within(value.Length);
-        if (found is null)
-        {
-            return -bit;
-        }
-
-        // Where no end is given, zeros follow the last byte.
-        var at = IndexOf(value, bit, from, to);
-        return at < 0 && bit == 0 && request.Count < 5 && from <= to ? value.Length * 8L : at;
-    }
-
-    private static long IndexOf(ReadOnlySpan<byte> value, long bit, long from, long to)
-    {
-        for (var at = from; at <= to; at++)
-        {
-            if (at % 8 == 0 && value[(int)(at / 8)] == (bit == 0 ? 0xFF : 0))
+            if (position % 8 == 0 && bitmap[(int)(position / 8)] == byteWithoutBit)
             {
-                at += 7; // None of its bits is one.
+                position += 7;
             }
-            else if (new BitField(IsSigned: false, 1, at).Read(value) == bit)
+            else if (new BitField(IsSigned: false, Width: 1, position).Read(bitmap) == bit)
             {
-                return at;
+                return position;
             }
         }
 
         return -1;
     }
 
-    private static Reply Combine(Transaction keys, Arguments request)
+    // A source that is shorter than the result counts as padded with zeros.
+    private static void Fold(
+        Transaction txn, ushort[] accumulators, ReadOnlySpan<byte> source, Func<int, int, int> combine)
     {
-        // Of a byte so far and the next source's. The higher byte has the bits that were set before.
-        var operation = request.GetString(1).ToUpperInvariant();
-        Func<int, int, int> combine = operation switch
+        for (var i = 0; i < accumulators.Length; i++)
         {
-            "AND" => static (a, b) => a & b,
-            "OR" or "DIFF" or "DIFF1" or "ANDOR" => static (a, b) => a | b,
-            "XOR" => static (a, b) => a ^ b,
-            "NOT" => static (_, b) => ~b,
-            "ONE" => static (a, b) => a | b | ((a & b & 0xFF) << 8),
-            _ => throw new CommandException(),
-        };
-        Func<int, int, int> finish = operation switch // With the first source, which these hold against all others.
-        {
-            "DIFF" => static (a, first) => first & ~a,
-            "DIFF1" => static (a, first) => a & ~first,
-            "ANDOR" => static (a, first) => a & first,
-            "ONE" => static (a, _) => a & ~(a >> 8),
-            _ => static (a, _) => a,
-        };
-        var isOfFirst = operation is "DIFF" or "DIFF1" or "ANDOR";
-        CommandException.ThrowIf(
-            operation == "NOT" && request.Count > 4, "ERR BITOP NOT must be called with a single source key.");
-        CommandException.ThrowIf(
-            isOfFirst && request.Count == 4, $"ERR BITOP {operation} must be called with at least two source keys.");
-        var sources = request.Rest
-            .Skip(2)
-            .Select(key => keys.Read(key.Span, DataType.String).Value ?? default)
-            .ToList();
-        var combined = new ushort[sources.Max(source => source.Length)];
-        Array.Fill(combined, (ushort)(operation == "AND" ? 0xFF : 0));
-        sources.Skip(isOfFirst ? 1 : 0).ToList().ForEach(source => Change(combine, source.Span));
-        Change(finish, sources[0].Span);
-        var result = Array.ConvertAll(combined, static bits => (byte)bits);
-        if (result.Length > 0)
-        {
-            keys.Put(request[2], result);
-        }
-        else
-        {
-            keys.Delete(request[2]);
+            accumulators[i] = (ushort)combine(accumulators[i], i < source.Length ? source[i] : 0);
         }
 
-        return result.Length;
-
-        void Change(Func<int, int, int> change, ReadOnlySpan<byte> source)
-        {
-            for (var i = 0; i < combined.Length; i++)
-            {
-                // What is shorter ends in zeros.
-                combined[i] = (ushort)change(combined[i], i < source.Length ? source[i] : 0);
-            }
-
-            keys.Steps += combined.Length / StepBytes;
-        }
-    }
-}
-
-/// <summary>Where a command looks for bits: from one byte to another, or from one bit to another.</summary>
-internal readonly record struct BitRange(IndexRange Places, bool IsBits)
-{
-    public static BitRange Parse(Arguments request, int index)
-    {
-        var hasUnit = request.Count > index + 2;
-        var isBits = hasUnit && request.Is(index + 2, "BIT"u8);
-        CommandException.ThrowIf(request.Count > index + 3 || (hasUnit && !isBits && !request.Is(index + 2, "BYTE"u8)));
-        var first = request.Count > index ? request.GetInteger(index) : 0;
-        return new(new(first, request.Count > index + 1 ? request.GetInteger(index + 1) : -1), isBits);
-    }
-
-    /// <summary>The first bit and the last of a string; the last is before the first where there is none.</summary>
-    public (long From, long To) Within(int bytes)
-    {
-        var (from, to) = Places.ResolveForString(IsBits ? bytes * 8L : bytes);
-        return IsBits || from > to ? (from, to) : (from * 8, (to * 8) + 7);
+        txn.Steps += accumulators.Length / BytesPerStep;
     }
 }

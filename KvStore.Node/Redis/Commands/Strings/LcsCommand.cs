@@ -1,52 +1,111 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
-/// <summary>The longest text that two strings have in common, whatever stands between its parts: <c>LCS</c>.</summary>
+/// <summary>The <c>LCS</c> command: the longest common subsequence of two strings.</summary>
 internal static class LcsCommand
 {
-    private const int PairsMax = 1 << 24; // Some hundredths of a second.
-    private const int StepPairs = 1_000;
+    // Bounds the dynamic programming table, which then takes a few tens of milliseconds to fill.
+    private const int MaxCells = 1 << 24;
 
-    public static Reply Find(Transaction keys, Arguments request)
+    // Filling this many cells takes about as long as reading a row; see Transaction.Steps.
+    private const int CellsPerStep = 1_000;
+
+    public static DataCommand[] All { get; } =
+    [
+        new("lcs", arity: -3, ReadOnly, AclCategories.String, KeySpec.Range(1, 2, KeyAccess.Read), Lcs),
+    ];
+
+    /// <summary><c>LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]</c></summary>
+    private static Reply Lcs(Transaction txn, Arguments request)
     {
-        var a = Read(keys, request[1]);
-        var b = Read(keys, request[2]);
+        var a = ReadString(txn, request[1]);
+        var b = ReadString(txn, request[2]);
         var options = request.ParseOptions(3, "LEN", "IDX", "WITHMATCHLEN", "MINMATCHLEN 1");
-        var isLength = options.Has("LEN");
-        var isIndex = options.Has("IDX");
-        var lengthMin = options.GetInteger("MINMATCHLEN") ?? 0;
+        var minMatchLength = options.GetInteger("MINMATCHLEN") ?? 0;
         CommandException.ThrowIf(
-            isLength && isIndex, "ERR If you want both the length and indexes, please just use IDX.");
-        var pairs = (long)a.Length * b.Length;
+            options.Has("LEN") && options.Has("IDX"),
+            "ERR If you want both the length and indexes, please just use IDX.");
+        var cells = (long)a.Length * b.Length;
         CommandException.ThrowIf(
-            pairs > PairsMax, $"ERR LCS compares strings whose lengths multiplied come to at most {PairsMax}");
-        keys.Steps += pairs / StepPairs;
-        var parts = Compare(a.Span, b.Span);
-        long length = parts.Sum(part => part.Length);
-        return isIndex
-                ? Reply.Map(
-                    "matches", parts.Where(part => part.Length >= lengthMin).Select(Tell).ToArray(), "len", length)
-            : isLength ? length
-            : Enumerable.Reverse(parts).SelectMany(part => a.Slice(part.InA, part.Length).ToArray()).ToArray();
+            cells > MaxCells, $"ERR LCS inputs are too long: the product of their lengths must not exceed {MaxCells}");
+        txn.Steps += cells / CellsPerStep;
 
-        Reply Tell(Part part) => (Reply[])
-        [
-            new Reply[] { part.InA, part.InA + part.Length - 1 }, new Reply[] { part.InB, part.InB + part.Length - 1 },
-            .. options.Has("WITHMATCHLEN") ? [part.Length] : Array.Empty<Reply>(),
-        ];
+        var matches = FindMatches(a.Span, b.Span);
+        long totalLength = matches.Sum(match => match.Length);
+        if (options.Has("LEN"))
+        {
+            return totalLength;
+        }
+
+        if (options.Has("IDX"))
+        {
+            var ranges = matches
+                .Where(match => match.Length >= minMatchLength)
+                .Select(match => ToReply(match, withLength: options.Has("WITHMATCHLEN")));
+            return Reply.Map("matches", ranges.ToArray(), "len", totalLength);
+        }
+
+        matches.Reverse();
+        return matches.SelectMany(match => a.Slice(match.StartInA, match.Length).ToArray()).ToArray();
     }
 
-    private static ReadOnlyMemory<byte> Read(Transaction keys, ReadOnlyMemory<byte> key) =>
-        keys.Read(key.Span) is var found && found.Type == DataType.String ? found.Value ?? default
-            : throw new CommandException("ERR The specified keys must contain string values");
-
-    // The parts that are the same without a gap, the last one first.
-    private static List<Part> Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
+    private static ReadOnlyMemory<byte> ReadString(Transaction txn, ReadOnlyMemory<byte> key)
     {
-        // How much the beginnings have in common, by their lengths.
+        var stored = txn.Read(key.Span);
+        CommandException.ThrowIf(stored.Type != DataType.String, "ERR The specified keys must contain string values");
+        return stored.Value.GetValueOrDefault();
+    }
+
+    private static Reply ToReply(Match match, bool withLength)
+    {
+        Reply rangeInA = new Reply[] { match.StartInA, match.StartInA + match.Length - 1 };
+        Reply rangeInB = new Reply[] { match.StartInB, match.StartInB + match.Length - 1 };
+        return withLength ? new[] { rangeInA, rangeInB, match.Length } : new[] { rangeInA, rangeInB };
+    }
+
+    // Returns the contiguous runs of the subsequence from last to first, the order in which Redis lists them.
+    private static List<Match> FindMatches(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
+    {
+        var lengths = ComputePrefixLengths(a, b);
+        var matches = new List<Match>();
+        var i = a.Length;
+        var j = b.Length;
+        while (i > 0 && j > 0)
+        {
+            var runLength = 0;
+            while (runLength < Math.Min(i, j) && a[i - runLength - 1] == b[j - runLength - 1])
+            {
+                runLength++;
+            }
+
+            if (runLength > 0)
+            {
+                i -= runLength;
+                j -= runLength;
+                matches.Add(new Match(i, j, runLength));
+            }
+            else if (lengths[i - 1, j] > lengths[i, j - 1])
+            {
+                i--;
+            }
+            else
+            {
+                j--;
+            }
+        }
+
+        return matches;
+    }
+
+    // Cell [i, j] is the length of the longest common subsequence of a[..i] and b[..j].
+    private static ushort[,] ComputePrefixLengths(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
+    {
         var lengths = new ushort[a.Length + 1, b.Length + 1];
         for (var i = 0; i < a.Length; i++)
         {
@@ -58,29 +117,8 @@ internal static class LcsCommand
             }
         }
 
-        var parts = new List<Part>();
-        for (var (i, j) = (a.Length, b.Length); i > 0 && j > 0;)
-        {
-            var length = 0;
-            while (length < Math.Min(i, j) && a[i - length - 1] == b[j - length - 1])
-            {
-                length++;
-            }
-
-            if (length > 0)
-            {
-                i = i - length;
-                j = j - length;
-                parts.Add(new Part(i, j, length));
-            }
-            else
-            {
-                (i, j) = lengths[i - 1, j] > lengths[i, j - 1] ? (i - 1, j) : (i, j - 1);
-            }
-        }
-
-        return parts;
+        return lengths;
     }
 
-    private readonly record struct Part(int InA, int InB, int Length);
+    private readonly record struct Match(int StartInA, int StartInB, int Length);
 }

@@ -1,0 +1,67 @@
+using Aspire.Hosting.Pipelines;
+using Microsoft.Extensions.DependencyInjection;
+
+/// <summary>Adds the pipeline step that writes <c>docker-compose.yaml</c> when the application is published.</summary>
+internal static class ComposePublisher
+{
+    /// <summary>
+    /// In publish mode, adds the step along with the resources and settings that only containers need. Does nothing in
+    /// run mode.
+    /// </summary>
+    public static void AddComposePublisher(
+        this IDistributedApplicationBuilder builder, IResourceBuilder<KvStoreResource> cluster)
+    {
+        if (builder.ExecutionContext.IsPublishMode)
+        {
+            AddDashboard(builder);
+            SetPublicAddresses(builder, cluster.Resource);
+            builder.Pipeline.AddStep("publish-compose", WriteFileAsync, requiredBy: WellKnownPipelineSteps.Publish);
+        }
+    }
+
+    // In run mode the AppHost starts the dashboard. Under Compose the dashboard needs its own container.
+    private static void AddDashboard(IDistributedApplicationBuilder builder)
+    {
+        var services = builder.Resources.OfType<ContainerResource>().Select(builder.CreateResourceBuilder).ToArray();
+
+        // The OTLP port can be unauthenticated because it is not published to the host.
+        var dashboard = builder.AddContainer("dashboard", "mcr.microsoft.com/dotnet/aspire-dashboard", "13.6")
+            .WithHttpEndpoint(port: 18888, targetPort: 18888)
+            .WithEndpoint("http", endpoint => endpoint.IsExternal = true)
+            .WithHttpEndpoint(port: 18889, targetPort: 18889, name: "otlp")
+            .WithEnvironment("DASHBOARD__OTLP__SUPPRESSUNSECUREDMESSAGE", "true");
+        foreach (var service in services)
+        {
+            service.WithEnvironment("OTEL_EXPORTER_OTLP_ENDPOINT", dashboard.GetEndpoint("otlp"))
+                .WithEnvironment("OTEL_SERVICE_NAME", service.Resource.Name);
+        }
+    }
+
+    // A container cannot discover which host ports its own ports are mapped to, but needs them for redirects and links.
+    private static void SetPublicAddresses(IDistributedApplicationBuilder builder, KvStoreResource cluster)
+    {
+        foreach (var node in cluster.Nodes)
+        {
+            var httpPort = ComposeFileGenerator.GetHostPort(node.Name, node.HttpEndpoint.EndpointAnnotation);
+            var redisPort = ComposeFileGenerator.GetHostPort(node.Name, node.RedisEndpoint.EndpointAnnotation);
+            SetVariable(node, "PUBLIC_URL", $"http://localhost:{httpPort}");
+            SetVariable(node, "REDIS_PUBLIC_PORT", redisPort);
+        }
+
+        SetVariable(cluster.Page, "ASPIRE_DASHBOARD_URL", "http://localhost:${DASHBOARD_PORT:-18888}");
+
+        void SetVariable(ExecutableResource resource, string name, string value) =>
+            builder.CreateResourceBuilder(resource).WithEnvironment(name, value);
+    }
+
+    private static async Task WriteFileAsync(PipelineStepContext context)
+    {
+        Environment.ExitCode = 1; // Otherwise `dotnet run` exits with 0 even if this step throws.
+        var directory = context.Services.GetRequiredService<IPipelineOutputService>().GetOutputDirectory();
+        var path = Path.Combine(Directory.CreateDirectory(directory).FullName, "docker-compose.yaml");
+        var yaml = await ComposeFileGenerator.GenerateAsync(context);
+        await File.WriteAllTextAsync(path, yaml, context.CancellationToken);
+        context.Summary.Add("Docker Compose", path);
+        Environment.ExitCode = 0;
+    }
+}

@@ -1,0 +1,44 @@
+using Microsoft.Extensions.Configuration;
+
+/// <summary>Adds the AppHost's overridable settings and the ports that the README documents.</summary>
+internal static class SettingsExtensions
+{
+    /// <summary>Adds a parameter that the operator can override, as in <c>--Parameters:write-quorum=2</c>.</summary>
+    public static IResourceBuilder<ParameterResource> AddSetting(
+        this IDistributedApplicationBuilder builder, string name, object defaultValue, bool isSecret = false)
+    {
+        // Aspire does not consult the configuration for a parameter that is given a value, so the lookup is done here.
+        var value = builder.Configuration[$"Parameters:{name}"]
+            ?? builder.Configuration[$"Parameters:{name.Replace('-', '_')}"]
+            ?? $"{defaultValue}";
+        return builder.AddParameter(name, value, publishValueAsDefault: !isSecret, isSecret);
+    }
+
+    /// <summary>
+    /// Assigns consecutive ports to the nodes and a fixed port to the cluster page. Does nothing under
+    /// <c>Aspire.Hosting.Testing</c>, which randomizes ports.
+    /// </summary>
+    public static IResourceBuilder<KvStoreResource> WithFixedPorts(
+        this IResourceBuilder<KvStoreResource> cluster, int firstHttpPort, int firstRedisPort, int pagePort)
+    {
+        if (cluster.ApplicationBuilder.Configuration.GetValue<bool>("DcpPublisher:RandomizePorts"))
+        {
+            return cluster;
+        }
+
+        foreach (var (index, node) in cluster.Resource.Nodes.Index())
+        {
+            Expose(node.HttpEndpoint, firstHttpPort + index);
+            Expose(node.RedisEndpoint, firstRedisPort + index);
+        }
+
+        Expose(cluster.Resource.Page.HttpEndpoint, pagePort);
+        return cluster;
+    }
+
+    private static void Expose(EndpointReference endpoint, int port)
+    {
+        endpoint.EndpointAnnotation.Port = port;
+        endpoint.EndpointAnnotation.IsExternal = true;
+    }
+}

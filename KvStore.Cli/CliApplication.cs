@@ -1,0 +1,140 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using System.CommandLine.Invocation;
+using System.CommandLine.Parsing;
+using KvStore.Cli.Commands;
+using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
+using Microsoft.Extensions.Options;
+
+namespace KvStore.Cli;
+
+/// <summary>
+/// The entry point of <c>kvstore</c>: parses the arguments, runs the command, and turns failures into messages and exit
+/// codes. All process state comes in through <see cref="CliContext"/>, so tests can run the tool in process.
+/// </summary>
+internal static class CliApplication
+{
+    /// <summary>Runs one command line. Never throws.</summary>
+    /// <param name="cancellationToken">Canceled by the first Ctrl+C or SIGTERM.</param>
+    public static async Task<ExitCode> RunAsync(string[] args, CliContext context, CancellationToken cancellationToken)
+    {
+        try
+        {
+            // Response files are disabled, so an argument that starts with @ is taken literally.
+            var parserConfiguration = new ParserConfiguration { ResponseFileTokenReplacer = null };
+            var parseResult = CreateRootCommand(context).Parse(args, parserConfiguration);
+            if (parseResult.Action is ParseErrorAction)
+            {
+                ReportUsageError(parseResult, context);
+                return ExitCode.Usage;
+            }
+
+            var configuration = new InvocationConfiguration
+            {
+                Output = context.Output,
+                Error = context.Error,
+                EnableDefaultExceptionHandler = false,
+                ProcessTerminationTimeout = null, // Program.cs handles signals.
+            };
+            return (ExitCode)await parseResult.InvokeAsync(configuration, cancellationToken);
+        }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            await context.Error.WriteLineAsync("Interrupted.");
+            return ExitCode.Interrupted;
+        }
+        catch (OptionsValidationException e)
+        {
+            foreach (var failure in e.Failures)
+            {
+                context.WriteError(failure);
+            }
+
+            return ExitCode.Usage;
+        }
+        catch (Exception e)
+        {
+            var isExpected = e is CliException or StorageException or IOException or UnauthorizedAccessException;
+            context.WriteError(isExpected ? e.Message : $"Unexpected {e.GetType().Name}: {e.Message}");
+            return ExitCode.Failure;
+        }
+    }
+
+    // A RootCommand would take its name from the executable, which is KvStore.Cli rather than kvstore.
+    private static CliCommand CreateRootCommand(CliContext context)
+    {
+        var snapshot = new CliCommand("snapshot", "Back up a cluster to a file, or restore it from one.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore snapshot save backup.snap
+                  kvstore snapshot restore backup.snap --data data/leader
+                """,
+            Subcommands = { new SnapshotSaveCommand(context), new SnapshotRestoreCommand(context) },
+        };
+
+        var help = new HelpOption("--help", "-h");
+        help.Action = new EpilogHelpAction((HelpAction)help.Action!);
+
+        return new CliCommand("kvstore", "Operate a KvStore cluster.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore status
+                  kvstore transfer-leader follower2
+                  kvstore snapshot save backup.snap
+                  kvstore import redis://old-redis:6379 --to localhost:6380
+
+                Environment:
+                  NODES                Node addresses to use when --node is not given.
+                  CLUSTER_SECRET       The secret for transfer-leader and snapshot save.
+                  CLUSTER_SECRET_FILE  A file that contains the secret.
+                  TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
+
+                Exit codes:
+                  0    Success.
+                  1    The command failed.
+                  2    The arguments or environment variables are invalid.
+                  3    The cluster is degraded (status), or data is missing (import).
+                  130  Interrupted by Ctrl+C.
+                """,
+            Options = { help, new VersionOption() },
+            Subcommands =
+            {
+                new StatusCommand(context), new TransferLeaderCommand(context), snapshot, new ImportCommand(context),
+            },
+        };
+    }
+
+    private static void ReportUsageError(ParseResult parseResult, CliContext context)
+    {
+        var isSubcommandMissing =
+            parseResult.CommandResult.Command.Subcommands.Count > 0 && parseResult.UnmatchedTokens.Count == 0;
+        if (isSubcommandMissing)
+        {
+            parseResult.InvocationConfiguration.Output = context.Error;
+            new EpilogHelpAction(new HelpAction()).Invoke(parseResult);
+            return;
+        }
+
+        // An unknown word causes follow-on errors, such as a missing command, that would only distract from it.
+        if (parseResult.UnmatchedTokens is [var unknown, ..])
+        {
+            context.WriteError($"Unrecognized command or argument '{unknown}'.");
+        }
+        else
+        {
+            foreach (var error in parseResult.Errors)
+            {
+                context.WriteError(error.Message);
+            }
+        }
+
+        context.Error.WriteLine($"Run '{GetCommandPath(parseResult.CommandResult)} --help' for usage.");
+    }
+
+    private static string GetCommandPath(CommandResult result) => result.Parent is CommandResult parent
+        ? $"{GetCommandPath(parent)} {result.Command.Name}"
+        : result.Command.Name;
+}

@@ -1,0 +1,242 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Net.Http.Json;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Text.Json;
+using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Cli.Cluster;
+
+/// <summary>Calls the HTTP API of a cluster. Every method reports failure as a <see cref="CliException"/>.</summary>
+internal sealed class ClusterClient : IDisposable
+{
+    private const string SecretHint = """
+        Set CLUSTER_SECRET or CLUSTER_SECRET_FILE to the value that the nodes use. To find it:
+          Aspire AppHost: dotnet user-secrets list --project KvStore.AppHost (Parameters:cluster-secret)
+          Docker Compose: docker compose exec -T leader cat /secret/cluster-secret
+        """;
+
+    // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
+    private static readonly TimeSpan TransferTimeout = TimeSpan.FromMinutes(1);
+
+    private static readonly JsonSerializerOptions JsonOptions = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+    };
+
+    private readonly Uri[] _addresses;
+    private readonly TimeSpan _timeout;
+    private readonly bool _hasCertificates;
+    private readonly HttpClient _http;
+
+    /// <param name="addresses">The nodes to try, in order of preference.</param>
+    /// <param name="certificates">The TLS configuration, or null to use the system's trust store.</param>
+    /// <param name="timeout">How long to wait for each node's status.</param>
+    public ClusterClient(Uri[] addresses, Certificates? certificates, TimeSpan timeout)
+    {
+        _addresses = addresses;
+        _timeout = timeout;
+        _hasCertificates = certificates is not null;
+
+        // Node addresses are internal. An HTTP proxy usually cannot reach them, and must not see the cluster secret.
+        var handler = new SocketsHttpHandler { UseProxy = false, AllowAutoRedirect = false };
+        if (certificates is not null)
+        {
+            handler.ConnectCallback = certificates.ConnectAsync;
+        }
+
+        _http = new HttpClient(handler) { Timeout = Timeout.InfiniteTimeSpan };
+    }
+
+    /// <summary>Queries the given addresses in parallel, and then every member that they advertise.</summary>
+    public async Task<ClusterStatus> GetStatusAsync(CancellationToken cancellationToken)
+    {
+        var probes = await ProbeAllAsync(_addresses, cancellationToken);
+        var first = probes.Select(probe => probe.Response).FirstOrDefault(response => response is not null)
+            ?? throw NoNodeResponded(probes);
+
+        var builder = new ClusterStatusBuilder(first);
+        var tried = _addresses.ToHashSet();
+        while (probes.Length > 0)
+        {
+            foreach (var response in probes.Select(probe => probe.Response).OfType<NodeResponse>())
+            {
+                builder.Add(response);
+            }
+
+            var untried = builder.GetMissingAddresses().Except(tried).ToArray();
+            tried.UnionWith(untried);
+            probes = await ProbeAllAsync(untried, cancellationToken);
+        }
+
+        return builder.Build();
+    }
+
+    /// <summary>Returns the first of the given addresses at which a node responds.</summary>
+    public async Task<NodeResponse> FindNodeAsync(CancellationToken cancellationToken)
+    {
+        var failures = new List<Probe>();
+        foreach (var address in _addresses)
+        {
+            var probe = await ProbeAsync(address, cancellationToken);
+            if (probe.Response is not null)
+            {
+                return probe.Response;
+            }
+
+            failures.Add(probe);
+        }
+
+        throw NoNodeResponded(failures);
+    }
+
+    /// <summary>Makes a node the preferred leader, and returns when it has become the leader.</summary>
+    public async Task TransferLeadershipAsync(
+        Uri leader, string targetId, string? secret, CancellationToken cancellationToken)
+    {
+        const string Advice = "The transfer may still complete. Run 'kvstore status' to check.";
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(TransferTimeout);
+        try
+        {
+            var url = new Uri(leader, $"/admin/handover/{Uri.EscapeDataString(targetId)}");
+            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, secret, deadline.Token);
+        }
+        catch (HttpRequestException e)
+        {
+            throw new CliException($"The request to the leader failed: {Describe(e)}. {Advice}", e);
+        }
+        catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new CliException($"The leader did not respond within {TransferTimeout.TotalSeconds} s. {Advice}", e);
+        }
+    }
+
+    /// <summary>Streams a snapshot from a node. There is no timeout, because the size is unbounded.</summary>
+    public async Task DownloadSnapshotAsync(
+        Uri node, string? secret, Stream destination, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var url = new Uri(node, "/admin/snapshot");
+            using var response = await SendAdminRequestAsync(HttpMethod.Get, url, secret, cancellationToken);
+            await response.Content.CopyToAsync(destination, cancellationToken);
+        }
+        catch (HttpRequestException e)
+        {
+            throw new CliException($"The download from {node.Authority} failed: {Describe(e)}. Try again.", e);
+        }
+    }
+
+    public void Dispose() => _http.Dispose();
+
+    private Task<Probe[]> ProbeAllAsync(Uri[] addresses, CancellationToken cancellationToken) =>
+        Task.WhenAll(addresses.Select(address => ProbeAsync(address, cancellationToken)));
+
+    private async Task<Probe> ProbeAsync(Uri address, CancellationToken cancellationToken)
+    {
+        const string NotANode = "The server is not a KvStore node";
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(_timeout);
+        try
+        {
+            var url = new Uri(address, "/replication");
+            var info = await _http.GetFromJsonAsync<ReplicationInfo>(url, JsonOptions, deadline.Token);
+            return info is { Id: not null, Role: not null }
+                ? new Probe(address, new NodeResponse(address, info), Error: null)
+                : new Probe(address, Response: null, NotANode);
+        }
+        catch (JsonException)
+        {
+            return new Probe(address, Response: null, NotANode);
+        }
+        catch (Exception e) when (e is HttpRequestException or IOException)
+        {
+            return new Probe(address, Response: null, Describe(e));
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            return new Probe(address, Response: null, $"No response within {_timeout.TotalSeconds} s");
+        }
+    }
+
+    /// <summary>Sends a request with the cluster secret, and returns the response only if it is a success.</summary>
+    private async Task<HttpResponseMessage> SendAdminRequestAsync(
+        HttpMethod method, Uri url, string? secret, CancellationToken cancellationToken)
+    {
+        using var request = new HttpRequestMessage(method, url);
+        if (secret is not null)
+        {
+            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", secret);
+        }
+
+        var response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellationToken);
+        if (response.IsSuccessStatusCode)
+        {
+            return response;
+        }
+
+        using (response)
+        {
+            if (response.StatusCode == HttpStatusCode.Unauthorized)
+            {
+                var reason = secret is null ? "The cluster secret is required." : "The cluster secret is wrong.";
+                throw new CliException($"{reason}{Environment.NewLine}{SecretHint}");
+            }
+
+            var detail = await ReadProblemDetailAsync(response, cancellationToken);
+            throw new CliException(detail ?? $"{url.Authority} responded with HTTP {(int)response.StatusCode}.");
+        }
+    }
+
+    /// <summary>Returns the <c>detail</c> of an RFC 9457 problem response, or null if there is none.</summary>
+    private static async Task<string?> ReadProblemDetailAsync(
+        HttpResponseMessage response, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var problem = await response.Content.ReadFromJsonAsync<Problem>(JsonOptions, cancellationToken);
+            return problem?.Detail;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Explains a failed request in a phrase without a final period.</summary>
+    private string Describe(Exception exception)
+    {
+        var description = exception switch
+        {
+            HttpRequestException { StatusCode: { } status } => $"The server responded with HTTP {(int)status}",
+            { InnerException: AuthenticationException tls } when _hasCertificates => tls.Message,
+            { InnerException: AuthenticationException tls } =>
+                $"TLS handshake failed. For a private certificate authority, set TLS_CA_CERT_FILE. {tls.Message}",
+            HttpRequestException { HttpRequestError: HttpRequestError.InvalidResponse } =>
+                "The response is not HTTP. Use the node's HTTP port, not its Redis port",
+            { InnerException: SocketException socket } => socket.Message,
+            _ => (exception.InnerException ?? exception).Message,
+        };
+        return description.TrimEnd('.');
+    }
+
+    private static CliException NoNodeResponded(IEnumerable<Probe> failures)
+    {
+        string[] lines =
+        [
+            "No node responded.",
+            .. failures.Select(probe => $"  {probe.Address.GetLeftPart(UriPartial.Authority)}: {probe.Error}"),
+            "Start the cluster, or pass a node's HTTP address with --node (https:// if it uses TLS).",
+        ];
+        return new CliException(string.Join(Environment.NewLine, lines));
+    }
+
+    /// <summary>The outcome of requesting one node's status: either a response or an error.</summary>
+    private sealed record Probe(Uri Address, NodeResponse? Response, string? Error);
+
+    private sealed record Problem(string? Detail);
+}

@@ -1,0 +1,141 @@
+using KvStore.ServiceDefaults.Cluster;
+
+namespace KvStore.Cli.Cluster;
+
+/// <summary>Merges the responses of several nodes into one <see cref="ClusterStatus"/>.</summary>
+/// <remarks>
+/// A node that does not respond is not necessarily down. Its advertised address may be valid only on another network,
+/// such as inside or outside a container. Whether it is down is therefore decided from what its peers report.
+/// </remarks>
+internal sealed class ClusterStatusBuilder
+{
+    private readonly List<NodeResponse> _responses;
+    private readonly HashSet<string> _memberIds;
+
+    /// <param name="first">The response that determines the cluster and its members.</param>
+    public ClusterStatusBuilder(NodeResponse first)
+    {
+        _responses = [first];
+        _memberIds = [first.Info.Id, .. first.Peers.Select(peer => peer.Id)];
+    }
+
+    private string? ClusterId => _responses.Find(response => response.Info.ClusterId is not null)?.Info.ClusterId;
+
+    /// <summary>Adds a response, unless it is a duplicate or comes from a node of another cluster.</summary>
+    public void Add(NodeResponse response)
+    {
+        var info = response.Info;
+        var isOtherCluster = ClusterId is not null && info.ClusterId is not null && info.ClusterId != ClusterId;
+        if (!isOtherCluster && _memberIds.Contains(info.Id) && FindResponse(info.Id) is null)
+        {
+            _responses.Add(response);
+        }
+    }
+
+    /// <summary>Returns the advertised addresses of the members that have not responded yet.</summary>
+    public IEnumerable<Uri> GetMissingAddresses() => _responses
+        .SelectMany(response => response.Peers)
+        .Where(peer => FindResponse(peer.Id) is null)
+        .Select(peer => new Uri(peer.Address));
+
+    public ClusterStatus Build()
+    {
+        // A deposed leader may still claim the role, so the claim with the highest term wins.
+        var claim = _responses.Where(response => response.LeaderId is not null).MaxBy(response => response.Info.Term);
+        var leaderId = claim?.LeaderId;
+        var leader = _responses.Find(response => response.IsLeader && response.Info.Id == leaderId);
+
+        var nodes = _memberIds
+            .OrderBy(id => id != leaderId)
+            .ThenBy(id => id, StringComparer.Ordinal)
+            .Select(id => BuildNode(id, leaderId, leader))
+            .ToList();
+
+        // For a moment, followers still name a leader that has crashed or stepped down.
+        var hasLeader = nodes.Exists(node => node.Id == leaderId && node.Role == NodeStatus.LeaderRole);
+        var newest = (leader ?? _responses.MaxBy(response => response.Info.Term)!).Info;
+        return new ClusterStatus(
+            Healthy: hasLeader && nodes.TrueForAll(node => node.Problem is null),
+            Leader: hasLeader ? leaderId : null,
+            newest.PreferredLeader,
+            Term: _responses.Max(response => response.Info.Term),
+            newest.WriteQuorum,
+            ClusterId,
+            nodes);
+    }
+
+    private NodeResponse? FindResponse(string id) => _responses.Find(response => response.Info.Id == id);
+
+    private NodeStatus BuildNode(string id, string? leaderId, NodeResponse? leader)
+    {
+        var progress = leader?.Info.Followers?.FirstOrDefault(follower => follower.Id == id);
+        var node = FindResponse(id) is { } response ? FromOwnResponse(response) : FromPeers(id, leaderId, progress);
+        if (progress is null)
+        {
+            return node;
+        }
+
+        node = node with { LagEntries = progress.LagEntries, LagSeconds = progress.LagSeconds };
+
+        // Only the leader knows that a follower is paused, catching up or partitioned from it.
+        return progress.State == NodeStatus.HealthyState
+            ? node
+            : node with { State = progress.State, Problem = progress.Cause ?? node.Problem ?? progress.State };
+    }
+
+    private static NodeStatus FromOwnResponse(NodeResponse response)
+    {
+        var info = response.Info;
+        return new NodeStatus(
+            info.Id,
+            response.Address.GetLeftPart(UriPartial.Authority),
+            Responded: true,
+            info.Role,
+            State: info.Problem is null ? NodeStatus.HealthyState : NodeStatus.UnhealthyState,
+            info.Term,
+            info.LastIndex,
+            info.CommitIndex,
+            LagEntries: null,
+            LagSeconds: null,
+            info.Problem);
+    }
+
+    /// <param name="progress">The leader's view of the node, or null if the leader did not respond.</param>
+    private NodeStatus FromPeers(string id, string? leaderId, FollowerInfo? progress)
+    {
+        var views = _responses.SelectMany(response => response.Peers).Where(peer => peer.Id == id).ToList();
+        var view = views.Find(peer => peer.Connected) ?? views[0];
+        var unreachable = new NodeStatus(
+            id,
+            view.Address,
+            Responded: false,
+            Role: null,
+            NodeStatus.UnreachableState,
+            Term: null,
+            LastIndex: null,
+            CommitIndex: null,
+            LagEntries: null,
+            LagSeconds: null,
+            Problem: view.Cause ?? $"No node has a connection to {id}.");
+
+        if (progress is { State: not NodeStatus.UnreachableState })
+        {
+            return unreachable with
+            {
+                Role = NodeStatus.FollowerRole,
+                State = progress.State,
+                Term = progress.Term,
+                LastIndex = progress.MatchIndex,
+                Problem = null,
+            };
+        }
+
+        if (progress is null && view.Connected)
+        {
+            var role = id == leaderId ? NodeStatus.LeaderRole : NodeStatus.FollowerRole;
+            return unreachable with { Role = role, State = NodeStatus.ConnectedState, Problem = null };
+        }
+
+        return unreachable;
+    }
+}

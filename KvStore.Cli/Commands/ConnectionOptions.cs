@@ -1,0 +1,85 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>The <c>--node</c> and <c>--timeout</c> options of the commands that call a cluster's HTTP API.</summary>
+internal sealed class ConnectionOptions
+{
+    // The AppHost and docker-compose.yml both expose their six nodes on consecutive ports of localhost.
+    private const int FirstLocalPort = 8000;
+    private const int LocalNodeCount = 6;
+
+    private const int MaxTimeoutSeconds = 3600;
+
+    private readonly Option<Uri[]> _nodes = new("--node")
+    {
+        Description = "HTTP address of any node. Repeat the option or separate addresses with commas to add fallbacks. "
+            + "Default: the addresses in NODES, or else localhost:8000 to localhost:8005.",
+        HelpName = "url",
+        CustomParser = ParseAddresses,
+    };
+
+    private readonly Option<TimeSpan?> _timeout = new("--timeout")
+    {
+        Description = "How long to wait before treating a node as unreachable. Default: 5.",
+        HelpName = "seconds",
+        Arity = ArgumentArity.ExactlyOne,
+        CustomParser = ParseTimeout,
+    };
+
+    public void AddTo(Command command)
+    {
+        command.Options.Add(_nodes);
+        command.Options.Add(_timeout);
+    }
+
+    /// <summary>Whether <c>--node</c> appears on the command line.</summary>
+    public bool HasNodes(CommandResult result) => result.GetResult(_nodes) is not null;
+
+    public ClusterClient CreateClient(ParseResult parseResult, CliContext context)
+    {
+        var addresses = parseResult.GetValue(_nodes) is { Length: > 0 } given
+            ? given
+            : context.GetNodeAddresses() ?? GetLocalAddresses();
+        var timeout = parseResult.GetValue(_timeout) ?? context.DefaultTimeout;
+        return new ClusterClient(addresses, context.GetCertificates(), timeout);
+    }
+
+    private static Uri[] GetLocalAddresses() =>
+        [.. Enumerable.Range(FirstLocalPort, LocalNodeCount).Select(port => new Uri($"http://localhost:{port}"))];
+
+    private static Uri[] ParseAddresses(ArgumentResult result)
+    {
+        var addresses = new List<Uri>();
+        foreach (var text in result.Tokens.SelectMany(token => token.Value.Split(',', StringSplitOptions.TrimEntries)))
+        {
+            var url = text.Contains("://", StringComparison.Ordinal) ? text : $"http://{text}";
+            if (Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https")
+            {
+                addresses.Add(address);
+            }
+            else
+            {
+                result.AddError($"--node must be an HTTP address such as http://localhost:8000, not '{text}'.");
+            }
+        }
+
+        return [.. addresses];
+    }
+
+    private static TimeSpan? ParseTimeout(ArgumentResult result)
+    {
+        var text = result.Tokens[0].Value;
+        if (double.TryParse(text, CultureInfo.InvariantCulture, out var seconds)
+            && seconds is > 0 and <= MaxTimeoutSeconds)
+        {
+            return TimeSpan.FromSeconds(seconds);
+        }
+
+        result.AddError($"--timeout must be a positive number of seconds up to {MaxTimeoutSeconds}, not '{text}'.");
+        return null;
+    }
+}

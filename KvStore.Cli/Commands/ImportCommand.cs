@@ -1,0 +1,184 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using KvStore.Cli.Import;
+using KvStore.Cli.Infrastructure;
+using KvStore.Resp.Rdb;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore import</c>: copies the data of a running server or an RDB file, and verifies the copy.</summary>
+internal sealed class ImportCommand : CliCommand
+{
+    private const int MaxListedItems = 20;
+
+    private readonly CliContext _context;
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    private readonly Argument<string> _source = new("source")
+    {
+        Description = "An RDB file, or a server as [redis[s]://][user:password@]host[:port][/database].",
+    };
+
+    private readonly Option<string> _target = new("--to")
+    {
+        Description = "The Redis address of any node of the target cluster, in the same form.",
+        HelpName = "address",
+        Required = true,
+    };
+
+    private readonly Option<bool> _once = new("--once")
+    {
+        Description = "Verify and exit after the initial copy instead of streaming changes until Ctrl+C.",
+    };
+
+    public ImportCommand(CliContext context)
+        : base("import", "Copy all data from Redis, Valkey or an RDB file, and verify it.")
+    {
+        _context = context;
+        Epilog = """
+            The command copies all keys, then streams the source's writes. Stop your
+            writers and press Ctrl+C: it compares every key and exits. Press Ctrl+C twice
+            to abort. Keys with the same name in the target are replaced, and it is safe
+            to run the command again.
+
+            Examples:
+              kvstore import redis://:PASSWORD@old-redis:6379 --to localhost:6380
+              kvstore import dump.rdb --to localhost:6380
+              kvstore import localhost:6380 --to redis://old-redis:6379 --once
+
+            Exit codes:
+              0  The target has all of the source's data.
+              1  The import failed before it was verified.
+              2  Invalid usage.
+              3  Some data could not be imported. The output lists it.
+            """;
+        _source.Validators.Add(ValidateSource);
+        _target.Validators.Add(ValidateTarget);
+        AddPositional(_source);
+        Options.Add(_target);
+        Options.Add(_once);
+        Options.Add(_json);
+        SetHandler(ExecuteAsync);
+    }
+
+    // Validation errors do not repeat an address, because it may contain a password.
+    private static void ValidateSource(ArgumentResult result)
+    {
+        if (result.Tokens is not [{ Value: var source }] || File.Exists(source))
+        {
+            return;
+        }
+
+        // A name such as dump.rdb is also a valid host name, but a missing file is far more likely.
+        if (source.EndsWith(".rdb", StringComparison.OrdinalIgnoreCase))
+        {
+            result.AddError($"The file {source} does not exist.");
+        }
+        else if (RedisEndpoint.ParseAddress(source) is null)
+        {
+            result.AddError("The source must be an existing RDB file or an address such as redis://host:6379.");
+        }
+    }
+
+    private static void ValidateTarget(OptionResult result)
+    {
+        if (result.Tokens is [var token] && RedisEndpoint.ParseAddress(token.Value) is null)
+        {
+            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379.");
+        }
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        ImportReport report;
+        try
+        {
+            report = await ImportAsync(parseResult, cancellationToken);
+        }
+        catch (Exception e) when (Unwrap(e) is IOException or RdbException or UnauthorizedAccessException)
+        {
+            var cause = Unwrap(e);
+            var reason = cause is EndOfStreamException ? "The source's data ended unexpectedly" : cause.Message;
+            throw new CliException($"{reason.TrimEnd('.')}. It is safe to run the import again.", e);
+        }
+
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(report);
+        }
+        else
+        {
+            WriteText(_context.Output, report);
+        }
+
+        return report.Complete ? ExitCode.Success : ExitCode.ProblemsFound;
+    }
+
+    private async Task<ImportReport> ImportAsync(ParseResult parseResult, CancellationToken interrupt)
+    {
+        var source = parseResult.GetRequiredValue(_source);
+        var target = CreateEndpoint(parseResult.GetRequiredValue(_target));
+        var isFile = File.Exists(source);
+
+        // While changes are streamed, Ctrl+C is the normal way to finish. In the other modes it aborts the import.
+        var streamsChanges = !isFile && !parseResult.GetValue(_once);
+        var abort = streamsChanges ? CancellationToken.None : interrupt;
+        var stopStreaming = streamsChanges ? interrupt : new CancellationToken(canceled: true);
+        using var notice = streamsChanges ? interrupt.Register(AnnounceVerification) : default;
+
+        var importer = new Importer(target, _context, abort);
+        var import = Task.Run(
+            () => isFile ? importer.ImportFile(source) : importer.ImportServer(CreateEndpoint(source), stopStreaming),
+            abort);
+
+        // The importer uses blocking sockets and notices cancellation only between batches, so an abort does not wait.
+        return await import.WaitAsync(abort);
+    }
+
+    private void AnnounceVerification() =>
+        _context.Error.WriteLine("Finishing the import and verifying all keys. Press Ctrl+C again to abort.");
+
+    private RedisEndpoint CreateEndpoint(string text)
+    {
+        var address = RedisEndpoint.ParseAddress(text)!;
+        var certificates = address.Scheme == RedisEndpoint.TlsScheme ? _context.GetCertificates() : null;
+        return new RedisEndpoint(address, certificates);
+    }
+
+    private static Exception Unwrap(Exception e) =>
+        e is AggregateException { InnerException: { } inner } ? Unwrap(inner) : e;
+
+    private static void WriteText(TextWriter output, ImportReport report)
+    {
+        if (report.ExtraKeys.Count > 0)
+        {
+            output.WriteLine("These keys exist only in the target and were left in place:");
+            WriteList(output, [.. report.ExtraKeys.Select(key => $"'{key}'")]);
+        }
+
+        if (report.Complete)
+        {
+            output.WriteLine($"The target has all of the source's data. Keys verified: {report.KeysVerified:N0}.");
+            return;
+        }
+
+        output.WriteLine("The target is missing:");
+        WriteList(output, [.. report.Missing.Select(Describe)]);
+    }
+
+    private static string Describe(MissingData missing) =>
+        missing.Key is null ? missing.Reason : $"'{missing.Key}': {missing.Reason}";
+
+    private static void WriteList(TextWriter output, List<string> items)
+    {
+        foreach (var item in items.Take(MaxListedItems))
+        {
+            output.WriteLine($"  {item}");
+        }
+
+        if (items.Count > MaxListedItems)
+        {
+            output.WriteLine($"  ... and {items.Count - MaxListedItems:N0} more (--json lists all)");
+        }
+    }
+}

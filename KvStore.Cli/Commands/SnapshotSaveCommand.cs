@@ -1,0 +1,155 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>
+/// <c>kvstore snapshot save</c>: writes a snapshot file from a running node or a stopped node's data directory.
+/// </summary>
+internal sealed class SnapshotSaveCommand : CliCommand
+{
+    private readonly CliContext _context;
+    private readonly ConnectionOptions _connection = new();
+    private readonly Option<bool> _json = CreateJsonOption();
+    private readonly Argument<string> _file = new("file") { Description = "The snapshot file to create." };
+
+    private readonly Option<string> _dataDirectory = new("--data")
+    {
+        Description = "Read the DATA_DIR of a stopped node instead of calling a running one.",
+        HelpName = "dir",
+    };
+
+    public SnapshotSaveCommand(CliContext context)
+        : base("save", "Save a snapshot of all data to a file.")
+    {
+        _context = context;
+        Epilog = """
+            The first node that responds sends the snapshot while writes continue. This
+            requires CLUSTER_SECRET or CLUSTER_SECRET_FILE if the cluster has a secret.
+            The file appears only after it is complete and its checksums are verified.
+
+            Examples:
+              kvstore snapshot save backup.snap
+              kvstore snapshot save --node http://localhost:8002 backup.snap
+              kvstore snapshot save --data data/follower3 backup.snap
+
+            Exit codes:
+              0  The snapshot was saved.
+              1  The snapshot was not saved.
+              2  Invalid usage.
+            """;
+        AddPositional(_file);
+        _connection.AddTo(this);
+        Options.Add(_dataDirectory);
+        Options.Add(_json);
+        Validators.Add(ValidateSource);
+        SetHandler(ExecuteAsync);
+    }
+
+    private void ValidateSource(CommandResult result)
+    {
+        if (_connection.HasNodes(result) && result.GetResult(_dataDirectory) is not null)
+        {
+            result.AddError("Specify either --node or --data, not both.");
+        }
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        var path = parseResult.GetRequiredValue(_file);
+        if (Path.Exists(path))
+        {
+            throw new CliException($"{path} already exists. Delete it or choose another name.");
+        }
+
+        // The data goes to a temporary name first, so that a failure never leaves a partial file that looks valid.
+        var partialPath = $"{path}.part";
+        var file = CreateFile(partialPath);
+        string source;
+        long index;
+        try
+        {
+            await using (file)
+            {
+                source = parseResult.GetValue(_dataDirectory) is { } directory
+                    ? await ReadDataDirectoryAsync(directory, file, cancellationToken)
+                    : await DownloadAsync(parseResult, file, cancellationToken);
+                file.Flush(flushToDisk: true);
+                index = Verify(file, cancellationToken);
+            }
+
+            File.Move(partialPath, path);
+        }
+        finally
+        {
+            File.Delete(partialPath);
+        }
+
+        var sizeBytes = new FileInfo(path).Length;
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(new { File = path, Source = source, Index = index, SizeBytes = sizeBytes });
+        }
+        else
+        {
+            _context.Output.WriteLine(
+                $"Saved a snapshot of {source} at index {index} to {path} ({sizeBytes:N0} bytes).");
+        }
+
+        return ExitCode.Success;
+    }
+
+    private static FileStream CreateFile(string path)
+    {
+        try
+        {
+            return new FileStream(path, FileMode.Create);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new CliException($"Cannot create the file. Choose an existing, writable directory. {e.Message}", e);
+        }
+    }
+
+    /// <returns>The ID of the node that sent the snapshot.</returns>
+    private async Task<string> DownloadAsync(ParseResult parseResult, Stream file, CancellationToken cancellationToken)
+    {
+        var secret = _context.GetClusterSecret();
+        using var client = _connection.CreateClient(parseResult, _context);
+        var node = await client.FindNodeAsync(cancellationToken);
+        await client.DownloadSnapshotAsync(node.Address, secret, file, cancellationToken);
+        return node.Info.Id;
+    }
+
+    /// <returns>The directory, as the name of the snapshot's source.</returns>
+    private static async Task<string> ReadDataDirectoryAsync(
+        string directory, Stream file, CancellationToken cancellationToken)
+    {
+        // NodeStore.Open would create an empty store here, and the result would be a valid snapshot without any data.
+        if (!Directory.Exists(Path.Combine(directory, "db")))
+        {
+            throw new CliException($"{directory} is not a data directory. Pass the DATA_DIR of a stopped node.");
+        }
+
+        using var store = NodeStore.Open(directory, nodeId: null);
+        using var backup = store.OpenBackup(store.Bounds.TimeMs);
+        await SnapshotFile.WriteAsync(backup, file, dutyCycle: 1, cancellationToken);
+        return directory;
+    }
+
+    /// <summary>Reads the file back, which checks every chunk's checksum, and returns the snapshot's index.</summary>
+    private static long Verify(Stream file, CancellationToken cancellationToken)
+    {
+        file.Position = 0;
+        long index = 0;
+        foreach (var chunk in SnapshotFile.Read(file))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            index = chunk.Index;
+        }
+
+        return index;
+    }
+}

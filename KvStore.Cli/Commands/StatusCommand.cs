@@ -1,0 +1,103 @@
+using System.CommandLine;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore status</c>: prints the role, log position and health of every node.</summary>
+internal sealed class StatusCommand : CliCommand
+{
+    private const string NoValue = "-";
+
+    private readonly CliContext _context;
+    private readonly ConnectionOptions _connection = new();
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    public StatusCommand(CliContext context)
+        : base("status", "Show the role, term, log index, lag and health of every node.")
+    {
+        _context = context;
+        Epilog = """
+            One address is enough: the other nodes are discovered from it. The command
+            works without a leader and needs no secret.
+
+            Examples:
+              kvstore status
+              kvstore status --node https://db1:8000,https://db2:8000
+              kvstore status --json | jq -r .leader
+
+            Exit codes:
+              0  The cluster has a leader and no node has a problem.
+              1  No node responded.
+              2  Invalid usage.
+              3  The cluster has no leader, or a node has a problem.
+            """;
+        _connection.AddTo(this);
+        Options.Add(_json);
+        SetHandler(ExecuteAsync);
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        using var client = _connection.CreateClient(parseResult, _context);
+        var status = await client.GetStatusAsync(cancellationToken);
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(status);
+        }
+        else
+        {
+            WriteText(_context.Output, status);
+        }
+
+        return status.Healthy ? ExitCode.Success : ExitCode.ProblemsFound;
+    }
+
+    private static void WriteText(TextWriter output, ClusterStatus status)
+    {
+        string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "PROBLEM"];
+        TextTable.Write(output, [header, .. status.Nodes.Select(FormatRow)]);
+        output.WriteLine();
+        output.WriteLine(Summarize(status));
+
+        var reportedByPeers = status.Nodes.Where(node => !node.Responded && node.Role is not null).ToList();
+        if (reportedByPeers.Count > 0)
+        {
+            var ids = string.Join(", ", reportedByPeers.Select(node => node.Id));
+            output.WriteLine($"Not reachable from this machine, and shown as other nodes see them: {ids}.");
+        }
+    }
+
+    private static string[] FormatRow(NodeStatus node) =>
+    [
+        node.Id,
+        node.Address,
+        node.Role ?? NoValue,
+        node.State,
+        node.Term?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
+        node.LastIndex?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
+        FormatLag(node),
+        node.Problem ?? NoValue,
+    ];
+
+    private static string FormatLag(NodeStatus node) => node.LagEntries switch
+    {
+        null => NoValue,
+        0 => "0",
+        _ => string.Create(CultureInfo.InvariantCulture, $"{node.LagEntries} ({node.LagSeconds:0.0} s)"),
+    };
+
+    private static string Summarize(ClusterStatus status)
+    {
+        if (status.Leader is null)
+        {
+            return "The cluster has no leader and cannot accept writes.";
+        }
+
+        var problemCount = status.Nodes.Count(node => node.Problem is not null);
+        var health = status.Healthy
+            ? "healthy"
+            : $"degraded (problems on {problemCount} of {status.Nodes.Count} nodes)";
+        return $"The cluster is {health}. Leader: {status.Leader}. Write quorum: {status.WriteQuorum}.";
+    }
+}

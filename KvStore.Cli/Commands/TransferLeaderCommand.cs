@@ -1,0 +1,108 @@
+using System.CommandLine;
+using KvStore.Cli.Cluster;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore transfer-leader</c>: finds the leader and asks it to transfer leadership.</summary>
+internal sealed class TransferLeaderCommand : CliCommand
+{
+    private readonly CliContext _context;
+    private readonly ConnectionOptions _connection = new();
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    private readonly Argument<string?> _target = new("node-id")
+    {
+        Description = "The new leader. Default: the healthy follower with the longest log.",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+
+    public TransferLeaderCommand(CliContext context)
+        : base("transfer-leader", "Transfer leadership to another node.")
+    {
+        _context = context;
+        Epilog = """
+            The node also becomes the preferred leader, so leadership returns to it after
+            a failover. Requires CLUSTER_SECRET or CLUSTER_SECRET_FILE if the cluster has
+            a secret.
+
+            Examples:
+              kvstore transfer-leader follower2
+              kvstore transfer-leader --node https://db1:8000
+
+            Exit codes:
+              0  The node is the leader.
+              1  The transfer failed or did not finish in time.
+              2  Invalid usage.
+            """;
+        AddPositional(_target);
+        _connection.AddTo(this);
+        Options.Add(_json);
+        SetHandler(ExecuteAsync);
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        var secret = _context.GetClusterSecret();
+        using var client = _connection.CreateClient(parseResult, _context);
+        var status = await client.GetStatusAsync(cancellationToken);
+        var leader = FindLeader(status);
+        var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
+
+        // The request is sent even if the target already leads, because it also sets the preferred leader.
+        await client.TransferLeadershipAsync(new Uri(leader.Address), target.Id, secret, cancellationToken);
+
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(new { PreviousLeader = leader.Id, Leader = target.Id, target.Address });
+        }
+        else if (target.Id == leader.Id)
+        {
+            _context.Output.WriteLine($"{target.Id} is already the leader. It is also the preferred leader.");
+        }
+        else
+        {
+            _context.Output.WriteLine($"Transferred leadership from {leader.Id} to {target.Id} ({target.Address}).");
+        }
+
+        return ExitCode.Success;
+    }
+
+    private static NodeStatus FindLeader(ClusterStatus status)
+    {
+        var leader = status.Nodes.FirstOrDefault(node => node.Id == status.Leader)
+            ?? throw new CliException("The cluster has no leader. Run 'kvstore status' to see why.");
+        if (!leader.Responded)
+        {
+            throw new CliException(
+                $"The leader, {leader.Id}, is not reachable from this machine at {leader.Address}. "
+                + "Pass an address that reaches it with --node.");
+        }
+
+        return leader;
+    }
+
+    private static NodeStatus FindTarget(ClusterStatus status, string id)
+    {
+        var target = status.Nodes.FirstOrDefault(node => node.Id == id);
+        if (target is null)
+        {
+            var ids = string.Join(", ", status.Nodes.Select(node => node.Id));
+            throw new CliException($"The cluster has no node named '{id}'. Its nodes are: {ids}.");
+        }
+
+        // The leader would accept the request and change the preferred leader, but the transfer could not complete.
+        if (target.State == NodeStatus.UnreachableState)
+        {
+            throw new CliException($"{id} is unreachable. Start it or choose another node. Nothing was changed.");
+        }
+
+        return target;
+    }
+
+    private static NodeStatus ChooseTarget(ClusterStatus status) =>
+        status.Nodes
+            .Where(node => node.Id != status.Leader && node.State == NodeStatus.HealthyState)
+            .MaxBy(node => node.LastIndex)
+        ?? throw new CliException("No follower is healthy enough to take over. Run 'kvstore status' to see why.");
+}

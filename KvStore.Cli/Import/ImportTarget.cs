@@ -1,0 +1,76 @@
+using KvStore.Resp;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>The destination of an import: a KvStore cluster or a single Redis server. Thread-safe.</summary>
+/// <remarks>
+/// Every KvStore node also acts as a Redis Sentinel. The target learns the other nodes through <c>SENTINEL</c>, so it
+/// can still find the leader after the node that the operator named has failed.
+/// </remarks>
+internal sealed class ImportTarget(RedisEndpoint endpoint)
+{
+    private const string MasterName = "mymaster";
+
+    private volatile IReadOnlyList<RedisEndpoint> _knownNodes = [endpoint];
+
+    /// <summary>Reports a wrong address or password at once, which retries would hide for a minute.</summary>
+    /// <exception cref="IOException">The target is unreachable or rejects the credentials.</exception>
+    public void CheckConnection()
+    {
+        using var client = new RespClient(endpoint);
+        var reply = client.Execute("PING");
+        if (reply.Kind == ReplyKind.Error && reply.ToText().StartsWith("NOAUTH", StringComparison.Ordinal))
+        {
+            throw new IOException($"{endpoint} requires a password. Pass it as redis://:PASSWORD@{endpoint}.");
+        }
+    }
+
+    /// <summary>Connects to the leader, or to a node itself if that node names no leader.</summary>
+    /// <exception cref="IOException">No known node leads to a connection.</exception>
+    public RespClient ConnectToLeader()
+    {
+        IOException? lastError = null;
+        foreach (var node in _knownNodes)
+        {
+            try
+            {
+                return new RespClient(FindLeader(node));
+            }
+            catch (IOException e)
+            {
+                lastError = e;
+            }
+        }
+
+        throw lastError!;
+    }
+
+    public override string ToString() => endpoint.ToString();
+
+    private RedisEndpoint FindLeader(RedisEndpoint node)
+    {
+        using var client = new RespClient(node);
+        var sentinels = client.Execute("SENTINEL", "SENTINELS", MasterName).Items ?? [];
+        _knownNodes = [.. _knownNodes.Union(sentinels.Select(ParseSentinel))];
+
+        // The address that the leader advertises may not work from here, for example inside its own container.
+        if (client.Execute("ROLE").Items is [var role, ..] && role.ToText() == "master")
+        {
+            return node;
+        }
+
+        // A plain Redis server replies to SENTINEL with an error, which has no items.
+        return client.Execute("SENTINEL", "GET-MASTER-ADDR-BY-NAME", MasterName).Items is [var host, var port]
+            ? CreateEndpoint(host.ToText(), port.ToText())
+            : node;
+    }
+
+    private RedisEndpoint ParseSentinel(Reply sentinel)
+    {
+        var fields = sentinel.Items!.Chunk(2).ToDictionary(pair => pair[0].ToText(), pair => pair[1].ToText());
+        return CreateEndpoint(fields["ip"], fields["port"]);
+    }
+
+    private RedisEndpoint CreateEndpoint(string host, string port) =>
+        endpoint.WithHost(host, int.Parse(port, CultureInfo.InvariantCulture));
+}

@@ -1,0 +1,94 @@
+using KvStore.Resp;
+using KvStore.Resp.Rdb;
+using KvStore.Storage;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>Compares keys of the source with the target, by value and expiry time.</summary>
+internal static class KeyComparison
+{
+    // Before Redis 7, an expiry time can only be estimated from the TTL.
+    private const long ExpiryToleranceMs = 1_000;
+
+    /// <summary>Returns the keys that are missing from the target or differ there.</summary>
+    public static List<RdbKey> FindDifferent(TargetConnection target, IReadOnlyList<RdbKey> keys)
+    {
+        const int Stride = KeyReader.CommandsPerKey;
+        var names = keys.Select(key => key.Name);
+        var replies = target.Send(Stride * keys.Count, client => KeyReader.EnqueueReads(client, names));
+        return [.. keys.Where((key, i) => !MatchesTarget(target, key, replies.AsSpan(Stride * i, Stride)))];
+    }
+
+    /// <summary>Whether two reads of a key from the same server have the same payload and expiry time.</summary>
+    public static bool IsUnchanged(RdbKey before, RdbKey after) => HaveSameExpiry(before, after)
+        && before.Payload.GetValueOrDefault().Span.SequenceEqual(after.Payload.GetValueOrDefault().Span);
+
+    /// <param name="replies">The target's replies to <see cref="KeyReader.EnqueueReads"/> for this key.</param>
+    private static bool MatchesTarget(TargetConnection target, RdbKey key, ReadOnlySpan<Reply> replies)
+    {
+        // A key or a hash field may have expired since it was read, or since the RDB file was written.
+        var nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
+        if (IsExpired(key.ExpiresAtMs, nowMs))
+        {
+            return true;
+        }
+
+        if (key.Value is not { } value)
+        {
+            return false; // The store does not support this type.
+        }
+
+        var dump = replies[0];
+        var expiredFields = value.Elements.RemoveAll(field => IsExpired(field.ExpiresAtMs, nowMs));
+        if (expiredFields > 0 && value.Elements.Count == 0)
+        {
+            return dump.Kind != ReplyKind.Bulk;
+        }
+
+        // DUMP fails for a value that is too large for one reply. Only the lengths can be compared then.
+        if (dump.Kind == ReplyKind.Error)
+        {
+            var length = target.Send(1, client => client.Enqueue(GetLengthCommand(value.Type), key.Name))[0].Number;
+            return length == (value.Stream?.Entries.Count ?? value.Elements.Count);
+        }
+
+        var copy = KeyReader.ParseKey(key.Name, dump, ttl: replies[1], expireTime: replies[2]);
+        return copy?.Value is not null
+            && HaveSameExpiry(key, copy)
+            && SerializeCanonically(copy.Value).AsSpan().SequenceEqual(SerializeCanonically(value));
+    }
+
+    private static bool IsExpired(long expiresAtMs, long nowMs) => expiresAtMs > 0 && expiresAtMs <= nowMs;
+
+    private static bool HaveSameExpiry(RdbKey a, RdbKey b) =>
+        Math.Abs(a.ExpiresAtMs - b.ExpiresAtMs) < ExpiryToleranceMs;
+
+    private static string GetLengthCommand(DataType type) => type switch
+    {
+        DataType.List => "LLEN",
+        DataType.Set => "SCARD",
+        DataType.SortedSet => "ZCARD",
+        DataType.Hash => "HLEN",
+        DataType.Stream => "XLEN",
+        _ => "STRLEN",
+    };
+
+    /// <summary>Normalizes the value in place and serializes it, so that equal values produce equal bytes.</summary>
+    private static byte[] SerializeCanonically(RdbValue value)
+    {
+        if (value.Type is DataType.Hash or DataType.Set or DataType.SortedSet)
+        {
+            value.Elements.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
+        }
+
+        foreach (var group in value.Stream?.Groups ?? [])
+        {
+            // Redis does not replicate the time at which a consumer was last seen.
+            group.Consumers.ForEach(consumer => consumer.State.SeenTimeMs = 0);
+            group.Consumers.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
+        }
+
+        value.Stream?.Groups.Sort(static (a, b) => a.Name.Span.SequenceCompareTo(b.Name.Span));
+        return RdbPayload.Write(value);
+    }
+}

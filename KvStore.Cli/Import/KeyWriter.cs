@@ -1,0 +1,120 @@
+using KvStore.Resp;
+using KvStore.Resp.Rdb;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>Writes a batch of keys to the target, replacing existing keys of the same name.</summary>
+internal static class KeyWriter
+{
+    // A rejected batch is halved until it has at most this many keys, and is then sent without a transaction.
+    private const int MaxKeysWithoutTransaction = 50;
+
+    private const string PayloadVersionError = "ERR DUMP payload version";
+
+    private static readonly byte[] Restore = "RESTORE"u8.ToArray();
+    private static readonly byte[] Replace = "REPLACE"u8.ToArray();
+    private static readonly byte[] AbsTtl = "ABSTTL"u8.ToArray();
+
+    /// <returns>For each key, the reason that it was not written, or null if it was.</returns>
+    public static List<string?> Write(TargetConnection target, IReadOnlyList<RdbKey> keys)
+    {
+        var commands = new List<ReadOnlyMemory<byte>[]>();
+        var commandRanges = new List<Range>(keys.Count);
+        foreach (var key in keys)
+        {
+            var start = commands.Count;
+            commands.AddRange(RebuildCommands.IsTooLarge(key) ? [] : CreateCommands(key));
+            commandRanges.Add(start..commands.Count);
+        }
+
+        if (commands.Count == 0)
+        {
+            return [.. keys.Select(_ => RebuildCommands.TooLargeReason)];
+        }
+
+        // A transaction is a single log entry, which costs a cluster far less than one entry per key. But one rejected
+        // command aborts the whole transaction, so the batch is then split to let the other keys through.
+        var replies = TrySendAsTransaction(target, commands);
+        if (replies is null && keys.Count > MaxKeysWithoutTransaction)
+        {
+            return [.. keys.Chunk((keys.Count + 1) / 2).SelectMany(half => Write(target, half))];
+        }
+
+        replies ??= target.Send(commands.Count, client => Enqueue(client, commands));
+        var errors = keys.Select((key, i) => GetError(key, replies.AsSpan(commandRanges[i]))).ToList();
+        RebuildUnsupportedPayloads(target, keys, errors);
+        return errors;
+    }
+
+    private static IEnumerable<ReadOnlyMemory<byte>[]> CreateCommands(RdbKey key)
+    {
+        var expiresAtMs = RdbReader.FormatInteger(key.ExpiresAtMs);
+        if (key.Payload is { } payload)
+        {
+            return [[Restore, key.Name, expiresAtMs, payload, Replace, AbsTtl]];
+        }
+
+        var commands = RebuildCommands.Create(key.Name, key.Value!);
+        return key.ExpiresAtMs == 0 ? commands : commands.Append(["PEXPIREAT"u8.ToArray(), key.Name, expiresAtMs]);
+    }
+
+    /// <returns>The reply to each command, or null if the transaction was aborted.</returns>
+    private static Reply[]? TrySendAsTransaction(TargetConnection target, List<ReadOnlyMemory<byte>[]> commands)
+    {
+        var replies = target.Send(commands.Count + 2, client =>
+        {
+            client.Enqueue("MULTI"u8.ToArray());
+            Enqueue(client, commands);
+            client.Enqueue("EXEC"u8.ToArray());
+        });
+        return replies[^1].Items;
+    }
+
+    private static void Enqueue(RespClient client, List<ReadOnlyMemory<byte>[]> commands)
+    {
+        foreach (var command in commands)
+        {
+            client.Enqueue(command);
+        }
+    }
+
+    private static string? GetError(RdbKey key, ReadOnlySpan<Reply> replies)
+    {
+        if (RebuildCommands.IsTooLarge(key))
+        {
+            return RebuildCommands.TooLargeReason;
+        }
+
+        foreach (var reply in replies)
+        {
+            if (reply.Kind == ReplyKind.Error)
+            {
+                return reply.ToText();
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Rewrites with ordinary commands the keys whose RDB version is too new for the target, and updates their errors.
+    /// </summary>
+    private static void RebuildUnsupportedPayloads(
+        TargetConnection target, IReadOnlyList<RdbKey> keys, List<string?> errors)
+    {
+        var indexes = Enumerable.Range(0, keys.Count)
+            .Where(i => errors[i]?.StartsWith(PayloadVersionError, StringComparison.Ordinal) == true)
+            .Where(i => keys[i] is { Payload: not null, Value: not null })
+            .ToList();
+        if (indexes.Count == 0)
+        {
+            return;
+        }
+
+        var retryErrors = Write(target, indexes.ConvertAll(i => keys[i] with { Payload = null }));
+        foreach (var (index, error) in indexes.Zip(retryErrors))
+        {
+            errors[index] = error;
+        }
+    }
+}

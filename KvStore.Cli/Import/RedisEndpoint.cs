@@ -1,0 +1,44 @@
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>How to connect to a Redis server, a Valkey server or a KvStore node.</summary>
+/// <param name="Address">A URL such as <c>redis://user:password@host:6379/0</c>. <c>rediss</c> selects TLS.</param>
+/// <param name="Certificates">Certificate authorities to trust in addition to the system's, or null for none.</param>
+internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
+{
+    public const string TlsScheme = "rediss";
+
+    private const string PlainScheme = "redis";
+    private const int DefaultPort = 6379;
+
+    public string Host => Address.Host;
+
+    public int Port => Address.Port > 0 ? Address.Port : DefaultPort;
+
+    public bool UsesTls => Address.Scheme == TlsScheme;
+
+    /// <summary>The database number in the URL's path, or 0 if there is none.</summary>
+    public int Database =>
+        int.TryParse(Address.AbsolutePath.TrimStart('/'), CultureInfo.InvariantCulture, out var number) ? number : 0;
+
+    /// <summary>The arguments of <c>AUTH</c>: a user name and a password, only a password, or nothing.</summary>
+    public string[] Credentials =>
+        [.. Address.UserInfo.Split(':', 2).Where(part => part.Length > 0).Select(Uri.UnescapeDataString)];
+
+    /// <summary>Parses a Redis URL whose scheme is optional. Returns null if the text is not one.</summary>
+    public static Uri? ParseAddress(string text)
+    {
+        var url = text.Contains("://", StringComparison.Ordinal) ? text : $"{PlainScheme}://{text}";
+        var isValid = Uri.TryCreate(url, UriKind.Absolute, out var address)
+            && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0 };
+        return isValid ? address : null;
+    }
+
+    /// <summary>Returns the endpoint of another node that has the same credentials and TLS settings.</summary>
+    public RedisEndpoint WithHost(string host, int port) =>
+        this with { Address = new UriBuilder(Address) { Host = host, Port = port }.Uri };
+
+    /// <summary>Returns the host and port. Messages use this form because it omits the password.</summary>
+    public override string ToString() => $"{Host}:{Port}";
+}

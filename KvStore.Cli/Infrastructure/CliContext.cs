@@ -1,0 +1,71 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using KvStore.ServiceDefaults.Configuration;
+using Microsoft.Extensions.Options;
+
+namespace KvStore.Cli.Infrastructure;
+
+/// <summary>The environment variables and output streams of one run of the tool.</summary>
+/// <remarks>
+/// Variables have the same names as on a node. Each is read only when a command needs it, so an invalid value does not
+/// break unrelated commands.
+/// </remarks>
+/// <param name="output">Receives results.</param>
+/// <param name="error">Receives errors and progress. Must be thread-safe.</param>
+internal sealed class CliContext(IConfiguration environment, TextWriter output, TextWriter error)
+{
+    // The output goes to a terminal or a script, never into HTML, so quotes and non-ASCII text stay readable.
+    private static readonly JsonSerializerOptions JsonOptions = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower,
+        WriteIndented = true,
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
+
+    public TextWriter Output => output;
+
+    public TextWriter Error => error;
+
+    /// <summary>Whether <see cref="Error"/> is a terminal, on which a progress bar can be redrawn in place.</summary>
+    public bool IsErrorTerminal { get; init; }
+
+    /// <summary>How long to wait for a node's status when <c>--timeout</c> is not given.</summary>
+    public TimeSpan DefaultTimeout { get; init; } = TimeSpan.FromSeconds(5);
+
+    public void WriteJson<T>(T value) => output.WriteLine(JsonSerializer.Serialize(value, JsonOptions));
+
+    public void WriteError(string message) => error.WriteLine($"Error: {message}");
+
+    /// <summary>Returns the addresses in <c>NODES</c>, or null if the variable is not set.</summary>
+    /// <exception cref="OptionsValidationException">The variable is invalid.</exception>
+    public Uri[]? GetNodeAddresses() => Read(settings =>
+        settings.GetString("NODES") is null ? null : settings.GetNodes().Select(node => node.Address).ToArray());
+
+    /// <summary>Loads the files that the <c>TLS_*</c> variables name. Returns null if none is set.</summary>
+    /// <exception cref="OptionsValidationException">A file is unreadable or invalid.</exception>
+    public Certificates? GetCertificates() =>
+        Read(settings => Certificates.FromEnvironment(settings, TimeProvider.System));
+
+    /// <summary>Reads <c>CLUSTER_SECRET</c> or <c>CLUSTER_SECRET_FILE</c>. Returns null if neither is set.</summary>
+    /// <exception cref="OptionsValidationException">The secret is invalid, or its file is unreadable.</exception>
+    public string? GetClusterSecret() => Read(settings =>
+    {
+        // A node generates the file if it is missing. A client must not, because no node would know that secret.
+        var path = settings.GetString("CLUSTER_SECRET_FILE");
+        if (settings.GetString("CLUSTER_SECRET") is null && path is not null && !File.Exists(path))
+        {
+            settings.AddError("CLUSTER_SECRET_FILE", "an existing file that contains the cluster secret");
+            return null;
+        }
+
+        return settings.GetClusterSecret();
+    });
+
+    private T Read<T>(Func<SettingsReader, T> read)
+    {
+        var settings = new SettingsReader(environment);
+        var value = read(settings);
+        settings.ThrowIfInvalid();
+        return value;
+    }
+}

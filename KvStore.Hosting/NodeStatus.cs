@@ -1,0 +1,9 @@
+namespace KvStore.Hosting;
+
+/// <summary>The fields of a node's response to <c>GET /replication</c> that the AppHost uses.</summary>
+/// <param name="Role"><c>leader</c>, <c>follower</c> or <c>candidate</c>.</param>
+/// <param name="Id">The node's ID.</param>
+/// <param name="Leader">The leader's ID, or null if the node knows of no leader.</param>
+/// <param name="Term">The node's current term.</param>
+/// <param name="Problem">What is wrong with the node, or null if it is healthy.</param>
+internal sealed record NodeStatus(string Role, string Id, string? Leader, long Term, string? Problem);

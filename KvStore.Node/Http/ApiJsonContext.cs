@@ -1,0 +1,29 @@
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+
+namespace KvStore.Node.Http;
+
+/// <summary>
+/// Source-generated JSON metadata for every request and response body. Avoiding reflection shortens startup and allows
+/// Native AOT publishing.
+/// </summary>
+[JsonSerializable(typeof(NodeInfo))]
+[JsonSerializable(typeof(HealthInfo))]
+[JsonSerializable(typeof(KeyInfo))]
+[JsonSerializable(typeof(JsonNode))] // The runtime type of KeyInfo.Value for a collection.
+[JsonSerializable(typeof(KeysInfo))]
+[JsonSerializable(typeof(StateInfo))]
+[JsonSerializable(typeof(DigestInfo))]
+[JsonSerializable(typeof(WriteBody))]
+[JsonSerializable(typeof(BatchBody))]
+[JsonSerializable(typeof(WriteInfo))]
+[JsonSerializable(typeof(WriteStatusInfo))]
+[JsonSerializable(typeof(WriteStatisticsInfo))]
+[JsonSerializable(typeof(ReplicationInfo))]
+[JsonSerializable(typeof(QuorumBody))]
+[JsonSerializable(typeof(QuorumInfo))]
+[JsonSerializable(typeof(QuorumChange))]
+[JsonSerializable(typeof(LagInfo))]
+[JsonSerializable(typeof(AdminInfo))]
+[JsonSerializable(typeof(ApiProblem))]
+internal sealed partial class ApiJsonContext : JsonSerializerContext;

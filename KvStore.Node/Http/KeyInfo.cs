@@ -1,0 +1,68 @@
+using System.Text.Json.Serialization;
+using KvStore.Storage;
+
+namespace KvStore.Node.Http;
+
+/// <summary>The response of <c>GET /keys/{key}</c>, and the data of a <c>GET /watch</c> event.</summary>
+/// <param name="Value">
+/// A string value as text, or a collection's elements as <see cref="CollectionJson"/> renders them. Null for a string
+/// that is not valid UTF-8, and in the watch event of a delete or of a collection.
+/// </param>
+/// <param name="ValueBase64">A string value that is not valid UTF-8.</param>
+/// <param name="Type">The data type of a collection; null for a string.</param>
+/// <param name="ExpiresAt">
+/// The expiry time in UTC; null if the key does not expire. It is absolute rather than a remaining TTL, so that the
+/// representation behind an ETag does not change over time.
+/// </param>
+/// <param name="Version">The log index of the write that produced this value.</param>
+/// <param name="Term">The term of that write.</param>
+/// <param name="Token">The <see cref="SessionToken"/> for the client's next request.</param>
+internal sealed record KeyInfo(
+    string Key,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] object? Value,
+    string? ValueBase64,
+    string? Type,
+    DateTime? ExpiresAt,
+    long Version,
+    long Term,
+    string Token)
+{
+    // Redis clients can set expiry times beyond the year 9999, which a DateTime cannot represent.
+    private static readonly long MaxExpiresAtMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
+
+    /// <summary>Describes the result of reading a key.</summary>
+    /// <param name="elements">The rendered elements of a collection; null to leave them out.</param>
+    /// <param name="token">The session token; null to use the log position of the value.</param>
+    public static KeyInfo Create(
+        ReadOnlySpan<byte> key, ReadResult result, object? elements = null, string? token = null)
+    {
+        string? text = null;
+        string? base64 = null;
+        string? typeName = null;
+        if (result.Value is { } value)
+        {
+            if (result.Type == DataType.String)
+            {
+                (text, base64) = ApiJson.ToTextOrBase64(value.Span);
+            }
+            else
+            {
+                typeName = CollectionJson.GetTypeName(result.Type);
+            }
+        }
+
+        DateTime? expiresAt = result.ExpiresAtMs == 0
+            ? null
+            : DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(result.ExpiresAtMs, MaxExpiresAtMs)).UtcDateTime;
+        var position = result.Position;
+        return new KeyInfo(
+            Encoding.UTF8.GetString(key),
+            elements ?? text,
+            base64,
+            typeName,
+            expiresAt,
+            position.Index,
+            position.Term,
+            token ?? position.ToString());
+    }
+}

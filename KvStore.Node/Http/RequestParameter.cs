@@ -1,0 +1,24 @@
+namespace KvStore.Node.Http;
+
+/// <summary>
+/// Parses route and query parameters. Endpoints bind them as strings because the framework's own binding fails with a
+/// bare 400, whereas the API responds with 422 and an explanation.
+/// </summary>
+internal static class RequestParameter
+{
+    /// <summary>Parses an unsigned decimal integer within an inclusive range.</summary>
+    /// <param name="name">The parameter's name, for the error message.</param>
+    /// <exception cref="ApiException">422: the text is not such an integer.</exception>
+    public static long ParseInteger(string name, string text, long min = 0, long max = long.MaxValue)
+    {
+        var isInteger = long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var number);
+        if (!isInteger || number < min || number > max)
+        {
+            throw new ApiException(ApiProblem.Unprocessable(
+                $"The parameter '{name}' must be an integer from {min} to {max}, "
+                + $"but is '{ApiProblem.Truncate(text)}'."));
+        }
+
+        return number;
+    }
+}

@@ -1,0 +1,85 @@
+namespace KvStore.Node.Http;
+
+// The names in this file are public API: types become OpenAPI schemas and properties become JSON fields. The bodies
+// that other projects also read are in KvStore.ServiceDefaults.Cluster.
+
+/// <summary>The response of <c>GET /</c>.</summary>
+/// <param name="Followers">The URLs of the other nodes; null on a follower.</param>
+/// <param name="WriteQuorum">The number of followers that must acknowledge a write; null on a follower.</param>
+/// <param name="Leader">The leader's URL; null on the leader itself and while there is no leader.</param>
+/// <param name="ClusterId">Null until the node has joined a cluster.</param>
+/// <param name="Problem">Why the node cannot serve requests normally; null when it can.</param>
+internal sealed record NodeInfo(
+    string Role,
+    string Id,
+    int Pid,
+    IReadOnlyList<string>? Followers,
+    int? WriteQuorum,
+    string? Leader,
+    string? ClusterId,
+    string StoreId,
+    long Term,
+    long LastIndex,
+    long CommitIndex,
+    long AppliedIndex,
+    string? Problem);
+
+/// <summary>The response of <c>GET /health</c>.</summary>
+/// <param name="Id">The node ID; null on the leader.</param>
+/// <param name="Detail">Why the node is unhealthy; null when it is healthy.</param>
+/// <param name="Reasons">Current problems, including those that leave the node healthy; null if there are none.</param>
+internal sealed record HealthInfo(
+    string Status, string Role, string? Id, string? Detail, IReadOnlyList<string>? Reasons);
+
+/// <summary>The response to a write that reached its write quorum.</summary>
+/// <param name="Count">The number of writes in a batch, which has no key or value; null for a single write.</param>
+/// <param name="Version">The log index of the write.</param>
+/// <param name="Committed">Whether the write is committed and therefore survives any failover.</param>
+internal sealed record WriteInfo(
+    string Status,
+    string? Key,
+    string? Value,
+    string? ValueBase64,
+    int? Count,
+    int ReplicatedTo,
+    int TotalFollowers,
+    int WriteQuorum,
+    double LatencySeconds,
+    long Version,
+    long Term,
+    bool Committed,
+    string Token);
+
+/// <summary>The response of <c>GET /config/quorum</c>.</summary>
+internal sealed record QuorumInfo(int Quorum, int TotalFollowers);
+
+/// <summary>The response of <c>POST /config/quorum</c>.</summary>
+internal sealed record QuorumChange(string Status, int OldQuorum, int NewQuorum, int TotalFollowers);
+
+/// <summary>The range of the simulated lag: the request and response body of <c>/config/lag</c>.</summary>
+internal sealed record LagInfo(int MinDelayMs, int MaxDelayMs);
+
+/// <summary>The response of the <c>POST /admin/…</c> endpoints.</summary>
+internal sealed record AdminInfo(string Status, string Node);
+
+/// <summary>
+/// The response of <c>GET /keys</c>. Pages are serialized from this record; <see cref="StateStreamer"/> writes the
+/// unpaged list in the same shape.
+/// </summary>
+/// <param name="Next">The <c>after</c> parameter that fetches the next page; null on the last page.</param>
+internal sealed record KeysInfo(IReadOnlyList<string> Keys, string? Next, string Token);
+
+/// <summary>
+/// Describes the response of <c>GET /state</c> in the OpenAPI document. <see cref="StateStreamer"/> writes it.
+/// </summary>
+/// <param name="Store">Every key with its text value, or with null for a binary value or a collection.</param>
+/// <param name="StoreBase64">The string values that are not valid UTF-8.</param>
+/// <param name="Types">The data type of each collection. Clients read the elements key by key.</param>
+internal sealed record StateInfo(
+    IReadOnlyDictionary<string, string?> Store,
+    IReadOnlyDictionary<string, string>? StoreBase64,
+    IReadOnlyDictionary<string, string>? Types,
+    int KeysCount,
+    IReadOnlyDictionary<string, long> Versions,
+    string? FollowerId,
+    string Token);

@@ -1,0 +1,20 @@
+using System.Text.Json.Serialization;
+
+namespace KvStore.Node.Peers;
+
+/// <summary>Source-generated JSON serialization for Raft messages. Default values are omitted.</summary>
+[JsonSourceGenerationOptions(DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
+[JsonSerializable(typeof(PreVote))]
+[JsonSerializable(typeof(PreVoteResponse))]
+[JsonSerializable(typeof(RequestVote))]
+[JsonSerializable(typeof(VoteResponse))]
+[JsonSerializable(typeof(TimeoutNow))]
+[JsonSerializable(typeof(Probe))]
+[JsonSerializable(typeof(AppendEntries))]
+[JsonSerializable(typeof(AppendResponse))]
+[JsonSerializable(typeof(FetchRequest))]
+[JsonSerializable(typeof(FetchResponse))]
+[JsonSerializable(typeof(InstallSnapshot))]
+[JsonSerializable(typeof(SnapshotResponse))]
+[JsonSerializable(typeof(Rejected))]
+internal sealed partial class MessageJsonContext : JsonSerializerContext;

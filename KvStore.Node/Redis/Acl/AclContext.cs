@@ -1,0 +1,9 @@
+namespace KvStore.Node.Redis.Acl;
+
+/// <summary>The contexts in which a command can be denied, as <c>ACL LOG</c> names them.</summary>
+internal static class AclContext
+{
+    public const string TopLevel = "toplevel";
+    public const string Multi = "multi";
+    public const string Lua = "lua";
+}

@@ -1,0 +1,89 @@
+using KvStore.Node.Redis.Metadata;
+
+namespace KvStore.Node.Redis.Acl;
+
+/// <summary>The key or channel patterns of an ACL selector, each with the access that it grants.</summary>
+internal sealed class PatternList
+{
+    private readonly List<(byte[] Pattern, KeyAccess Access)> _entries = [];
+
+    /// <summary>Whether the list grants full access to every name.</summary>
+    public bool AllowsAll { get; private set; }
+
+    /// <summary>Adds a pattern, or extends the access of an identical one.</summary>
+    /// <returns>The error message, or null on success.</returns>
+    public string? Add(string text, KeyAccess access = KeyAccess.ReadWrite)
+    {
+        var pattern = Encoding.UTF8.GetBytes(text);
+        if (text == "*" && access == KeyAccess.ReadWrite)
+        {
+            _entries.Clear();
+            _entries.Add((pattern, access));
+            AllowsAll = true;
+            return null;
+        }
+
+        if (AllowsAll)
+        {
+            return "An earlier rule already allows all names. Start with 'resetkeys' or 'resetchannels'";
+        }
+
+        var index = _entries.FindIndex(entry => entry.Pattern.AsSpan().SequenceEqual(pattern));
+        if (index >= 0)
+        {
+            _entries[index] = (pattern, access | _entries[index].Access);
+        }
+        else
+        {
+            _entries.Add((pattern, access));
+        }
+
+        return null;
+    }
+
+    public void Clear()
+    {
+        _entries.Clear();
+        AllowsAll = false;
+    }
+
+    /// <summary>Returns whether a single pattern both matches the name and grants the access.</summary>
+    public bool Allows(ReadOnlySpan<byte> name, KeyAccess access)
+    {
+        foreach (var (pattern, granted) in _entries)
+        {
+            if ((granted & access) == access && Glob.IsMatch(pattern, name))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns whether the list contains exactly this pattern, with at least the given access.</summary>
+    public bool ContainsPattern(ReadOnlySpan<byte> pattern, KeyAccess access)
+    {
+        foreach (var (candidate, granted) in _entries)
+        {
+            if ((granted & access) == access && pattern.SequenceEqual(candidate))
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <summary>Returns the ACL rules that recreate the list.</summary>
+    /// <param name="marker"><c>~</c> for keys, <c>&amp;</c> for channels.</param>
+    public string FormatRules(char marker) => string.Join(
+        ' ', _entries.Select(entry => $"{FormatAccess(entry.Access)}{marker}{Encoding.UTF8.GetString(entry.Pattern)}"));
+
+    private static string FormatAccess(KeyAccess access) => access switch
+    {
+        KeyAccess.Read => "%R",
+        KeyAccess.Write => "%W",
+        _ => "",
+    };
+}

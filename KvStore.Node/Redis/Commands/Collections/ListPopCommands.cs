@@ -1,0 +1,139 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Collections;
+
+/// <summary>The commands that pop elements from a list or move them to another, and their blocking variants.</summary>
+/// <remarks>The handler of a blocking command makes one attempt; a nil reply makes the client wait.</remarks>
+internal static class ListPopCommands
+{
+    private static readonly KeySpec SourceAndDestination = KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write);
+
+    public static DataCommand[] All { get; } =
+    [
+        new("lpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite), LPop),
+        new("rpop", arity: -2, Write | Fast, AclCategories.List, KeySpec.One(KeyAccess.ReadWrite), RPop),
+        new("lmpop", arity: -4, Write, AclCategories.List, KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite), LMPop),
+        new("lmove", arity: 5, Write | DenyOom, AclCategories.List, SourceAndDestination, LMove),
+        new("rpoplpush", arity: 3, Write | DenyOom, AclCategories.List, SourceAndDestination, RPopLPush),
+        new BlockingCommand("blpop", arity: -3, Write, AclCategories.List,
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BLPop, WaitForAnyKey),
+        new BlockingCommand("brpop", arity: -3, Write, AclCategories.List,
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BRPop, WaitForAnyKey),
+        new BlockingCommand("blmpop", arity: -5, Write, AclCategories.List,
+            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite), BLMPop, WaitForCountedKeys),
+        new BlockingCommand("blmove", arity: 6, Write, AclCategories.List, SourceAndDestination, LMove, WaitForSource),
+        new BlockingCommand("brpoplpush", arity: 4, Write, AclCategories.List,
+            SourceAndDestination, RPopLPush, WaitForSource),
+    ];
+
+    /// <summary><c>LPOP key [count]</c></summary>
+    private static Reply LPop(Transaction txn, Arguments request) => Pop(txn, request, isLeft: true);
+
+    /// <summary><c>RPOP key [count]</c></summary>
+    private static Reply RPop(Transaction txn, Arguments request) => Pop(txn, request, isLeft: false);
+
+    /// <summary><c>BLPOP key [key ...] timeout</c></summary>
+    private static Reply BLPop(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isLeft: true);
+
+    /// <summary><c>BRPOP key [key ...] timeout</c></summary>
+    private static Reply BRPop(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isLeft: false);
+
+    /// <summary><c>LMPOP numkeys key [key ...] LEFT | RIGHT [COUNT count]</c></summary>
+    private static Reply LMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 1);
+
+    /// <summary><c>BLMPOP timeout numkeys key [key ...] LEFT | RIGHT [COUNT count]</c></summary>
+    private static Reply BLMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 2);
+
+    /// <summary><c>LMOVE source destination LEFT | RIGHT LEFT | RIGHT</c>. <c>BLMOVE</c> appends a timeout.</summary>
+    private static Reply LMove(Transaction txn, Arguments request) =>
+        Move(txn, request, fromLeft: ParseIsLeft(request, 3), toLeft: ParseIsLeft(request, 4));
+
+    /// <summary><c>RPOPLPUSH source destination</c>. <c>BRPOPLPUSH</c> appends a timeout.</summary>
+    private static Reply RPopLPush(Transaction txn, Arguments request) =>
+        Move(txn, request, fromLeft: false, toLeft: true);
+
+    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(DataType.List, request);
+
+    private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.List, request);
+
+    private static KeyWait WaitForSource(Arguments request) => KeyWait.ForKeys(DataType.List, request, 1);
+
+    private static bool ParseIsLeft(Arguments request, int index)
+    {
+        var isLeft = request.Is(index, "LEFT"u8);
+        CommandException.ThrowIf(!isLeft && !request.Is(index, "RIGHT"u8));
+        return isLeft;
+    }
+
+    private static Reply Pop(Transaction txn, Arguments request, bool isLeft)
+    {
+        CommandException.ThrowIfWrongArity(request.Count > 3, request);
+        var hasCount = request.Count == 3;
+        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        if (RedisList.Find(txn, request[1]) is not { } list)
+        {
+            return hasCount ? Reply.NullArray : Reply.Null;
+        }
+
+        var popped = PopElements(list, count, isLeft);
+        return hasCount ? popped : popped.Items![0];
+    }
+
+    private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isLeft) => KeyWait.PopFromFirst(
+        request.Rest.SkipLast(1),
+        key => RedisList.Find(txn, key),
+        (key, list) => new Reply[] { key, PopElements(list, 1, isLeft).Items![0] });
+
+    private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
+    {
+        var keys = request.GetKeys(numKeysIndex, CommandException.InvalidNumKeys);
+        var sideIndex = numKeysIndex + keys.Length + 1;
+        CommandException.ThrowIf(sideIndex == request.Count);
+        var isLeft = ParseIsLeft(request, sideIndex);
+        var options = request.ParseOptions(sideIndex + 1, "COUNT 1");
+        var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
+        return KeyWait.PopFromFirst(keys, key => RedisList.Find(txn, key), PopFrom);
+
+        Reply PopFrom(ReadOnlyMemory<byte> key, RedisList list)
+        {
+            var popped = PopElements(list, count, isLeft);
+            return popped.Kind == ReplyKind.Error ? popped : new Reply[] { key, popped };
+        }
+    }
+
+    // Returns the popped elements as an array. If that reply would be too large, returns an error and pops nothing.
+    private static Reply PopElements(RedisList list, long count, bool isLeft)
+    {
+        count = Math.Min(count, list.Count);
+        var elements = list.Range(isLeft ? 0 : list.Count - 1, count, isReverse: !isLeft);
+        var reply = Reply.Array(elements.Select(element => (Reply)element));
+        if (reply.Kind != ReplyKind.Error && count > 0)
+        {
+            list.Trim(isLeft ? count : 0, list.Count - count);
+        }
+
+        return reply;
+    }
+
+    private static Reply Move(Transaction txn, Arguments request, bool fromLeft, bool toLeft)
+    {
+        if (RedisList.Find(txn, request[1]) is not { } source)
+        {
+            return Reply.Null;
+        }
+
+        // A rotation must use one RedisList for both ends, because each instance has its own copy of the metadata.
+        var isRotation = request[1].Span.SequenceEqual(request[2].Span);
+        var destination = isRotation ? source : RedisList.FindOrCreate(txn, request[2]);
+        var element = source.Range(fromLeft ? 0 : source.Count - 1, 1).First();
+        source.Trim(fromLeft ? 1 : 0, source.Count - 1);
+        destination.Push(element, toLeft);
+        return element;
+    }
+}

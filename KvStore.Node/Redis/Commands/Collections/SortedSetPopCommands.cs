@@ -1,0 +1,108 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Collections;
+
+/// <summary>The commands that pop the lowest or highest members of a sorted set, and their blocking variants.</summary>
+/// <remarks>
+/// The handler of a blocking command makes one attempt; a nil reply makes the client wait. Nothing is popped if the
+/// reply would be too large.
+/// </remarks>
+internal static class SortedSetPopCommands
+{
+    public static DataCommand[] All { get; } =
+    [
+        new("zpopmin", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite), ZPopMin),
+        new("zpopmax", arity: -2, Write | Fast, AclCategories.SortedSet, KeySpec.One(KeyAccess.ReadWrite), ZPopMax),
+        new("zmpop", arity: -4, Write, AclCategories.SortedSet,
+            KeySpec.Counted(countIndex: 1, KeyAccess.ReadWrite), ZMPop),
+        new BlockingCommand("bzpopmin", arity: -3, Write | Fast, AclCategories.SortedSet,
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BZPopMin, WaitForAnyKey),
+        new BlockingCommand("bzpopmax", arity: -3, Write | Fast, AclCategories.SortedSet,
+            KeySpec.Range(1, -2, KeyAccess.ReadWrite), BZPopMax, WaitForAnyKey),
+        new BlockingCommand("bzmpop", arity: -5, Write, AclCategories.SortedSet,
+            KeySpec.Counted(countIndex: 2, KeyAccess.ReadWrite), BZMPop, WaitForCountedKeys),
+    ];
+
+    /// <summary><c>ZPOPMIN key [count]</c></summary>
+    private static Reply ZPopMin(Transaction txn, Arguments request) => Pop(txn, request, isMax: false);
+
+    /// <summary><c>ZPOPMAX key [count]</c></summary>
+    private static Reply ZPopMax(Transaction txn, Arguments request) => Pop(txn, request, isMax: true);
+
+    /// <summary><c>BZPOPMIN key [key ...] timeout</c></summary>
+    private static Reply BZPopMin(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isMax: false);
+
+    /// <summary><c>BZPOPMAX key [key ...] timeout</c></summary>
+    private static Reply BZPopMax(Transaction txn, Arguments request) => PopFromAnyKey(txn, request, isMax: true);
+
+    /// <summary><c>ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]</c></summary>
+    private static Reply ZMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 1);
+
+    /// <summary><c>BZMPOP timeout numkeys key [key ...] MIN | MAX [COUNT count]</c></summary>
+    private static Reply BZMPop(Transaction txn, Arguments request) => MultiPop(txn, request, numKeysIndex: 2);
+
+    private static KeyWait WaitForAnyKey(Arguments request) => KeyWait.ForKeys(DataType.SortedSet, request);
+
+    private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.SortedSet, request);
+
+    private static Reply Pop(Transaction txn, Arguments request, bool isMax)
+    {
+        CommandException.ThrowIf(request.Count > 3);
+        var hasCount = request.Count == 3;
+        var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
+        var set = RedisSortedSet.Find(txn, request[1]);
+        var members = set?.Range(RedisSortedSet.All, isReverse: isMax, count).ToList() ?? [];
+        var reply = SortedSetCommands.ToReply(members, withScores: true);
+        if (set is not null && reply.Kind != ReplyKind.Error)
+        {
+            SortedSetCommands.RemoveMembers(set, members);
+        }
+
+        // Without a count, the reply is a flat array even in RESP3.
+        return hasCount ? reply : reply.Items!;
+    }
+
+    private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isMax)
+    {
+        return KeyWait.PopFromFirst(request.Rest.SkipLast(1), key => RedisSortedSet.Find(txn, key), PopFrom);
+
+        Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
+        {
+            var (member, score) = set.Range(RedisSortedSet.All, isReverse: isMax, count: 1).First();
+            set.Remove(member.Span, score);
+            return new[] { key, member, SortedSetCommands.ToReply(score) };
+        }
+    }
+
+    private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
+    {
+        var keys = request.GetKeys(numKeysIndex, CommandException.InvalidNumKeys);
+        var sideIndex = numKeysIndex + keys.Length + 1;
+        CommandException.ThrowIf(sideIndex == request.Count);
+        var isMax = request.Is(sideIndex, "MAX"u8);
+        CommandException.ThrowIf(!isMax && !request.Is(sideIndex, "MIN"u8));
+        var options = request.ParseOptions(sideIndex + 1, "COUNT 1");
+        var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
+        return KeyWait.PopFromFirst(keys, key => RedisSortedSet.Find(txn, key), PopFrom);
+
+        Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
+        {
+            var members = set.Range(RedisSortedSet.All, isReverse: isMax, count).ToList();
+            var pairs = Reply.Array(
+                members.Select(member => (Reply)new[] { member.Member, SortedSetCommands.ToReply(member.Score) }));
+            if (pairs.Kind == ReplyKind.Error)
+            {
+                return pairs;
+            }
+
+            SortedSetCommands.RemoveMembers(set, members);
+            return new[] { key, pairs };
+        }
+    }
+}

@@ -1,0 +1,104 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Keys;
+
+/// <summary>The commands that test, delete, rename and copy keys of any type.</summary>
+internal static class KeyCommands
+{
+    /// <summary>The error for any database number other than 0, which is the only database.</summary>
+    public const string DbIndexOutOfRange = "ERR DB index is out of range";
+
+    private const string SameKey = "ERR source and destination objects are the same";
+
+    public static DataCommand[] All { get; } =
+    [
+        new("exists", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
+        new("touch", arity: -2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.None), Exists),
+        new("type", arity: 2, ReadOnly | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.None), Type),
+        new("del", arity: -2, Write, AclCategories.Keyspace, KeySpec.Range(1, -1, KeyAccess.Write), Del),
+        new("unlink", arity: -2, Write | DenyOom | Fast, AclCategories.Keyspace,
+            KeySpec.Range(1, -1, KeyAccess.Write), Del),
+        new("rename", arity: 3, Write, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), Rename),
+        new("renamenx", arity: 3, Write | DenyOom | Fast, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.ReadWrite, KeyAccess.Write), RenameNx),
+        new("copy", arity: -3, Write | DenyOom, AclCategories.Keyspace,
+            KeySpec.Range(1, 2, KeyAccess.Read, KeyAccess.Write), Copy),
+        new("move", arity: 3, Write | Fast, AclCategories.Keyspace, KeySpec.One(KeyAccess.ReadWrite), Move),
+    ];
+
+    /// <summary>Returns the name that <c>TYPE</c> and <c>SCAN</c> use for a data type.</summary>
+    public static string GetTypeName(DataType type) =>
+        type == DataType.SortedSet ? "zset" : type.ToString().ToLowerInvariant();
+
+    /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
+    private static Reply Exists(Transaction txn, Arguments request) =>
+        request.Rest.Count(key => txn.Read(key.Span).Value is not null);
+
+    /// <summary><c>TYPE key</c></summary>
+    private static Reply Type(Transaction txn, Arguments request)
+    {
+        var stored = txn.Read(request[1].Span);
+        return Reply.Status(stored.Value is null ? "none" : GetTypeName(stored.Type));
+    }
+
+    /// <summary><c>DEL key [key ...]</c>, and its alias <c>UNLINK</c>.</summary>
+    private static Reply Del(Transaction txn, Arguments request) => request.Rest.Count(txn.Delete);
+
+    /// <summary><c>RENAME key newkey</c></summary>
+    private static Reply Rename(Transaction txn, Arguments request)
+    {
+        TryRename(txn, request[1], request[2], replace: true);
+        return Reply.Ok;
+    }
+
+    /// <summary><c>RENAMENX key newkey</c></summary>
+    private static Reply RenameNx(Transaction txn, Arguments request) =>
+        TryRename(txn, request[1], request[2], replace: false) ? 1 : 0;
+
+    /// <summary><c>COPY source destination [DB 0] [REPLACE]</c></summary>
+    private static Reply Copy(Transaction txn, Arguments request)
+    {
+        var source = request[1];
+        var destination = request[2];
+        var options = request.ParseOptions(3, "REPLACE", "DB 1");
+        CommandException.ThrowIf(options.GetInteger("DB") is not (null or 0), DbIndexOutOfRange);
+        CommandException.ThrowIf(source.Span.SequenceEqual(destination.Span), SameKey);
+
+        var stored = txn.Read(source.Span);
+        if (stored.Value is null || (!options.Has("REPLACE") && txn.Read(destination.Span).Value is not null))
+        {
+            return 0;
+        }
+
+        txn.Move(destination, StoredCollection.Copy(txn, source, stored));
+        return 1;
+    }
+
+    /// <summary><c>MOVE key db</c>. It always fails, because there is only one database.</summary>
+    private static Reply Move(Transaction txn, Arguments request) =>
+        Reply.Error(request.GetInteger(2) == 0 ? SameKey : DbIndexOutOfRange);
+
+    private static bool TryRename(
+        Transaction txn, ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> destination, bool replace)
+    {
+        var stored = txn.Read(source.Span);
+        CommandException.ThrowIf(stored.Value is null, "ERR no such key");
+        if (!replace && txn.Read(destination.Span).Value is not null)
+        {
+            return false;
+        }
+
+        // The source is deleted first because the two keys can be equal. Only the key's own row moves: a collection's
+        // elements are stored under its ID, not its name.
+        txn.DeleteRow(source);
+        txn.Move(destination, stored);
+        return true;
+    }
+}

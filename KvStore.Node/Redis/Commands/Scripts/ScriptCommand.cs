@@ -1,0 +1,52 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Commands.Scripts;
+
+/// <summary>
+/// A command that runs or manages scripts. It is always submitted to the replication loop, even if it only reads,
+/// because the keys that a script accesses are not known in advance.
+/// </summary>
+internal sealed class ScriptCommand : DataCommand
+{
+    private const int KeyCountIndex = 2;
+    private const int FirstKeyIndex = KeyCountIndex + 1;
+
+    /// <summary>Declares a command of the form <c>EVAL script numkeys [key ...] [arg ...]</c>.</summary>
+    /// <param name="access">The access that the caller needs to the declared keys.</param>
+    public ScriptCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, KeyAccess access, DataHandler handler)
+        : base(name, arity, flags, categories, KeySpec.None.AndCounted(KeyCountIndex, access), handler)
+    {
+    }
+
+    /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
+    public ScriptCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, Subcommand<DataHandler>[] subcommands)
+        : base(name, arity, flags, categories, KeySpec.None, subcommands)
+    {
+    }
+
+    /// <summary>Parses the <c>numkeys</c> argument.</summary>
+    /// <exception cref="CommandException">It is not an integer, or is out of range.</exception>
+    public static int ParseKeyCount(Arguments request, string notAnIntegerError = CommandException.NotAnInteger)
+    {
+        var count = request.GetInteger(KeyCountIndex, notAnIntegerError);
+        CommandException.ThrowIf(
+            count > request.Count - FirstKeyIndex, "ERR Number of keys can't be greater than number of args");
+        CommandException.ThrowIf(count < 0, "ERR Number of keys can't be negative");
+        return (int)count;
+    }
+
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    {
+        var copy = request.Copy();
+        var isWrite = IsWrite && FindSubcommand(copy) is not { IsReadOnly: true };
+        var key = copy.Count > FirstKeyIndex ? copy[FirstKeyIndex] : default;
+        return connection.Replies.SubmitAsync(new SubmittedCommand(connection, Name, isWrite, key, Handler, copy)
+        {
+            Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes),
+        });
+    }
+}

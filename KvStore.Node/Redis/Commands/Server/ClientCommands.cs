@@ -1,0 +1,209 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Server;
+
+/// <summary>The <c>CLIENT</c> command, which configures, inspects and closes connections.</summary>
+internal static class ClientCommands
+{
+    private const int MaxLibraryInfoLength = 1_000;
+
+    private const string KillUsage =
+        "KILL <address>\n"
+        + "KILL [ID <id>] [TYPE <type>] [ADDR <address>] [USER <name>] [SKIPME YES|NO] [MAXAGE <seconds>]";
+
+    private const string TrackingUsage =
+        "TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]";
+
+    private static readonly string[] ClientTypes = ["normal", "master", "replica", "slave", "pubsub"];
+
+    public static ConnectionCommand[] All { get; } =
+    [
+        new("client", arity: -2, NoScript | Loading | Stale | KeepsCachingChoice, AclCategories.Connection,
+        [
+            new("caching", arity: 3, AclCategories.None, "CACHING YES|NO", TrackingCommands.Caching),
+            new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
+            new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
+            new("id", arity: 2, AclCategories.None, "ID", GetId),
+            new("info", arity: 2, AclCategories.None, "INFO", Info),
+            new("kill", arity: -3, AclCategories.Admin, KillUsage, Kill),
+            new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
+            new("no-evict", arity: 3, AclCategories.Admin, "NO-EVICT ON|OFF", IgnoreSwitch),
+            new("no-touch", arity: 3, AclCategories.None, "NO-TOUCH ON|OFF", IgnoreSwitch),
+            new("reply", arity: 3, AclCategories.None, "REPLY ON|OFF|SKIP", SetReplyMode),
+            new("setinfo", arity: 4, AclCategories.None, "SETINFO LIB-NAME|LIB-VER <text>", SetInfo),
+            new("setname", arity: 3, AclCategories.None, "SETNAME <name>", SetName),
+            new("tracking", arity: -3, AclCategories.None, TrackingUsage, TrackingCommands.SetTracking),
+            new("trackinginfo", arity: 2, AclCategories.None, "TRACKINGINFO", TrackingCommands.GetTrackingInfo),
+            new("unblock", arity: -3, AclCategories.Admin, "UNBLOCK <id> [TIMEOUT|ERROR]", Unblock) { MaxArity = 4 },
+            new("pause", AclCategories.Admin),
+            new("unpause", AclCategories.Admin),
+        ]),
+    ];
+
+    /// <summary>Sets the name of a connection.</summary>
+    /// <exception cref="CommandException">The name contains anything but printable ASCII without spaces.</exception>
+    public static void SetClientName(RedisConnection connection, string name)
+    {
+        CommandException.ThrowIf(
+            !IsPrintableWord(name), "ERR Client names cannot contain spaces, newlines or special characters.");
+        connection.Name = name;
+    }
+
+    private static bool IsPrintableWord(string text) => text.All(character => character is > ' ' and <= '~');
+
+    private static Reply GetId(RedisConnection connection, Arguments request) => connection.Id;
+
+    private static Reply GetName(RedisConnection connection, Arguments request) =>
+        connection.Name.Length > 0 ? connection.Name : Reply.Null;
+
+    private static Reply SetName(RedisConnection connection, Arguments request)
+    {
+        SetClientName(connection, request.GetString(2));
+        return Reply.Ok;
+    }
+
+    private static Reply SetInfo(RedisConnection connection, Arguments request)
+    {
+        var attribute = request.GetString(2);
+        var value = request.GetString(3);
+        var isName = request.Is(2, "LIB-NAME"u8);
+        CommandException.ThrowIf(!isName && !request.Is(2, "LIB-VER"u8), $"ERR Unrecognized option '{attribute}'");
+        CommandException.ThrowIf(
+            value.Length > MaxLibraryInfoLength || !IsPrintableWord(value),
+            $"ERR {attribute.ToLowerInvariant()} cannot contain spaces, newlines or special characters.");
+        if (isName)
+        {
+            connection.LibraryName = value;
+        }
+        else
+        {
+            connection.LibraryVersion = value;
+        }
+
+        return Reply.Ok;
+    }
+
+    private static Reply Info(RedisConnection connection, Arguments request) =>
+        Reply.Verbatim(ClientInfo.Format(connection));
+
+    // NO-EVICT and NO-TOUCH have no effect, because the store neither evicts nor tracks access times.
+    private static Reply IgnoreSwitch(RedisConnection connection, Arguments request)
+    {
+        CommandException.ThrowIf(!request.Is(2, "ON"u8) && !request.Is(2, "OFF"u8) && !request.Is(2, "SKIP"u8));
+        return Reply.Ok;
+    }
+
+    private static Reply SetReplyMode(RedisConnection connection, Arguments request)
+    {
+        switch (request.GetString(2).ToUpperInvariant())
+        {
+            case "ON":
+                connection.Replies.EnableReplies();
+                return Reply.Ok;
+            case "OFF":
+                connection.Replies.DisableReplies();
+                return Reply.None;
+            case "SKIP":
+                connection.Replies.SkipNextReply();
+                return Reply.None;
+            default:
+                throw new CommandException();
+        }
+    }
+
+    private static Reply Unblock(RedisConnection connection, Arguments request)
+    {
+        var id = request.GetInteger(2);
+        var isError = request.Count == 4 && request.Is(3, "ERROR"u8);
+        CommandException.ThrowIf(
+            request.Count == 4 && !isError && !request.Is(3, "TIMEOUT"u8),
+            "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+        var target = connection.Listener.Connections.FirstOrDefault(client => client.Id == id);
+        if (target?.BlockedCommand is not { } blocked)
+        {
+            return 0;
+        }
+
+        blocked.Unblock(isError ? Reply.Error("UNBLOCKED client unblocked via CLIENT UNBLOCK") : Reply.NullArray);
+        return 1;
+    }
+
+    private static Reply List(RedisConnection connection, Arguments request)
+    {
+        IEnumerable<RedisConnection> clients;
+        if (request.Count > 3 && request.Is(2, "ID"u8))
+        {
+            var ids = request.Rest
+                .Skip(2)
+                .Select(id => Arguments.ParseInteger(id.Span, "ERR Invalid client ID"))
+                .ToHashSet();
+            clients = connection.Listener.Connections.Where(client => ids.Contains(client.Id));
+        }
+        else
+        {
+            clients = FilterClients(connection, request.ParseOptions(2, "TYPE 1"), skipsSelfByDefault: false);
+        }
+
+        return Reply.Verbatim(string.Concat(clients.Select(ClientInfo.Format)));
+    }
+
+    private static Reply Kill(RedisConnection connection, Arguments request)
+    {
+        if (request.Count == 3)
+        {
+            var address = request.GetString(2);
+            var killedCount = KillAll(connection.Listener.Connections.Where(client => client.RemoteAddress == address));
+            return killedCount > 0 ? Reply.Ok : Reply.Error("ERR No such client");
+        }
+
+        var filters = request.ParseOptions(2, "ID 1", "TYPE 1", "ADDR 1", "USER 1", "SKIPME 1", "MAXAGE 1");
+        return KillAll(FilterClients(connection, filters, skipsSelfByDefault: true));
+    }
+
+    private static int KillAll(IEnumerable<RedisConnection> clients)
+    {
+        var targets = clients.ToList();
+        targets.ForEach(client => client.Kill());
+        return targets.Count;
+    }
+
+    // Returns the clients that match every given filter.
+    private static IEnumerable<RedisConnection> FilterClients(
+        RedisConnection connection, RequestOptions filters, bool skipsSelfByDefault)
+    {
+        var listener = connection.Listener;
+        var id = filters.GetInteger("ID", "ERR client-id should be greater than 0", min: 1);
+        var minAgeSeconds = filters.GetInteger("MAXAGE", "ERR maxage is not an integer or out of range");
+        CommandException.ThrowIf(minAgeSeconds < 1, "ERR maxage should be greater than 0");
+
+        var type = filters.GetString("TYPE");
+        CommandException.ThrowIf(
+            type is not null && !ClientTypes.Contains(type.ToLowerInvariant()), $"ERR Unknown client type '{type}'");
+
+        var userName = filters.GetString("USER");
+        CommandException.ThrowIf(
+            userName is not null && listener.Users.Current.Find(userName) is null, $"ERR No such user '{userName}'");
+
+        var address = filters.GetString("ADDR");
+        var skipsSelf = filters.GetString("SKIPME")?.ToUpperInvariant() switch
+        {
+            null => skipsSelfByDefault,
+            "YES" => true,
+            "NO" => false,
+            _ => throw new CommandException(),
+        };
+
+        return listener.Connections.Where(client =>
+            (id is null || client.Id == id)
+            && (type is null || type.Equals(GetClientType(client), StringComparison.OrdinalIgnoreCase))
+            && (userName is null || client.Session.User?.Name == userName)
+            && (address is null || client.RemoteAddress == address)
+            && (!skipsSelf || client != connection)
+            && (minAgeSeconds is null || listener.Loop.ElapsedSince(client.ConnectedAt).TotalSeconds >= minAgeSeconds));
+    }
+
+    private static string GetClientType(RedisConnection client) => client.HasSubscriptions ? "pubsub" : "normal";
+}

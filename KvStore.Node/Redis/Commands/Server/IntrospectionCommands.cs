@@ -1,0 +1,122 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Server;
+
+/// <summary>The <c>COMMAND</c> command, which describes the command table to clients.</summary>
+internal static class IntrospectionCommands
+{
+    // The flags that Redis has, in the order in which it reports them.
+    private static readonly (CommandFlags Flag, string Name)[] ReportedFlags =
+    [
+        (Write, "write"),
+        (ReadOnly, "readonly"),
+        (DenyOom, "denyoom"),
+        (Admin, "admin"),
+        (CommandFlags.PubSub, "pubsub"),
+        (NoScript, "noscript"),
+        (Blocking, "blocking"),
+        (Loading, "loading"),
+        (Stale, "stale"),
+        (Fast, "fast"),
+        (NoAuth, "no_auth"),
+        (MovableKeys, "movablekeys"),
+    ];
+
+    public static ConnectionCommand[] All { get; } =
+    [
+        new("command", arity: -1, Loading | Stale, AclCategories.Connection,
+        [
+            new("count", arity: -2, AclCategories.None, "COUNT", Count),
+            new("docs", arity: -2, AclCategories.None, "DOCS", Docs),
+            new("getkeys", arity: -3, AclCategories.None, "GETKEYS <command>", GetKeys),
+            new("getkeysandflags", arity: -3, AclCategories.None, "GETKEYSANDFLAGS <command>", GetKeysAndFlags),
+            new("info", arity: -2, AclCategories.None, "INFO [<name> ...]", Info),
+            new("list", arity: -2, AclCategories.None, "LIST [FILTERBY PATTERN <pattern>]", List),
+        ])
+        {
+            Fallback = (connection, request) =>
+                request.Count == 1 ? DescribeAll(connection) : throw Subcommand.Unknown(request),
+        },
+    ];
+
+    private static Reply Count(RedisConnection connection, Arguments request) => connection.Listener.Commands.All.Count;
+
+    // The documentation only feeds interactive hints, and redis-cli works without it.
+    private static Reply Docs(RedisConnection connection, Arguments request) => Reply.Map();
+
+    private static Reply Info(RedisConnection connection, Arguments request)
+    {
+        if (request.Count == 2)
+        {
+            return DescribeAll(connection);
+        }
+
+        return request.Rest
+            .Skip(1)
+            .Select(name => connection.Listener.Commands.Find(name.Span))
+            .Select(command => command is null ? Reply.Null : Describe(command))
+            .ToArray();
+    }
+
+    private static Reply DescribeAll(RedisConnection connection) =>
+        connection.Listener.Commands.All.Select(Describe).ToArray();
+
+    private static Reply Describe(Command command)
+    {
+        var flags = ReportedFlags.Where(flag => command.Has(flag.Flag)).Select(flag => Reply.Status(flag.Name));
+        var keys = command.Keys;
+        var firstKey = keys.HasFixedKeys ? keys.First : 0;
+        var keyStep = keys.HasFixedKeys ? keys.Step : 0;
+        return new Reply[] { command.Name, command.Arity, Reply.Set([.. flags]), firstKey, keys.Last, keyStep };
+    }
+
+    private static Reply List(RedisConnection connection, Arguments request)
+    {
+        var hasPattern = request.Count == 5 && request.Is(2, "FILTERBY"u8) && request.Is(3, "PATTERN"u8);
+        CommandException.ThrowIf(request.Count != 2 && !hasPattern);
+        return connection.Listener.Commands.All
+            .Where(command => !hasPattern || Glob.IsMatch(request[4].Span, Encoding.ASCII.GetBytes(command.Name)))
+            .Select(command => (Reply)command.Name)
+            .ToArray();
+    }
+
+    private static Reply GetKeys(RedisConnection connection, Arguments request) =>
+        FindKeys(connection, request.Slice(2)).Select(found => (Reply)found.Key.ToArray()).ToArray();
+
+    private static Reply GetKeysAndFlags(RedisConnection connection, Arguments request) =>
+        FindKeys(connection, request.Slice(2))
+            .Select(found => (Reply)new Reply[] { found.Key.ToArray(), DescribeAccess(found.Access) })
+            .ToArray();
+
+    private static List<(ReadOnlyMemory<byte> Key, KeyAccess Access)> FindKeys(
+        RedisConnection connection, Arguments inspected)
+    {
+        var command = connection.Listener.Commands.Find(inspected[0].Span)
+            ?? throw new CommandException("ERR Invalid command specified");
+        CommandException.ThrowIf(
+            !command.Keys.HasFixedKeys && !command.Keys.HasFinder, "ERR The command has no key arguments");
+        CommandException.ThrowIf(
+            !command.AcceptsArgumentCount(inspected.Count), "ERR Invalid number of arguments specified for command");
+
+        // Only a command with a finder, such as EVAL, can validly name no keys.
+        var keys = command.Keys.GetKeysWithAccess(inspected).ToList();
+        CommandException.ThrowIf(
+            keys.Count == 0 && !command.Keys.HasFinder, "ERR Invalid arguments specified for command");
+        return keys;
+    }
+
+    private static Reply DescribeAccess(KeyAccess access)
+    {
+        string[] flags = access switch
+        {
+            KeyAccess.None => ["RO"],
+            KeyAccess.Read => ["RO", "access"],
+            KeyAccess.Write => ["OW", "update"],
+            _ => ["RW", "access", "update"],
+        };
+        return Reply.Set([.. flags.Select(Reply.Status)]);
+    }
+}

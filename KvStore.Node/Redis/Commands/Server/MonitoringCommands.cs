@@ -1,0 +1,65 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Redis.Monitoring;
+using KvStore.Node.Redis.PubSub;
+using KvStore.Resp;
+using static KvStore.Node.Redis.Metadata.CommandFlags;
+
+namespace KvStore.Node.Redis.Commands.Server;
+
+/// <summary>The commands that report what clients are doing and how long it takes.</summary>
+internal static class MonitoringCommands
+{
+    private const int DefaultSlowLogCount = 10;
+
+    public static ExecutableCommand[] All { get; } =
+    [
+        new AsyncCommand("monitor", arity: 1, Admin | NoScript | Loading | Stale, AclCategories.None, Monitor),
+        new ConnectionCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        [
+            new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLog) { MaxArity = 3 },
+            new("len", arity: 2, AclCategories.Admin, "LEN", GetSlowLogLength),
+            new("reset", arity: 2, AclCategories.Admin, "RESET", ResetSlowLog),
+        ]),
+
+        // These reply as Redis does when its latency monitor is disabled.
+        new ConnectionCommand("latency", arity: -2, NoScript | Loading | Stale, AclCategories.None,
+        [
+            new("doctor", arity: -2, AclCategories.Admin, "DOCTOR", LatencyDoctor),
+            new("histogram", arity: -2, AclCategories.Admin, "HISTOGRAM", (_, _) => Reply.Map()),
+            new("history", arity: -2, AclCategories.Admin, "HISTORY", (_, _) => Array.Empty<Reply>()),
+            new("latest", arity: -2, AclCategories.Admin, "LATEST", (_, _) => Array.Empty<Reply>()),
+            new("reset", arity: -2, AclCategories.Admin, "RESET", (_, _) => 0),
+            new("graph", AclCategories.Admin),
+        ]),
+    ];
+
+    // The feed is a subscription, so a slow monitor never delays the clients that it observes.
+    private static Reply Monitor(RedisConnection connection, Arguments request)
+    {
+        connection.Listener.PubSub.Subscribe(ChannelKind.Monitor, ByteString.Empty, connection.GetOrCreateSubscriber());
+        return Reply.Ok;
+    }
+
+    private static Reply GetSlowLog(RedisConnection connection, Arguments request)
+    {
+        var count = request.Count == 2
+            ? DefaultSlowLogCount
+            : request.GetInteger(2, "ERR count should be greater than or equal to -1", min: -1);
+        var limit = count is < 0 or > SlowLog.MaxEntries ? SlowLog.MaxEntries : (int)count;
+        return connection.Listener.SlowLog.GetNewest(limit);
+    }
+
+    private static Reply GetSlowLogLength(RedisConnection connection, Arguments request) =>
+        connection.Listener.SlowLog.Count;
+
+    private static Reply ResetSlowLog(RedisConnection connection, Arguments request)
+    {
+        connection.Listener.SlowLog.Clear();
+        return Reply.Ok;
+    }
+
+    private static Reply LatencyDoctor(RedisConnection connection, Arguments request) => Reply.Verbatim(
+        "Latency monitoring is not supported. Use SLOWLOG GET for the slowest commands, INFO commandstats for the time "
+        + "per command, and this node's GET /metrics for replication latency.\n");
+}

@@ -1,0 +1,167 @@
+using KvStore.Resp;
+using KvStore.Storage.Types;
+
+namespace KvStore.Node.Redis.Commands.Streams;
+
+/// <summary>The options of <c>XADD</c> and <c>XTRIM</c>, and the trimming that they request.</summary>
+internal sealed class StreamWriteOptions
+{
+    // Each trimmed entry is a mutation in the command's log entry. Any excess beyond this is left for the next trim.
+    private const int MaxTrimmedEntries = 100_000;
+
+    // Approximate trimming removes multiples of this, the default number of entries in a Redis stream node.
+    private const int EntriesPerNode = 100;
+
+    private readonly StreamDeletePolicy _policy;
+    private readonly long? _limit;
+    private long? _maxLength;
+    private StreamId? _minId;
+    private bool _isApproximate;
+
+    /// <summary>Parses the options that follow the key. For <c>XADD</c>, parsing stops at the entry's ID.</summary>
+    /// <exception cref="CommandException">An option is invalid or in conflict with another.</exception>
+    public StreamWriteOptions(Arguments request, bool isXAdd)
+    {
+        StreamDeletePolicy? policy = null;
+        var end = isXAdd ? request.Count - 1 : request.Count;
+        while (NextIndex < end)
+        {
+            if (policy is null && StreamArguments.ParseDeletePolicy(request, NextIndex) is { } parsedPolicy)
+            {
+                policy = parsedPolicy;
+                NextIndex++;
+            }
+            else if (NextIndex + 1 == request.Count)
+            {
+                break; // Every remaining option is followed by at least one argument.
+            }
+            else if (request.Is(NextIndex, "MAXLEN"u8) || request.Is(NextIndex, "MINID"u8))
+            {
+                ParseThreshold(request);
+            }
+            else if (request.Is(NextIndex, "LIMIT"u8))
+            {
+                _limit = ParseNonNegative(request, NextIndex + 1, "ERR The LIMIT argument must be >= 0.");
+                NextIndex += 2;
+            }
+            else if (isXAdd && request.Is(NextIndex, "NOMKSTREAM"u8))
+            {
+                RequiresExistingStream = true;
+                NextIndex++;
+            }
+            else if (isXAdd && (request.Is(NextIndex, "IDMP"u8) || request.Is(NextIndex, "IDMPAUTO"u8)))
+            {
+                CommandException.ThrowIf(
+                    Idempotency is not null, "ERR syntax error, IDMP/IDMPAUTO specified multiple times");
+                Idempotency = IdempotencyOption.Parse(request, NextIndex);
+                NextIndex += Idempotency.Value.IdempotentId is null ? 2 : 3;
+            }
+            else
+            {
+                break;
+            }
+        }
+
+        _policy = policy ?? StreamDeletePolicy.KeepReferences;
+        CommandException.ThrowIf(!isXAdd && NextIndex < request.Count);
+        CommandException.ThrowIf(
+            Idempotency is not null && NextIndex < request.Count && !request.Is(NextIndex, "*"u8),
+            "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs");
+        CommandException.ThrowIf(
+            _limit is not null && !HasThreshold,
+            "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+        CommandException.ThrowIf(
+            _limit is not null && !_isApproximate,
+            "ERR syntax error, LIMIT cannot be used without the special ~ option");
+    }
+
+    /// <summary>The index of the first argument after the options.</summary>
+    public int NextIndex { get; private set; } = 2;
+
+    /// <summary>The <c>NOMKSTREAM</c> option.</summary>
+    public bool RequiresExistingStream { get; }
+
+    /// <summary>The <c>IDMP</c> or <c>IDMPAUTO</c> option, or null if there is none.</summary>
+    public IdempotencyOption? Idempotency { get; }
+
+    private bool HasThreshold => _maxLength is not null || _minId is not null;
+
+    /// <summary>
+    /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes whole hundreds, unless it empties the
+    /// stream, so most appends trim nothing.
+    /// </summary>
+    /// <returns>The number of entries removed.</returns>
+    public long Trim(RedisStream stream)
+    {
+        // With MINID, any entry can be in excess; the ID range below selects them.
+        var excess = _minId > StreamId.Min ? stream.Count : (stream.Count - _maxLength) ?? 0;
+        if (excess <= 0)
+        {
+            return 0;
+        }
+
+        var limit = _limit is null or 0 ? MaxTrimmedEntries : Math.Min(_limit.Value, MaxTrimmedEntries);
+        var maxRemoved = Math.Min(excess, limit);
+        var maxScanned = _policy == StreamDeletePolicy.AcknowledgedOnly ? MaxTrimmedEntries : maxRemoved;
+        var remover = new StreamEntryRemover(stream, _policy);
+        var removed = new List<StreamId>();
+        StreamId? firstRetained = null;
+        foreach (var (id, _) in stream.Entries(StreamId.Min, _minId?.Previous ?? StreamId.Max, count: maxScanned))
+        {
+            if (remover.IsStillReferenced(id))
+            {
+                firstRetained ??= id;
+                continue;
+            }
+
+            removed.Add(id);
+            if (removed.Count == maxRemoved)
+            {
+                break;
+            }
+        }
+
+        // Under DELREF and ACKED Redis examines entries one by one, so it stops at a node boundary only for the limit.
+        var isCappedByLimit = limit < Math.Min(stream.Count, excess + EntriesPerNode - 1);
+        var trimsWholeNodes = _isApproximate && (_policy == StreamDeletePolicy.KeepReferences || isCappedByLimit);
+        if (trimsWholeNodes && removed.Count < stream.Count)
+        {
+            removed = removed[..(removed.Count / EntriesPerNode * EntriesPerNode)];
+        }
+
+        removed.ForEach(remover.RemoveReferences);
+        stream.Trim(removed, firstRetained);
+        return removed.Count;
+    }
+
+    private static long ParseNonNegative(Arguments request, int index, string negativeError)
+    {
+        var value = request.GetInteger(index);
+        CommandException.ThrowIf(value < 0, negativeError);
+        return value;
+    }
+
+    // Parses "MAXLEN | MINID [= | ~] threshold" at NextIndex and advances past it.
+    private void ParseThreshold(Arguments request)
+    {
+        CommandException.ThrowIf(
+            HasThreshold, "ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+        var index = NextIndex + 1;
+        _isApproximate = request.Is(index, "~"u8);
+        if ((_isApproximate || request.Is(index, "="u8)) && index + 1 < request.Count)
+        {
+            index++;
+        }
+
+        if (request.Is(NextIndex, "MAXLEN"u8))
+        {
+            _maxLength = ParseNonNegative(request, index, "ERR The MAXLEN argument must be >= 0.");
+        }
+        else
+        {
+            _minId = StreamArguments.ParseId(request[index]);
+        }
+
+        NextIndex = index + 1;
+    }
+}

@@ -1,0 +1,40 @@
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>Handles a command that may complete asynchronously.</summary>
+internal delegate Task<Reply> AsyncHandler(RedisConnection connection, Arguments request);
+
+/// <summary>
+/// A command that acts as a barrier in the client's pipeline: it starts after all earlier commands have replied, and
+/// later commands wait until it completes. Transactions and scripts cannot contain it.
+/// </summary>
+internal sealed class AsyncCommand : ExecutableCommand
+{
+    private readonly AsyncHandler _handler;
+
+    /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
+    public AsyncCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, KeySpec keys, AsyncHandler handler)
+        : base(name, arity, flags, categories, keys) => _handler = handler;
+
+    /// <summary>Declares a command without keys that needs the barrier but completes synchronously.</summary>
+    public AsyncCommand(string name, int arity, CommandFlags flags, AclCategories categories, ConnectionHandler handler)
+        : this(name, arity, flags, categories, KeySpec.None, Sync(handler))
+    {
+    }
+
+    /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
+    public AsyncCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, Subcommand<AsyncHandler>[] subcommands)
+        : base(name, arity, flags, categories, KeySpec.None, subcommands) =>
+        _handler = (connection, request) => SelectHandler<AsyncHandler>(request)(connection, request);
+
+    /// <summary>Adapts a synchronous handler.</summary>
+    public static AsyncHandler Sync(ConnectionHandler handler) =>
+        (connection, request) => Task.FromResult(handler(connection, request));
+
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+        connection.ExecuteInOrderAsync(_handler, request);
+}

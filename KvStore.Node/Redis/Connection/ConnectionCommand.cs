@@ -1,0 +1,40 @@
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>Handles a command that acts on the connection or the node.</summary>
+internal delegate Reply ConnectionHandler(RedisConnection connection, Arguments request);
+
+/// <summary>
+/// A command that takes no keys and executes immediately on the connection's thread, even while earlier writes are
+/// still in flight. Transactions and scripts cannot contain it.
+/// </summary>
+internal sealed class ConnectionCommand : ExecutableCommand
+{
+    private readonly ConnectionHandler _handler;
+
+    /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
+    public ConnectionCommand(
+        string name, int arity, CommandFlags flags, AclCategories categories, ConnectionHandler handler)
+        : base(name, arity, flags, categories, KeySpec.None) => _handler = handler;
+
+    /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
+    public ConnectionCommand(
+        string name,
+        int arity,
+        CommandFlags flags,
+        AclCategories categories,
+        Subcommand<ConnectionHandler>[] subcommands)
+        : base(name, arity, flags, categories, KeySpec.None, subcommands) =>
+        _handler = (connection, request) => SelectHandler(request, Fallback)(connection, request);
+
+    /// <summary>The handler of a container for requests that match no implemented subcommand.</summary>
+    public ConnectionHandler? Fallback { get; init; }
+
+    public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    {
+        connection.Replies.Add(_handler(connection, request));
+        return ValueTask.CompletedTask;
+    }
+}

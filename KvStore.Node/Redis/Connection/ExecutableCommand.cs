@@ -1,0 +1,60 @@
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// A command that a connection can execute. Every command in the <see cref="CommandTable"/> derives from this class,
+/// through <see cref="DataCommand"/>, <see cref="ConnectionCommand"/> or <see cref="AsyncCommand"/>.
+/// </summary>
+internal abstract class ExecutableCommand : Command
+{
+    private HelpCommand? _helpCommand;
+
+    /// <inheritdoc />
+    protected ExecutableCommand(
+        string name,
+        int arity,
+        CommandFlags flags,
+        AclCategories categories,
+        KeySpec keys,
+        IReadOnlyList<Subcommand>? subcommands = null)
+        : base(name, arity, flags, categories, keys, subcommands)
+    {
+    }
+
+    private ExecutableCommand(Command container)
+        : base(container)
+    {
+    }
+
+    /// <summary>Returns the command that executes a request, after checking the number of arguments.</summary>
+    /// <exception cref="CommandException">The command is unknown, or the number of arguments is wrong.</exception>
+    public static ExecutableCommand Resolve(CommandTable commands, Arguments request)
+    {
+        var command = (ExecutableCommand)commands.Get(request);
+        if (request.Count == 2 && command.Subcommands.Count > 0 && request.Is(1, "HELP"u8) && command.Help is { } help)
+        {
+            return command._helpCommand ??= new HelpCommand(command, help);
+        }
+
+        CommandException.ThrowIfWrongArity(!command.AcceptsArgumentCount(request.Count), request);
+        return command;
+    }
+
+    /// <summary>Executes a request, or starts to, and adds its reply to the connection's reply queue.</summary>
+    /// <param name="request">Valid only until the returned task completes.</param>
+    /// <returns>A task that completes when the client's next command may start.</returns>
+    /// <exception cref="CommandException">The command failed; the exception carries the error reply.</exception>
+    public abstract ValueTask ExecuteAsync(RedisConnection connection, Arguments request);
+
+    // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
+    private sealed class HelpCommand(Command container, Reply help) : ExecutableCommand(container)
+    {
+        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+        {
+            connection.Replies.Add(help);
+            return ValueTask.CompletedTask;
+        }
+    }
+}

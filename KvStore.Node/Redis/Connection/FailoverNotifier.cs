@@ -1,0 +1,95 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// Makes Redis clients discover a new leader promptly; left alone, they take many seconds to notice. Clients that
+/// listen for failover announcements get one. Other connections are closed, so that their clients reconnect and look
+/// for the leader. Connections used only for pub/sub stay open, because any node can serve them.
+/// </summary>
+internal sealed class FailoverNotifier(RedisListener listener)
+{
+    // StackExchange.Redis subscribes to this channel, and on a message asks every node for its role. If all its
+    // connections were closed at once instead, it would subscribe to each of its channels several times.
+    private static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
+
+    private static readonly byte[] SentinelChannel = "+switch-master"u8.ToArray();
+
+    private readonly string _nodeId = listener.Options.NodeId;
+    private string? _leaderId;
+
+    /// <summary>Reacts to every change of leader, until the node stops.</summary>
+    public async Task RunAsync(CancellationToken stopping)
+    {
+        while (true)
+        {
+            var (leaderId, leaderKnownAt) = await listener.Loop.ReadWhenAsync(
+                HasLeaderChanged, replica => (GetLeaderId(replica.Raft), replica.LeaderKnownAt), stopping);
+            var previousLeaderId = _leaderId;
+            _leaderId = leaderId;
+            CloseStaleConnections(previousLeaderId, leaderKnownAt);
+            if (leaderId is not null)
+            {
+                AnnounceLeader(previousLeaderId);
+            }
+        }
+    }
+
+    private static string? GetLeaderId(RaftNode raft) => raft.IsIsolated ? null : raft.ActiveLeaderId;
+
+    // A follower that has merely lost its leader keeps its clients, because they can still read.
+    private bool HasLeaderChanged(RaftNode raft)
+    {
+        var leaderId = GetLeaderId(raft);
+        return leaderId != _leaderId && (leaderId is not null || _leaderId == _nodeId);
+    }
+
+    private void CloseStaleConnections(string? previousLeaderId, long leaderKnownAt)
+    {
+        var isLeader = _leaderId == _nodeId;
+        var connections = listener.Connections;
+
+        // An application that gets the announcement queries all nodes, and waits for seconds on one that is down. In
+        // that case it finds the new leader sooner if it has to reconnect, so it is not exempt.
+        var isPreviousLeaderUp =
+            listener.Loop.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
+        var subscribers = listener.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
+        var exemptApplications = connections
+            .Where(_ => !isLeader || isPreviousLeaderUp)
+            .Where(connection => connection.Subscriber is { } subscriber && subscribers.Contains(subscriber))
+            .Select(connection => connection.Application)
+            .ToHashSet();
+
+        foreach (var connection in connections)
+        {
+            var connectedAfterChange = _leaderId is not null && connection.ConnectedAt >= leaderKnownAt;
+            if (connectedAfterChange || connection.IsPubSubOnly || exemptApplications.Contains(connection.Application))
+            {
+                continue;
+            }
+
+            if (isLeader)
+            {
+                // A client that already knows has started writing here, and would lose writes with its connection.
+                connection.RequestCloseUnlessLeaderKnown();
+            }
+            else
+            {
+                connection.RequestClose();
+            }
+        }
+    }
+
+    private void AnnounceLeader(string? previousLeaderId)
+    {
+        listener.PubSub.DeliverLocally(new Publication(PublicationKind.Plain, StackExchangeChannel, "*"u8.ToArray()));
+
+        // This node is not among its own peers, so a failed lookup means this node.
+        var loop = listener.Loop;
+        var from = loop.FindPeer(previousLeaderId)?.RedisUrl ?? listener.Url;
+        var to = loop.FindPeer(loop.Status.LeaderId)?.RedisUrl ?? listener.Url;
+        var message = $"{ReplicationView.MasterName} {from.IdnHost} {from.Port} {to.IdnHost} {to.Port}";
+        listener.PubSub.DeliverLocally(
+            new Publication(PublicationKind.Plain, SentinelChannel, Encoding.UTF8.GetBytes(message)));
+    }
+}

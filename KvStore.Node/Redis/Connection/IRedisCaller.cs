@@ -1,0 +1,29 @@
+using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// The client on whose behalf a transaction executes. Scripts, <c>EXEC</c> and <c>SORT</c> need it for ACL checks that
+/// cannot be made before execution.
+/// </summary>
+internal interface IRedisCaller : ICommandCaller
+{
+    /// <summary>The commands that the client can name.</summary>
+    CommandTable Commands { get; }
+
+    /// <summary>Whether the client has read access to every key.</summary>
+    bool CanReadAllKeys { get; }
+
+    /// <summary>Returns the caller of a transaction. Fails closed: an unknown caller has no permissions.</summary>
+    /// <exception cref="CommandException">The transaction has no Redis caller.</exception>
+    static IRedisCaller Require(Transaction txn) => txn.Caller as IRedisCaller
+        ?? throw new CommandException("NOPERM The caller is unknown, so its permissions cannot be checked");
+
+    /// <summary>Checks that the client may execute a request.</summary>
+    /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
+    /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
+    void Authorize(Command command, Arguments request, string context);
+}

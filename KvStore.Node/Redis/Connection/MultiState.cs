@@ -1,0 +1,111 @@
+using KvStore.Node.Redis.Acl;
+using KvStore.Resp;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// The commands queued between <c>MULTI</c> and <c>EXEC</c>. They execute in one transaction and become one log entry,
+/// so they take effect atomically.
+/// </summary>
+internal sealed class MultiState
+{
+    private const int MaxCommands = 10_000;
+    private const int MaxBytes = 8 << 20;
+    private const int LongRunningThreshold = 1_000;
+
+    private static readonly string TooLarge =
+        $"ERR a transaction has at most {MaxCommands} commands and {MaxBytes} bytes";
+
+    private readonly List<(DataCommand Command, Arguments Request)> _queued = [];
+    private int _receivedCount;
+    private int _receivedBytes;
+
+    public int Count => _queued.Count;
+
+    /// <summary>Whether there are so many commands that they must not execute on the replication loop.</summary>
+    public bool IsLongRunning => Count > LongRunningThreshold;
+
+    /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
+    public bool HasErrors => _receivedCount > _queued.Count;
+
+    public bool IsWrite => _queued.Exists(queued => queued.Command.IsWrite);
+
+    /// <summary>
+    /// Estimates the memory that the requests and their replies occupy while <c>EXEC</c> is in flight.
+    /// </summary>
+    public long EstimateBytes() => _queued.Sum(queued => queued.Command.EstimateBytes(queued.Request));
+
+    /// <summary>
+    /// Returns the first key, which represents the transaction in diagnostics; empty if there is none.
+    /// </summary>
+    public ReadOnlyMemory<byte> GetFirstKey()
+    {
+        foreach (var (command, request) in _queued)
+        {
+            if (command.Keys.HasFixedKeys)
+            {
+                return request[command.Keys.First];
+            }
+        }
+
+        return default;
+    }
+
+    /// <summary>Registers the keys that the commands will read, for client-side caching.</summary>
+    public void TrackKeys(RedisConnection connection)
+    {
+        foreach (var (command, request) in _queued)
+        {
+            connection.TrackKeys(command, request);
+        }
+    }
+
+    /// <summary>Validates and queues a request.</summary>
+    /// <exception cref="CommandException">The request is rejected, which also sets <see cref="HasErrors"/>.</exception>
+    public Reply Enqueue(Arguments request, IRedisCaller caller)
+    {
+        _receivedCount++;
+        _receivedBytes += request.ByteCount;
+        var command = ExecutableCommand.Resolve(caller.Commands, request);
+        caller.Authorize(command, request, AclContext.Multi);
+        command.ValidateArguments(request);
+        if (command is not DataCommand dataCommand)
+        {
+            throw new CommandException("ERR Command not allowed inside a transaction");
+        }
+
+        CommandException.ThrowIf(_queued.Count == MaxCommands || _receivedBytes > MaxBytes, TooLarge);
+        _queued.Add((dataCommand, request.Copy()));
+        return Reply.Status("QUEUED");
+    }
+
+    /// <summary>Executes the queued commands, and returns the reply to <c>EXEC</c>.</summary>
+    public Reply Execute(Transaction txn)
+    {
+        var replies = Reply.Array(_queued
+            .TakeWhile(_ => txn.WrittenBytes <= Transaction.MaxWrittenBytes)
+            .Select(queued => Execute(txn, queued.Command, queued.Request)));
+        if (replies.Kind == ReplyKind.Error)
+        {
+            txn.Begin(txn.NowMs); // The reply is too large, so all writes are discarded.
+        }
+
+        // A non-null list makes the pub/sub broker look for publications in the nested replies.
+        return replies with { Publications = [] };
+    }
+
+    private static Reply Execute(Transaction txn, DataCommand command, Arguments request)
+    {
+        try
+        {
+            // The user's permissions can have changed since the command was queued.
+            IRedisCaller.Require(txn).Authorize(command, request, AclContext.Multi);
+            return command.ExecuteNested(txn, request);
+        }
+        catch (CommandException e)
+        {
+            return e.Reply;
+        }
+    }
+}

@@ -1,0 +1,67 @@
+using KvStore.Node.Replication;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// Presents the Raft cluster in Redis's terms, where the leader is a master and a follower is a replica.
+/// </summary>
+internal static class ReplicationView
+{
+    /// <summary>The name of the master in Sentinel replies. It is the name in Redis's sample configuration.</summary>
+    public const string MasterName = "mymaster";
+
+    /// <summary>
+    /// Returns this node's status for a reply that reveals its role, and records what the client learns from that
+    /// reply.
+    /// </summary>
+    public static ReplicaStatus GetStatusForClient(RedisConnection connection)
+    {
+        var status = connection.Listener.Loop.Status;
+        connection.KnowsNodeIsLeader = status.IsWritableLeader;
+        return status;
+    }
+
+    /// <summary>Returns the Redis address of the leader, or null if the leader is unknown or is this node.</summary>
+    public static Uri? FindLeaderUrl(ReplicationLoop loop, ReplicaStatus status) =>
+        loop.FindPeer(status.LeaderId)?.RedisUrl;
+
+    /// <summary>Returns the peers that are connected to this node and serve Redis clients.</summary>
+    public static List<(Uri Url, PeerStatus Status)> GetConnectedPeers(ReplicationLoop loop, ReplicaStatus status) =>
+    [
+        .. from peer in status.Peers
+           let url = loop.FindPeer(peer.NodeId)!.RedisUrl
+           where peer.IsConnected && url is not null
+           select (url, peer),
+    ];
+
+    /// <summary>Returns the lines of the Replication section of <c>INFO</c>.</summary>
+    public static IEnumerable<string> GetInfoSection(RedisConnection connection)
+    {
+        var loop = connection.Listener.Loop;
+        var status = GetStatusForClient(connection);
+        var roleLines = status.IsWritableLeader
+            ? DescribeAsMaster(GetConnectedPeers(loop, status))
+            : DescribeAsReplica(FindLeaderUrl(loop, status), status);
+        return [.. roleLines, $"master_replid:{status.ClusterId}", $"master_repl_offset:{status.LastIndex}"];
+    }
+
+    private static IEnumerable<string> DescribeAsMaster(List<(Uri Url, PeerStatus Status)> followers) =>
+    [
+        "role:master",
+        $"connected_slaves:{followers.Count}",
+        .. followers.Select((follower, i) =>
+            $"slave{i}:ip={follower.Url.IdnHost},port={follower.Url.Port},state=online,"
+            + $"offset={follower.Status.MatchIndex},lag={follower.Status.SinceContact?.TotalSeconds:0}"),
+    ];
+
+    private static IEnumerable<string> DescribeAsReplica(Uri? leaderUrl, ReplicaStatus status) =>
+    [
+        "role:slave",
+        $"master_host:{leaderUrl?.IdnHost}",
+        $"master_port:{leaderUrl?.Port ?? 0}",
+        $"master_link_status:{(leaderUrl is null ? "down" : "up")}",
+        $"slave_repl_offset:{status.LastIndex}",
+        "slave_read_only:1",
+        "connected_slaves:0",
+    ];
+}

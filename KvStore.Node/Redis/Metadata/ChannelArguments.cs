@@ -1,0 +1,16 @@
+namespace KvStore.Node.Redis.Metadata;
+
+/// <summary>The arguments of a command that ACL checks as pub/sub channels.</summary>
+internal enum ChannelArguments
+{
+    None,
+
+    /// <summary>The first argument is a channel.</summary>
+    First,
+
+    /// <summary>Every argument is a channel.</summary>
+    All,
+
+    /// <summary>Every argument is a channel pattern.</summary>
+    Patterns,
+}

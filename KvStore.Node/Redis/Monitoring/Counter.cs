@@ -1,0 +1,12 @@
+namespace KvStore.Node.Redis.Monitoring;
+
+/// <summary>The counters of <see cref="ServerStatistics"/> that are not specific to a command.</summary>
+internal enum Counter
+{
+    Connections,
+    RejectedConnections,
+    BytesIn,
+    BytesOut,
+    KeyspaceHits,
+    KeyspaceMisses,
+}

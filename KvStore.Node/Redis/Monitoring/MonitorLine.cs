@@ -1,0 +1,40 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Monitoring;
+
+/// <summary>Formats a request as a line of <c>MONITOR</c> output.</summary>
+internal static class MonitorLine
+{
+    private const int MaxArguments = 1_000;
+    private const int MaxArgumentBytes = 1_000;
+
+    /// <summary>Returns the line for a request. An ellipsis marks each place where the request is truncated.</summary>
+    /// <param name="nowMs">The time of the request, in Unix milliseconds.</param>
+    public static string Format(Arguments request, long nowMs, string clientAddress)
+    {
+        var line = new StringBuilder($"{nowMs / 1_000}.{nowMs % 1_000:000}000 [0 {clientAddress}]");
+        for (var i = 0; i < Math.Min(request.Count, MaxArguments); i++)
+        {
+            var argument = request[i].Span;
+            line.Append(" \"");
+            foreach (var character in argument[..Math.Min(argument.Length, MaxArgumentBytes)])
+            {
+                AppendEscaped(line, (char)character);
+            }
+
+            line.Append(argument.Length > MaxArgumentBytes ? "…\"" : "\"");
+        }
+
+        return line.Append(request.Count > MaxArguments ? " …" : "").ToString();
+    }
+
+    private static StringBuilder AppendEscaped(StringBuilder line, char character) => character switch
+    {
+        '"' or '\\' => line.Append('\\').Append(character),
+        '\n' => line.Append("\\n"),
+        '\r' => line.Append("\\r"),
+        '\t' => line.Append("\\t"),
+        >= ' ' and <= '~' => line.Append(character),
+        _ => line.Append($"\\x{(byte)character:x2}"),
+    };
+}

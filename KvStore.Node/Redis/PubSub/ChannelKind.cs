@@ -1,0 +1,17 @@
+namespace KvStore.Node.Redis.PubSub;
+
+/// <summary>The kinds of subscription. Each kind has its own namespace of channel names.</summary>
+internal enum ChannelKind
+{
+    /// <summary>A channel of <c>SUBSCRIBE</c>.</summary>
+    Plain,
+
+    /// <summary>A pattern of <c>PSUBSCRIBE</c>.</summary>
+    Pattern,
+
+    /// <summary>A shard channel of <c>SSUBSCRIBE</c>.</summary>
+    Sharded,
+
+    /// <summary>The command feed of <c>MONITOR</c>, modeled as a single channel with an empty name.</summary>
+    Monitor,
+}

@@ -1,0 +1,60 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Tracking;
+
+/// <summary>The invalidated keys that one connection has yet to send to its client. Thread-safe.</summary>
+/// <param name="clientId">The ID of the client that receives the invalidations.</param>
+/// <param name="wakeConnection">Makes the connection drain the queue. Called on the thread pool.</param>
+internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
+{
+    // Beyond this, the client is told to invalidate its whole cache (Bounded Resources).
+    private const int MaxKeys = 10_000;
+
+    private readonly Lock _lock = new();
+    private List<ByteString> _keys = [];
+    private bool _invalidatesAll;
+    private volatile bool _isClosed;
+
+    public long ClientId => clientId;
+
+    /// <summary>Whether the connection has closed, so that nothing drains the queue any more.</summary>
+    public bool IsClosed => _isClosed;
+
+    public bool HasPending => Volatile.Read(ref _invalidatesAll) || Volatile.Read(ref _keys).Count > 0;
+
+    /// <summary>Queues the invalidation of a key or, for null, of all keys.</summary>
+    public void Add(ByteString? key)
+    {
+        lock (_lock)
+        {
+            var isAlreadyWoken = HasPending;
+            _invalidatesAll |= key is null || _keys.Count == MaxKeys;
+            if (!_invalidatesAll)
+            {
+                _keys.Add(key!);
+            }
+
+            if (isAlreadyWoken)
+            {
+                return;
+            }
+        }
+
+        ThreadPool.UnsafeQueueUserWorkItem(static wake => wake(), wakeConnection, preferLocal: false);
+    }
+
+    /// <summary>Empties the queue.</summary>
+    /// <returns>The payload of the invalidation message: an array of keys, or a null reply for all keys.</returns>
+    public Reply Drain()
+    {
+        lock (_lock)
+        {
+            var payload = _invalidatesAll ? Reply.Null : _keys.Select(key => (Reply)key.Memory).ToArray();
+            _keys = [];
+            _invalidatesAll = false;
+            return payload;
+        }
+    }
+
+    public void Close() => _isClosed = true;
+}

@@ -1,0 +1,14 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>The result of running a command's handler once.</summary>
+internal enum ExecutionOutcome
+{
+    /// <summary>The handler returned. The command's transaction holds its read set and its writes.</summary>
+    Completed,
+
+    /// <summary>The handler was interrupted because it exceeded the limits of the thread that ran it.</summary>
+    NeedsOffload,
+
+    /// <summary>The handler threw an unexpected exception, which has been logged.</summary>
+    Failed,
+}

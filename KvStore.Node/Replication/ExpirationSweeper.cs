@@ -1,0 +1,44 @@
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Active expiration: finds expired keys and, on the leader, submits a command that deletes them. Reads already treat
+/// an expired key as missing, so correctness does not depend on when the sweep runs.
+/// </summary>
+internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executor, ClusterTime clock)
+{
+    private const int MaxKeysPerSweep = 1_000;
+
+    private PendingCommand? _deletion; // The most recently submitted deletion.
+    private volatile bool _hasMoreExpired; // The last deletion hit its batch limit.
+
+    /// <summary>Runs one sweep. It reads the disk, and can run on any thread but not concurrently.</summary>
+    /// <param name="isLeader">
+    /// Whether this node is the leader according to its published status. Only the loop can access the Raft core.
+    /// </param>
+    /// <returns>Whether more expired keys might remain, so that the next sweep should follow soon.</returns>
+    public bool Sweep(bool isLeader)
+    {
+        if (_deletion is { Completion.IsCompleted: false })
+        {
+            return true; // One deletion at a time, so that client writes can interleave.
+        }
+
+        _deletion = null;
+        var keys = store.FindExpired(clock.NowMs, MaxKeysPerSweep);
+        if (keys.Count > 0 && isLeader)
+        {
+            _deletion = new PendingCommand(keys[0], arrivedAt: 0) { Execute = DeleteExpired };
+            _ = executor.SubmitAsync(_deletion);
+        }
+
+        return keys.Count == MaxKeysPerSweep || (keys.Count > 0 && _hasMoreExpired);
+
+        void DeleteExpired(Transaction txn)
+        {
+            _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys);
+        }
+    }
+}

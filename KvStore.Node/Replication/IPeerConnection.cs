@@ -1,0 +1,25 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>The sending side of a connection to a peer.</summary>
+/// <remarks>Except for <see cref="Abort"/>, members must be called on the replication loop.</remarks>
+internal interface IPeerConnection
+{
+    /// <summary>Buffers a Raft message. If the buffer is full the message is dropped, and Raft retransmits.</summary>
+    void Send(Message message);
+
+    /// <summary>Buffers pub/sub messages. If the buffer is full they are lost.</summary>
+    /// <param name="publications">The messages, already in wire format.</param>
+    void Publish(ReadOnlySpan<byte> publications);
+
+    /// <summary>Transmits everything that is buffered, in one write.</summary>
+    void Flush();
+
+    /// <summary>Buffers a keep-alive if one is due, and aborts the connection if the peer has been silent.</summary>
+    /// <param name="wasProcessPaused">
+    /// Whether this process was paused. Received data might be unread then, so silence is not the peer's fault.
+    /// </param>
+    void CheckKeepAlive(bool wasProcessPaused);
+
+    /// <summary>Closes the connection. Thread-safe.</summary>
+    void Abort();
+}

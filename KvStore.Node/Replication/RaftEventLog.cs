@@ -1,0 +1,129 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>Writes each <see cref="RaftEvent"/> as a structured log message. Owns event IDs 1000 to 1199.</summary>
+internal static partial class RaftEventLog
+{
+    /// <summary>Logs an event. The name of the log event is the name of the event's type.</summary>
+    /// <exception cref="UnreachableException">The event type has no log message.</exception>
+    public static void Write(ILogger logger, RaftEvent raftEvent)
+    {
+        switch (raftEvent)
+        {
+            case RaftEvent.CampaignStarted e:
+                CampaignStarted(logger, e.Term);
+                break;
+            case RaftEvent.BecameLeader e:
+                BecameLeader(logger, e.Term);
+                break;
+            case RaftEvent.SteppedDown e:
+                SteppedDown(logger, e.NewTerm);
+                break;
+            case RaftEvent.LeaderDiscovered e:
+                LeaderDiscovered(logger, e.LeaderId, e.Term);
+                break;
+            case RaftEvent.LeadershipTransferStarted e:
+                LeadershipTransferStarted(logger, e.PeerId, e.Term);
+                break;
+            case RaftEvent.LeadershipTransferFailed e:
+                LeadershipTransferFailed(logger, e.PeerId, e.Term);
+                break;
+            case RaftEvent.LogTruncated e:
+                LogTruncated(logger, e.LastIndex, e.PeerId);
+                break;
+            case RaftEvent.LogFetchStarted e:
+                LogFetchStarted(logger, e.LastIndex, e.PeerId);
+                break;
+            case RaftEvent.SnapshotSendStarted e:
+                SnapshotSendStarted(logger, e.Index, e.PeerId);
+                break;
+            case RaftEvent.SnapshotInstalled e:
+                SnapshotInstalled(logger, e.Index, e.PeerId);
+                break;
+            case RaftEvent.CommittedEntriesMissing e:
+                CommittedEntriesMissing(logger, e.PeerId, e.CommitIndex);
+                break;
+            case RaftEvent.ClusterBootstrapped e:
+                ClusterBootstrapped(logger, e.Index);
+                break;
+            case RaftEvent.LearnerPromoted e:
+                LearnerPromoted(logger, e.PeerId, e.Index);
+                break;
+            case RaftEvent.StaleStoreDetected:
+                StaleStoreDetected(logger);
+                break;
+            case RaftEvent.FormatUpgraded e:
+                FormatUpgraded(logger, e.Format);
+                break;
+            case RaftEvent.StartupSettingsChanged e:
+                StartupSettingsChanged(logger, e.WriteQuorum);
+                break;
+            case RaftEvent.ClusterTimeInitialized e:
+                ClusterTimeInitialized(logger, e.Time);
+                break;
+            default:
+                throw new UnreachableException($"No log message is defined for {raftEvent}.");
+        }
+    }
+
+    [LoggerMessage(1000, LogLevel.Information, "Starting an election for term {Term}.")]
+    private static partial void CampaignStarted(ILogger logger, long term);
+
+    [LoggerMessage(1001, LogLevel.Information, "Became leader in term {Term}.")]
+    private static partial void BecameLeader(ILogger logger, long term);
+
+    [LoggerMessage(1002, LogLevel.Warning, "Stepped down as leader because term {Term} has started.")]
+    private static partial void SteppedDown(ILogger logger, long term);
+
+    [LoggerMessage(1003, LogLevel.Information, "Following leader {LeaderId} in term {Term}.")]
+    private static partial void LeaderDiscovered(ILogger logger, string leaderId, long term);
+
+    [LoggerMessage(1004, LogLevel.Information, "Transferring leadership to {PeerId} in term {Term}.")]
+    private static partial void LeadershipTransferStarted(ILogger logger, string peerId, long term);
+
+    [LoggerMessage(1005, LogLevel.Warning,
+        "The leadership transfer to {PeerId} timed out; this node remains leader in term {Term}.")]
+    private static partial void LeadershipTransferFailed(ILogger logger, string peerId, long term);
+
+    [LoggerMessage(1020, LogLevel.Warning,
+        "Truncated the uncommitted entries after index {Index}, which {PeerId} does not have. "
+        + "Their writes are saved in the folder 'cut'.")]
+    private static partial void LogTruncated(ILogger logger, long index, string peerId);
+
+    [LoggerMessage(1021, LogLevel.Information,
+        "Fetching the entries after index {Index} from {PeerId} in order to win an election.")]
+    private static partial void LogFetchStarted(ILogger logger, long index, string peerId);
+
+    [LoggerMessage(1022, LogLevel.Information,
+        "Sending a snapshot at index {Index} to {PeerId}, which needs entries that have been compacted.")]
+    private static partial void SnapshotSendStarted(ILogger logger, long index, string peerId);
+
+    [LoggerMessage(1023, LogLevel.Information, "Installed a snapshot at index {Index} from {PeerId}.")]
+    private static partial void SnapshotInstalled(ILogger logger, long index, string peerId);
+
+    [LoggerMessage(1024, LogLevel.Warning,
+        "{PeerId} lacks committed entries that this node has, up to index {CommitIndex}. "
+        + "Data directories were replaced by stale copies.")]
+    private static partial void CommittedEntriesMissing(ILogger logger, string peerId, long commitIndex);
+
+    [LoggerMessage(1040, LogLevel.Information, "Bootstrapping a new cluster at index {Index}.")]
+    private static partial void ClusterBootstrapped(ILogger logger, long index);
+
+    [LoggerMessage(1041, LogLevel.Information, "Promoting learner {PeerId} to voter at index {Index}.")]
+    private static partial void LearnerPromoted(ILogger logger, string peerId, long index);
+
+    [LoggerMessage(1042, LogLevel.Warning,
+        "The local store is a stale copy that lacks acknowledged entries. Rejoining as a learner with a new store ID.")]
+    private static partial void StaleStoreDetected(ILogger logger);
+
+    [LoggerMessage(1043, LogLevel.Information,
+        "Upgraded the cluster to format {Format}. Releases that cannot read this format can no longer join.")]
+    private static partial void FormatUpgraded(ILogger logger, int format);
+
+    [LoggerMessage(1044, LogLevel.Information,
+        "Applying WRITE_QUORUM and the simulated lag from the environment; the write quorum is {WriteQuorum}.")]
+    private static partial void StartupSettingsChanged(ILogger logger, int writeQuorum);
+
+    [LoggerMessage(1045, LogLevel.Information,
+        "No node knew the cluster time. Initialized it to {Time:O} from the nodes' wall clocks.")]
+    private static partial void ClusterTimeInitialized(ILogger logger, DateTimeOffset time);
+}

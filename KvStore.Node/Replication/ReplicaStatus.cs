@@ -1,0 +1,40 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// An immutable summary of a node's Raft state and its view of its peers, which any thread can read. The HTTP API
+/// exposes it as <see cref="ReplicationInfo"/>.
+/// </summary>
+/// <param name="Role"><c>follower</c>, <c>candidate</c> or <c>leader</c>.</param>
+/// <param name="HasLostQuorum">
+/// Whether this node is the leader but reaches too few followers to rule out that another has been elected.
+/// </param>
+/// <param name="LeaderId">The leader that this node is in contact with, or its own ID; null if there is none.</param>
+/// <param name="LeaderSince">When this node learned of the current leader.</param>
+/// <param name="ClusterId">Null until the node has joined a cluster.</param>
+/// <param name="LastIndex">The index of the last entry that is on disk.</param>
+/// <param name="FirstIndex">The index of the oldest entry that has not been compacted.</param>
+/// <param name="Problem">Why the node cannot serve normally, as a message for the operator; null if it can.</param>
+/// <param name="IsExcluded">Whether a problem of this node keeps it out of the cluster, whatever its peers do.</param>
+internal sealed record ReplicaStatus(
+    string NodeId,
+    string Role,
+    bool HasLostQuorum,
+    string? LeaderId,
+    long Term,
+    DateTimeOffset? LeaderSince,
+    string? ClusterId,
+    string StoreId,
+    long LastIndex,
+    long CommitIndex,
+    long AppliedIndex,
+    long FirstIndex,
+    ClusterSettings? Settings,
+    string? Problem,
+    bool IsExcluded,
+    IReadOnlyList<PeerStatus> Peers)
+{
+    public bool IsLeader => Role == "leader";
+
+    /// <summary>Whether this node is the leader and reaches enough followers to commit writes.</summary>
+    public bool IsWritableLeader => IsLeader && !HasLostQuorum;
+}

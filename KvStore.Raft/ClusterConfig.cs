@@ -1,0 +1,18 @@
+namespace KvStore.Raft;
+
+/// <summary>The content of a configuration entry.</summary>
+/// <remarks>The property names, including those of nested types, are part of the JSON disk and wire formats.</remarks>
+/// <param name="Voters">The voting store of every node.</param>
+/// <param name="Format">The format that later entries may use. Every node can read it (Rule 16).</param>
+public sealed record ClusterConfig(
+    string ClusterId, ClusterSettings Settings, IReadOnlyList<Voter> Voters, int Format = 0)
+{
+    /// <summary>Returns the ID of a node's voting store, or an empty string if the node is unknown.</summary>
+    public string GetStoreId(string nodeId) => Voters.FirstOrDefault(voter => voter.NodeId == nodeId)?.StoreId ?? "";
+}
+
+/// <summary>A node and the store with which it votes and commits. With any other store the node is a learner.</summary>
+public sealed record Voter(string NodeId, string StoreId);
+
+/// <summary>A configuration and its index in the log.</summary>
+public sealed record ConfigEntry(long Index, ClusterConfig Config);

@@ -1,0 +1,34 @@
+using System.Text.Json.Serialization;
+
+namespace KvStore.Raft;
+
+/// <summary>The protocol state that must be persisted together with the log.</summary>
+/// <remarks>The JSON names of the properties are part of the disk format and must not change.</remarks>
+/// <param name="Term">The current term.</param>
+/// <param name="VotedFor">The node that this node voted for in the current term; empty for none.</param>
+/// <param name="ClusterId">The ID of the node's cluster; empty for none.</param>
+/// <param name="BootstrapIndex">
+/// The index of the bootstrap configuration. The node belongs to its cluster once the log extends beyond it.
+/// </param>
+/// <param name="CommitIndex">The commit index when this state was saved.</param>
+/// <param name="ClusterTimeMs">The cluster time when this state was saved; 0 if it was unknown.</param>
+/// <param name="StartupSettings">
+/// The settings that this node had been started with when it last led as the preferred leader; null if it never has.
+/// </param>
+/// <param name="Format">The format of the store. A release that cannot read it must not open the store.</param>
+public sealed record HardState(
+    long Term = 0,
+    string VotedFor = "",
+    string ClusterId = "",
+    [property: JsonPropertyName("FoundingIndex")] long BootstrapIndex = 0,
+    long CommitIndex = 0,
+    [property: JsonPropertyName("ClockMs")] long ClusterTimeMs = 0,
+    [property: JsonPropertyName("StartSettings")] ClusterSettings? StartupSettings = null,
+    int Format = 0)
+{
+    /// <summary>The start of each term in the log.</summary>
+    public IReadOnlyList<TermStart> Terms { get; init; } = [];
+
+    /// <summary>The last configuration before the log's first entry, and every configuration change since.</summary>
+    public IReadOnlyList<ConfigEntry> Configs { get; init; } = [];
+}

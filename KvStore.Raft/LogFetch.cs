@@ -1,0 +1,123 @@
+namespace KvStore.Raft;
+
+/// <summary>
+/// Lets a node that reaches a majority but has an outdated log copy the missing entries from a peer, so that it can be
+/// elected (Rule 5). <see cref="Election"/> sends the first request; this class handles both sides from there on.
+/// </summary>
+/// <remarks>
+/// Fetching is safe because a log that ends in term T is a prefix of the log of T's leader, whichever node holds it.
+/// The requester therefore treats fetched entries as if that leader had sent them.
+/// </remarks>
+internal sealed class LogFetch(RaftState state, Election election, SnapshotTransfer snapshots)
+{
+    private readonly Dictionary<Peer, FetchRequest> _pendingRequests = [];
+
+    private bool IsLeaderless => !state.HasActiveLeader && state.Leader is null;
+
+    /// <summary>Defers a request to the end of the step, because other messages may still change the log.</summary>
+    public void HandleFetchRequest(Peer peer, FetchRequest request) => _pendingRequests[peer] = request;
+
+    /// <summary>Responds to the requests of this step.</summary>
+    public void RespondToRequests()
+    {
+        foreach (var (peer, request) in _pendingRequests)
+        {
+            Respond(peer, request);
+        }
+
+        _pendingRequests.Clear();
+    }
+
+    /// <summary>Appends fetched entries, and then either requests more or retries the pre-vote.</summary>
+    public void HandleFetchResponse(Peer peer, FetchResponse response)
+    {
+        if (!IsStillNeeded(response.RequesterPosition) || !state.Log.LastPosition.IsOlderThan(response.LastPosition))
+        {
+            return;
+        }
+
+        if (!state.TryTruncate(response.FirstIndex - 1, peer.Id))
+        {
+            return;
+        }
+
+        OnLogReplaced(response.LastPosition.Term);
+        state.AppendReceived(response, lagMs: null);
+        state.CommitTo(Math.Min(response.CommitIndex, state.LastIndex));
+        if (state.LastIndex < response.LastPosition.Index)
+        {
+            state.SendAfterSync(peer, new FetchRequest(state.Terms.StartsSince(state.CommitIndex), state.LastIndex));
+        }
+        else
+        {
+            election.SchedulePreVoteNow();
+        }
+    }
+
+    /// <summary>Handles a snapshot chunk from a peer that has compacted the requested entries.</summary>
+    public void HandleInstallSnapshot(Peer peer, InstallSnapshot chunk)
+    {
+        if (chunk.ChunkNumber == 0
+            && IsStillNeeded(chunk.RequesterPosition!.Value)
+            && state.TryTruncate(chunk.MatchIndex, peer.Id))
+        {
+            OnLogReplaced(chunk.Terms![^1].Term);
+        }
+
+        if (!IsLeaderless)
+        {
+            return;
+        }
+
+        var isInstalled = snapshots.ReceiveChunk(peer, chunk);
+        if (isInstalled)
+        {
+            OnLogReplaced(state.Terms.LastTerm);
+            election.SchedulePreVoteNow();
+        }
+    }
+
+    private void Respond(Peer peer, FetchRequest request)
+    {
+        if (snapshots.IsInstalling)
+        {
+            return;
+        }
+
+        var requesterTerms = LogTerms.From(request.Terms);
+        var requesterPosition = new LogPosition(requesterTerms.LastTerm, request.LastIndex);
+        var matchIndex = state.Terms.FindMatchIndex(requesterTerms, state.LastIndex, request.LastIndex);
+        var firstIndex = matchIndex + 1;
+        if (firstIndex < state.FirstIndex)
+        {
+            snapshots.StartSending(peer, requesterPosition, matchIndex);
+        }
+        else if (firstIndex <= state.PersistedIndex)
+        {
+            var lastIndex = Math.Min(
+                state.PersistedIndex, state.Log.LastIndexOfMessage(firstIndex, state.Options.Limits.MaxMessageBytes));
+            state.SendEntries(peer, new FetchResponse(
+                firstIndex,
+                Count: (int)(lastIndex - matchIndex),
+                state.Terms.StartsBetween(firstIndex, lastIndex),
+                state.Log.ConfigsBetween(firstIndex, lastIndex),
+                requesterPosition,
+                state.Terms.PositionAt(state.PersistedIndex)));
+        }
+    }
+
+    // A response is stale if a leader has appeared or the local log has changed since the request.
+    private bool IsStillNeeded(LogPosition requesterPosition) =>
+        IsLeaderless && requesterPosition == state.Log.LastPosition;
+
+    // Adopts the term of the fetched log. A leader that this node still follows has to probe it again.
+    private void OnLogReplaced(long lastTerm)
+    {
+        if (lastTerm > state.Term)
+        {
+            election.BecomeFollower(lastTerm);
+        }
+
+        state.Follower?.RequestProbe();
+    }
+}

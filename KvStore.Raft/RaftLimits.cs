@@ -1,0 +1,30 @@
+namespace KvStore.Raft;
+
+/// <summary>Limits on the memory, disk space and network buffers that replication uses (Bounded Resources).</summary>
+public sealed record RaftLimits
+{
+    /// <summary>
+    /// The maximum number of entries that a follower is sent beyond its visible index, and that the leader accepts
+    /// beyond its commit index. A higher value uses more memory when followers are slow; a lower value rejects writes
+    /// sooner.
+    /// </summary>
+    public int MaxPendingEntries { get; init; } = 100_000;
+
+    /// <summary>The maximum total size of the entries that <see cref="MaxPendingEntries"/> counts.</summary>
+    public long MaxPendingBytes { get; init; } = 64 << 20;
+
+    /// <summary>
+    /// The maximum size of the entries or snapshot chunks that a peer has been sent but has not acknowledged. A higher
+    /// value lengthens queues; a lower value leaves a distant follower idle.
+    /// </summary>
+    public int MaxInflightBytes { get; init; } = 4 << 20;
+
+    /// <summary>The target size of a message's payload. A single larger batch is still sent whole.</summary>
+    public int MaxMessageBytes { get; init; } = 256 << 10;
+
+    /// <summary>
+    /// The size of the log that compaction leaves in place. A higher value lets a follower be offline for longer
+    /// before it needs a snapshot.
+    /// </summary>
+    public long RetainedLogBytes { get; init; } = 64 << 20;
+}

@@ -1,0 +1,11 @@
+using KvStore.Storage;
+using KvStore.Storage.Types;
+
+namespace KvStore.Resp.Rdb;
+
+/// <summary>A consumer group of an <see cref="RdbStream"/>, with its pending entries list and its consumers.</summary>
+internal sealed record RdbConsumerGroup(
+    ReadOnlyMemory<byte> Name,
+    ConsumerGroupState State,
+    Dictionary<StreamId, PendingEntry> PendingEntries,
+    List<(ReadOnlyMemory<byte> Name, ConsumerState State)> Consumers);

@@ -1,0 +1,288 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using Lua;
+
+namespace KvStore.Scripting;
+
+/// <summary>The <c>cjson</c> library.</summary>
+internal static class CjsonLibrary
+{
+    private const int MaxNumberPrecision = 17;
+
+    /// <summary><c>cjson.null</c>, which represents JSON's null because a table cannot hold nil.</summary>
+    public static readonly LuaValue Null = LuaValue.FromObject(new object());
+
+    public static readonly (LuaValue Name, LuaValue Value)[] Members =
+    [
+        ("null", Null),
+        .. LuaFactory.CreateFunctions(
+            ("encode", Encode),
+            ("decode", Decode),
+            ("encode_sparse_array", ConfigureSparseArrays),
+            ("encode_number_precision", ConfigureNumberPrecision),
+            ("encode_max_depth", ConfigureEncodeDepth),
+            ("decode_max_depth", ConfigureDecodeDepth),
+            ("encode_invalid_numbers", ConfigureInvalidNumbers),
+            ("encode_keep_buffer", IgnoreSetting),
+            ("decode_invalid_numbers", IgnoreSetting)),
+    ];
+
+    private static int ConfigureSparseArrays(LuaCall call)
+    {
+        var options = call.Context.CjsonOptions;
+        if (call.Count > 0)
+        {
+            options.ConvertSparseArrays = call[0].ToBoolean();
+        }
+
+        var ratio = call.GetInt32(1, options.SparseRatio);
+        var safeLength = call.GetInt32(2, options.SparseSafeLength);
+        options.SparseRatio = ratio;
+        options.SparseSafeLength = safeLength;
+        return call.Return(options.ConvertSparseArrays, ratio, safeLength);
+    }
+
+    private static int ConfigureNumberPrecision(LuaCall call)
+    {
+        var options = call.Context.CjsonOptions;
+        options.NumberPrecision = Math.Clamp(call.GetInt32(0, options.NumberPrecision), 1, MaxNumberPrecision);
+        return call.Return(options.NumberPrecision);
+    }
+
+    private static int ConfigureEncodeDepth(LuaCall call)
+    {
+        var options = call.Context.CjsonOptions;
+        options.MaxEncodeDepth = Math.Clamp(call.GetInt32(0, options.MaxEncodeDepth), 1, CjsonOptions.MaxDepth);
+        return call.Return(options.MaxEncodeDepth);
+    }
+
+    private static int ConfigureDecodeDepth(LuaCall call)
+    {
+        var options = call.Context.CjsonOptions;
+        options.MaxDecodeDepth = Math.Clamp(call.GetInt32(0, options.MaxDecodeDepth), 1, CjsonOptions.MaxDepth);
+        return call.Return(options.MaxDecodeDepth);
+    }
+
+    private static int ConfigureInvalidNumbers(LuaCall call)
+    {
+        var options = call.Context.CjsonOptions;
+        if (call.Count > 0)
+        {
+            options.EncodeInvalidNumbers = call[0].ToBoolean();
+        }
+
+        return call.Return(options.EncodeInvalidNumbers);
+    }
+
+    private static int IgnoreSetting(LuaCall call) => call.Return(call[0]);
+
+    private static void RequireOneArgument(LuaCall call)
+    {
+        if (call.Count != 1)
+        {
+            throw call.Error($"bad argument #1 to '{call.FunctionName}' (expected 1 argument)");
+        }
+    }
+
+    private static int Encode(LuaCall call)
+    {
+        RequireOneArgument(call);
+        var output = new StringBuilder();
+        EncodeValue(call, output, call[0], depth: 0);
+        return call.ReturnString(output.ToString());
+    }
+
+    private static void EncodeValue(LuaCall call, StringBuilder output, LuaValue value, int depth)
+    {
+        call.CheckStringLength(output.Length);
+        switch (value.Type)
+        {
+            case LuaValueType.String:
+                EncodeString(output, value.Read<string>());
+                break;
+            case LuaValueType.Number:
+                EncodeNumber(call, output, value.Read<double>());
+                break;
+            case LuaValueType.Boolean:
+                output.Append(value.Read<bool>() ? "true" : "false");
+                break;
+            case LuaValueType.Table:
+                EncodeTable(call, output, value.Read<LuaTable>(), depth + 1);
+                break;
+            default:
+                if (value != LuaValue.Nil && value != Null)
+                {
+                    throw call.Error($"Cannot serialise {value.TypeToString()}: type not supported");
+                }
+
+                output.Append("null");
+                break;
+        }
+    }
+
+    private static void EncodeNumber(LuaCall call, StringBuilder output, double number)
+    {
+        var options = call.Context.CjsonOptions;
+        if (!double.IsFinite(number) && !options.EncodeInvalidNumbers)
+        {
+            throw call.Error("Cannot serialise number: must not be NaN or Inf");
+        }
+
+        output.Append(NumberFormat.General(number, options.NumberPrecision));
+    }
+
+    private static void EncodeTable(LuaCall call, StringBuilder output, LuaTable table, int depth)
+    {
+        if (depth > call.Context.CjsonOptions.MaxEncodeDepth)
+        {
+            throw call.Error($"Cannot serialise, excessive depth ({depth})");
+        }
+
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        call.Context.Charge(1);
+        var arrayLength = GetArrayLength(call, table);
+        if (arrayLength == 0)
+        {
+            EncodeObject(call, output, table, depth);
+            return;
+        }
+
+        for (var i = 1; i <= arrayLength; i++)
+        {
+            output.Append(i == 1 ? '[' : ',');
+            EncodeValue(call, output, table[i], depth);
+        }
+
+        output.Append(']');
+    }
+
+    private static void EncodeObject(LuaCall call, StringBuilder output, LuaTable table, int depth)
+    {
+        output.Append('{');
+        var separator = "";
+        foreach (var (key, value) in table)
+        {
+            var name = LuaConvert.AsString(key)
+                ?? throw call.Error("Cannot serialise table: table key must be a number or string");
+            output.Append(separator);
+            EncodeString(output, name);
+            output.Append(':');
+            EncodeValue(call, output, value, depth);
+            separator = ",";
+        }
+
+        output.Append('}');
+    }
+
+    /// <summary>Returns the table's highest index if it is encoded as an array, or 0 if as an object.</summary>
+    private static int GetArrayLength(LuaCall call, LuaTable table)
+    {
+        var length = 0;
+        var itemCount = 0L;
+        foreach (var (key, _) in table)
+        {
+            if (key.Type != LuaValueType.Number || !key.TryRead<int>(out var index) || index < 1)
+            {
+                return 0;
+            }
+
+            length = Math.Max(length, index);
+            itemCount++;
+        }
+
+        var options = call.Context.CjsonOptions;
+        if (options.SparseRatio <= 0 || length <= options.SparseSafeLength || length <= itemCount * options.SparseRatio)
+        {
+            return length;
+        }
+
+        return options.ConvertSparseArrays ? 0 : throw call.Error("Cannot serialise table: excessively sparse array");
+    }
+
+    private static void EncodeString(StringBuilder output, string text)
+    {
+        output.Append('"');
+        foreach (var c in text)
+        {
+            _ = c switch
+            {
+                '"' or '\\' or '/' => output.Append('\\').Append(c),
+                >= ' ' and not '\x7F' => output.Append(c),
+                '\b' => output.Append(@"\b"),
+                '\f' => output.Append(@"\f"),
+                '\n' => output.Append(@"\n"),
+                '\r' => output.Append(@"\r"),
+                '\t' => output.Append(@"\t"),
+                _ => output.Append(CultureInfo.InvariantCulture, $"\\u{(int)c:x4}"),
+            };
+        }
+
+        output.Append('"');
+    }
+
+    private static int Decode(LuaCall call)
+    {
+        RequireOneArgument(call);
+        var text = call.GetString(0);
+        call.ChargeString(text.Length);
+        var readerOptions = new JsonReaderOptions { MaxDepth = call.Context.CjsonOptions.MaxDecodeDepth };
+        var reader = new Utf8JsonReader(Encoding.Latin1.GetBytes(text), readerOptions);
+        try
+        {
+            reader.Read();
+            var value = DecodeValue(ref reader);
+            reader.Read(); // Throws if anything follows the value.
+            return call.Return(value);
+        }
+        catch (Exception e) when (e is JsonException or InvalidOperationException or FormatException)
+        {
+            throw call.Error($"Expected value but found invalid token at character {reader.BytesConsumed + 1}");
+        }
+    }
+
+    private static LuaValue DecodeValue(ref Utf8JsonReader reader) => reader.TokenType switch
+    {
+        JsonTokenType.String => DecodeString(ref reader),
+        JsonTokenType.Number => reader.GetDouble(),
+        JsonTokenType.StartArray => DecodeArray(ref reader),
+        JsonTokenType.StartObject => DecodeObject(ref reader),
+        JsonTokenType.Null => Null,
+        _ => reader.GetBoolean(),
+    };
+
+    private static LuaTable DecodeArray(ref Utf8JsonReader reader)
+    {
+        var array = new LuaTable(0, 0);
+        for (var i = 1; reader.Read() && reader.TokenType != JsonTokenType.EndArray; i++)
+        {
+            array[i] = DecodeValue(ref reader);
+        }
+
+        return array;
+    }
+
+    private static LuaTable DecodeObject(ref Utf8JsonReader reader)
+    {
+        var table = new LuaTable(0, 4);
+        while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
+        {
+            var name = DecodeString(ref reader);
+            reader.Read();
+            table[name] = DecodeValue(ref reader);
+        }
+
+        return table;
+    }
+
+    // GetString would decode UTF-8, but a Lua string holds the raw bytes.
+    private static string DecodeString(ref Utf8JsonReader reader)
+    {
+        if (!reader.ValueIsEscaped)
+        {
+            return Encoding.Latin1.GetString(reader.ValueSpan);
+        }
+
+        var bytes = new byte[reader.ValueSpan.Length];
+        return Encoding.Latin1.GetString(bytes.AsSpan(0, reader.CopyString(bytes)));
+    }
+}

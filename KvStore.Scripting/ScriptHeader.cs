@@ -1,0 +1,78 @@
+using KvStore.Resp;
+
+namespace KvStore.Scripting;
+
+/// <summary>
+/// Parses the shebang line of a script (<c>#!lua flags=no-writes</c>) or a library (<c>#!lua name=shop</c>).
+/// </summary>
+internal static class ScriptHeader
+{
+    /// <summary>The flag that declares that a script or function does not write.</summary>
+    public const string ReadOnlyFlag = "no-writes";
+
+    /// <summary>The error for a name that fails <see cref="IsValidName"/>, without an error code.</summary>
+    public const string InvalidNameError =
+        "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
+
+    private const string Shebang = "#!";
+
+    /// <summary>
+    /// The flags that Redis accepts. Only <see cref="ReadOnlyFlag"/> has an effect; the others concern server states
+    /// that a node does not have.
+    /// </summary>
+    public static readonly string[] KnownFlags =
+        [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+
+    /// <summary>Returns a script's flags. A script without a shebang line has none.</summary>
+    /// <exception cref="CommandException">The shebang line is invalid.</exception>
+    public static string[] ParseFlags(string source)
+    {
+        const string Option = "flags=";
+        if (!source.StartsWith(Shebang, StringComparison.Ordinal))
+        {
+            return [];
+        }
+
+        var words = SplitShebang(source);
+        CommandException.ThrowIf(
+            words is not ["lua", ..], $"ERR Unexpected engine in script shebang: {words.FirstOrDefault()}");
+        var unknownOption = FindOptionOtherThan(Option, words);
+        CommandException.ThrowIf(unknownOption is not null, $"ERR Unknown lua shebang option: {unknownOption}");
+
+        string[] flags = [.. words.Skip(1).SelectMany(static word => word[Option.Length..].Split(','))];
+        var unknownFlag = flags.FirstOrDefault(static flag => !KnownFlags.Contains(flag));
+        CommandException.ThrowIf(unknownFlag is not null, $"ERR Unexpected flag in script shebang: {unknownFlag}");
+        return flags;
+    }
+
+    /// <exception cref="CommandException">The shebang line is missing or invalid.</exception>
+    public static string ParseLibraryName(string source)
+    {
+        const string Option = "name=";
+        CommandException.ThrowIf(!source.StartsWith(Shebang, StringComparison.Ordinal), "ERR Missing library metadata");
+
+        var words = SplitShebang(source);
+        CommandException.ThrowIf(words is not ["lua", ..], $"ERR Engine '{words.FirstOrDefault()}' not found");
+        var unknownOption = FindOptionOtherThan(Option, words);
+        CommandException.ThrowIf(unknownOption is not null, $"ERR Invalid metadata value given: {unknownOption}");
+        CommandException.ThrowIf(
+            words.Length > 2, "ERR Invalid metadata value, name argument was given multiple times");
+        CommandException.ThrowIf(words.Length < 2, "ERR Library name was not given");
+
+        var name = words[1][Option.Length..];
+        CommandException.ThrowIf(!IsValidName(name), $"ERR {InvalidNameError}");
+        return name;
+    }
+
+    /// <summary>Whether a library or a function may have this name.</summary>
+    public static bool IsValidName(string name) =>
+        name.Length > 0 && name.All(static c => char.IsAsciiLetterOrDigit(c) || c == '_');
+
+    /// <summary>Returns the engine name followed by the options.</summary>
+    private static string[] SplitShebang(string source) => source[Shebang.Length..]
+        .Split('\n')[0]
+        .Split(' ', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+
+    private static string? FindOptionOtherThan(string prefix, string[] words) =>
+        words.Skip(1).FirstOrDefault(word => !word.StartsWith(prefix, StringComparison.Ordinal));
+}

@@ -1,0 +1,6 @@
+namespace KvStore.ServiceDefaults.Cluster;
+
+/// <summary>
+/// The response to <c>GET /replication/digest</c>. Nodes with equal digests at the same log index hold identical data.
+/// </summary>
+public sealed record DigestInfo(long Index, long Count, string Digest);

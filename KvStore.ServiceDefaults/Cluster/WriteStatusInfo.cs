@@ -1,0 +1,27 @@
+namespace KvStore.ServiceDefaults.Cluster;
+
+/// <summary>
+/// The response to <c>GET /writes/{version}</c>: the replication status of one write. The leader keeps timings only for
+/// the latest few thousand writes; for older writes they are null.
+/// </summary>
+/// <param name="Version">The write's log index.</param>
+/// <param name="StoredAfterSeconds">The time from the write's arrival until the leader had persisted it.</param>
+/// <param name="Followers">The timings of each follower.</param>
+public sealed record WriteStatusInfo(
+    long Version,
+    long Term,
+    string Key,
+    int ReplicatedTo,
+    int WriteQuorum,
+    bool Committed,
+    double? StoredAfterSeconds,
+    IReadOnlyList<WriteFollowerInfo>? Followers);
+
+/// <summary>One follower's timings for a write, measured from the write's arrival at the leader.</summary>
+/// <param name="LagSeconds">The simulated lag that the leader drew for this follower.</param>
+/// <param name="StoredAfterSeconds">When the follower had persisted the write, or null if it has not yet.</param>
+/// <param name="ConfirmedAfterSeconds">
+/// When the follower had made the write visible and acknowledged it, or null if it has not yet.
+/// </param>
+public sealed record WriteFollowerInfo(
+    string Follower, double LagSeconds, double? StoredAfterSeconds, double? ConfirmedAfterSeconds);

@@ -1,0 +1,12 @@
+namespace KvStore.Storage;
+
+/// <summary>A write batch: changes that are applied atomically, in the order in which they were added.</summary>
+internal interface IStorageBatch : IDisposable
+{
+    void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
+
+    void Delete(ColumnFamily family, ReadOnlySpan<byte> key);
+
+    /// <summary>Deletes the keys in [<paramref name="from"/>, <paramref name="end"/>).</summary>
+    void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end);
+}

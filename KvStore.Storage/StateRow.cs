@@ -1,0 +1,140 @@
+namespace KvStore.Storage;
+
+/// <summary>A row of the state machine, or a pending write or tombstone that overlays one.</summary>
+/// <param name="Index">The log index of the entry that wrote the row. The HTTP API calls it the version.</param>
+/// <param name="ExpiresAtMs">
+/// The expiry in cluster time (Unix milliseconds), or 0 if there is no TTL. Negative sentinels mark tombstones.
+/// </param>
+internal readonly record struct StateRow(
+    ReadOnlyMemory<byte> Key,
+    long Index,
+    ReadOnlyMemory<byte> Value,
+    long ExpiresAtMs = 0,
+    DataType Type = DataType.String)
+{
+    /// <summary>The size of the header before a stored value: index and expiry (both big-endian), then type.</summary>
+    public const int HeaderBytes = (2 * sizeof(long)) + 1;
+
+    // A tombstone is a row that expired before any real time, so TTL filters drop tombstones as well.
+    private const long DeletedMs = long.MinValue;
+    private const long ExpiredMs = long.MinValue + 1;
+
+    /// <summary>Whether this is a tombstone.</summary>
+    public bool IsDeleted => ExpiresAtMs <= ExpiredMs;
+
+    /// <summary>Whether this is a tombstone written by active expiration.</summary>
+    public bool IsExpiration => ExpiresAtMs == ExpiredMs;
+
+    /// <summary>
+    /// The time under which the row is listed in the expiry index, or 0 if it is not listed. This is the key's expiry
+    /// or, if earlier, the next expiry of one of its hash fields.
+    /// </summary>
+    public long NextExpiryMs
+    {
+        get
+        {
+            if (ElementRow.IsElementKey(Key.Span))
+            {
+                return 0;
+            }
+
+            if (Type != DataType.Hash)
+            {
+                return ExpiresAtMs;
+            }
+
+            var fieldExpiryMs = CollectionMetadata.Parser.ParseFrom(Value.Span).NextFieldExpiryMs;
+            return fieldExpiryMs > 0 && (ExpiresAtMs == 0 || fieldExpiryMs < ExpiresAtMs) ? fieldExpiryMs : ExpiresAtMs;
+        }
+    }
+
+    /// <summary>Returns the row or tombstone that a write produces.</summary>
+    public static StateRow FromWrite(Entry write)
+    {
+        var expiresAtMs = write switch
+        {
+            { IsExpiration: true } => ExpiredMs,
+            { IsDelete: true } => DeletedMs,
+            _ => write.ExpiresAtMs,
+        };
+        return new StateRow(write.Key.Memory, write.Index, write.Value.Memory, expiresAtMs, write.Type);
+    }
+
+    /// <summary>Decodes a stored row. The result refers to the given memory, which must not change.</summary>
+    public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row)
+    {
+        var index = BinaryPrimitives.ReadInt64BigEndian(row.Span);
+        var expiresAtMs = BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]);
+        return new StateRow(key, index, row[HeaderBytes..], expiresAtMs, DecodeType(row.Span));
+    }
+
+    /// <summary>Reads only the data type from a stored row.</summary>
+    public static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
+
+    /// <summary>Returns where a scan from a key must start so that it skips the expiry index.</summary>
+    public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>
+        key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
+
+    /// <summary>Orders rows by key.</summary>
+    public static int Compare(StateRow a, StateRow b) => a.Key.Span.SequenceCompareTo(b.Key.Span);
+
+    /// <summary>Merges two sorted runs. For equal keys the newer row wins. Tombstones are kept.</summary>
+    /// <param name="isReverse">Whether both runs are in descending key order.</param>
+    public static IEnumerable<StateRow> Merge(
+        IEnumerable<StateRow> newer, IEnumerable<StateRow> older, bool isReverse = false)
+    {
+        using var newerRows = newer.GetEnumerator();
+        var hasNewer = newerRows.MoveNext();
+        foreach (var olderRow in older)
+        {
+            var isOverridden = false;
+            while (hasNewer)
+            {
+                var order = isReverse ? Compare(olderRow, newerRows.Current) : Compare(newerRows.Current, olderRow);
+                if (order >= 0)
+                {
+                    isOverridden = order == 0;
+                    break;
+                }
+
+                yield return newerRows.Current;
+                hasNewer = newerRows.MoveNext();
+            }
+
+            if (!isOverridden)
+            {
+                yield return olderRow;
+            }
+        }
+
+        while (hasNewer)
+        {
+            yield return newerRows.Current;
+            hasNewer = newerRows.MoveNext();
+        }
+    }
+
+    /// <summary>Merges sorted runs, given oldest first. For equal keys the newest row wins.</summary>
+    /// <param name="isReverse">Whether all runs are in descending key order.</param>
+    public static IEnumerable<StateRow> Merge(ReadOnlySpan<IEnumerable<StateRow>> runs, bool isReverse = false)
+    {
+        var middle = runs.Length / 2;
+        return runs switch
+        {
+            [] => [],
+            [var only] => only,
+            _ => Merge(Merge(runs[middle..], isReverse), Merge(runs[..middle], isReverse), isReverse),
+        };
+    }
+
+    /// <summary>Writes the stored form of the row: the header followed by the value.</summary>
+    public void Encode(IBufferWriter<byte> output)
+    {
+        var row = output.GetSpan(HeaderBytes + Value.Length);
+        BinaryPrimitives.WriteInt64BigEndian(row, Index);
+        BinaryPrimitives.WriteInt64BigEndian(row[sizeof(long)..], ExpiresAtMs);
+        row[HeaderBytes - 1] = (byte)Type;
+        Value.Span.CopyTo(row[HeaderBytes..]);
+        output.Advance(HeaderBytes + Value.Length);
+    }
+}

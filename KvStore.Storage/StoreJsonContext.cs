@@ -1,0 +1,7 @@
+using System.Text.Json.Serialization;
+
+namespace KvStore.Storage;
+
+/// <summary>The source-generated serializer for Raft's hard state, which is stored as JSON.</summary>
+[JsonSerializable(typeof(HardState))]
+internal sealed partial class StoreJsonContext : JsonSerializerContext;

@@ -1,0 +1,11 @@
+namespace KvStore.Storage.Types;
+
+/// <summary>A member of a sorted set with its score. Ordered by score, then by the member's bytes.</summary>
+internal readonly record struct ScoredMember(ReadOnlyMemory<byte> Member, double Score) : IComparable<ScoredMember>
+{
+    public int CompareTo(ScoredMember other)
+    {
+        var order = Score.CompareTo(other.Score);
+        return order != 0 ? order : Member.Span.SequenceCompareTo(other.Member.Span);
+    }
+}

@@ -1,0 +1,14 @@
+namespace KvStore.Storage.Types;
+
+/// <summary>How deleting a stream entry treats references to it in consumer groups.</summary>
+internal enum StreamDeletePolicy
+{
+    /// <summary><c>KEEPREF</c>: deletes the entry and leaves it in the pending entries lists.</summary>
+    KeepReferences,
+
+    /// <summary><c>DELREF</c>: deletes the entry and removes it from all pending entries lists.</summary>
+    DeleteReferences,
+
+    /// <summary><c>ACKED</c>: deletes the entry only if every group has read and acknowledged it.</summary>
+    AcknowledgedOnly,
+}

@@ -1,0 +1,128 @@
+using System.Text.RegularExpressions;
+using KvStore.Analysis.Bench;
+using KvStore.Tests.Analysis;
+
+namespace KvStore.SystemTests.Analysis;
+
+/// <summary>Runs the <c>bench</c> command end to end, with a small workload, against node processes.</summary>
+[Collection(ExclusiveTests.Name)]
+public sealed partial class BenchCommandTests : IDisposable
+{
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("kvstore-bench-tests-");
+
+    public void Dispose() => _directory.Delete(recursive: true);
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_benchmark_runs_without_errors_and_the_nodes_converge(bool reads)
+    {
+        var settings = new BenchSettings
+        {
+            Alone = true,
+            Reads = reads,
+            Connections = [2, 20],
+            Seconds = 0.05,
+            Keys = 100,
+        };
+
+        await RunAndVerifyAsync(settings, expectedRows: reads ? 4 : 6, expectedNodes: 6);
+    }
+
+    [Fact]
+    public async Task The_plot_has_a_line_for_every_target_with_and_without_a_killed_follower()
+    {
+        var plotPath = Path.Combine(_directory.FullName, "plot.svg");
+        var settings = new BenchSettings
+        {
+            Alone = true,
+            Followers = 2,
+            ValueBytes = 1 << 20,
+            Connections = [1],
+            Seconds = 0.05,
+            Keys = 2,
+            Plot = plotPath,
+        };
+
+        await RunAndVerifyAsync(settings, expectedRows: 6, expectedNodes: 2);
+
+        var svg = await File.ReadAllTextAsync(plotPath);
+        string[] targets = ["KvStore, RESP", "KvStore, RESP with WAIT", "KvStore, HTTP"];
+        Assert.All(targets, target => Assert.Contains($"\t{target}\n", svg));
+        Assert.Equal(7, svg.AsSpan().Count("stroke-dasharray")); // Three lines per panel, and one in the legend.
+    }
+
+    [Fact]
+    public async Task A_restarted_follower_catches_up_on_all_keys()
+    {
+        var settings = new BenchSettings { Alone = true, CatchUp = true, Followers = 2, Keys = 5000 };
+
+        var output = await RunAndVerifyAsync(settings, expectedRows: 0, expectedNodes: 3);
+
+        Assert.Matches(@"a restarted follower caught up in \d+\.\d s", output);
+    }
+
+    [Fact]
+    public async Task The_nodes_exit_when_the_tool_is_killed()
+    {
+        string[] arguments =
+            [typeof(BenchCommand).Assembly.Location, "bench", "--alone", "--keys", "100", "--seconds", "600"];
+        var startInfo = new ProcessStartInfo("dotnet", arguments) { RedirectStandardOutput = true };
+        startInfo.Environment["TMPDIR"] = _directory.FullName;
+        using var tool = Process.Start(startInfo)!;
+        try
+        {
+            await ReadUntilAsync(tool.StandardOutput, "preloading");
+            Assert.True(CountNodeProcesses() >= 6);
+        }
+        finally
+        {
+            tool.Kill();
+        }
+
+        await Eventually.IsTrueAsync("all nodes to exit", () => Task.FromResult(CountNodeProcesses() == 0));
+    }
+
+    private static async Task<string> RunAndVerifyAsync(BenchSettings settings, int expectedRows, int expectedNodes)
+    {
+        var (console, writer) = RecordedConsole.Create();
+
+        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+
+        var output = writer.ToString();
+        var rows = TableRowRegex().Matches(output);
+        Assert.Equal(0, exitCode);
+        Assert.Equal(expectedRows, rows.Count);
+        Assert.All(rows, row => Assert.Equal("0", row.Groups["errors"].Value));
+        Assert.Matches($"KvStore: all {expectedNodes} nodes are identical, .*\"count\":{settings.Keys}", output);
+        return output;
+    }
+
+    private static async Task ReadUntilAsync(StreamReader reader, string text)
+    {
+        while (await reader.ReadLineAsync() is { } line)
+        {
+            if (line.Contains(text, StringComparison.Ordinal))
+            {
+                return;
+            }
+        }
+
+        Assert.Fail($"The tool exited without printing '{text}'.");
+    }
+
+    [GeneratedRegex(
+        "^│ KvStore[^│]*│ +[0-9,]+ │ +[0-9.]+ │ +[0-9.]+ │ +(?<errors>[0-9,]+) │",
+        RegexOptions.Multiline)]
+    private static partial Regex TableRowRegex();
+
+    // The nodes and their watchdogs are recognized by their working directories, which are under the tool's TMPDIR.
+    private int CountNodeProcesses() => Process.GetProcesses().Count(process =>
+    {
+        using (process)
+        {
+            var workingDirectory = new FileInfo($"/proc/{process.Id}/cwd").LinkTarget;
+            return workingDirectory?.StartsWith(_directory.FullName, StringComparison.Ordinal) == true;
+        }
+    });
+}

@@ -1,0 +1,102 @@
+using System.Net;
+
+namespace KvStore.Tests.Api;
+
+/// <summary>Forming a cluster, and followers that rejoin it or are refused.</summary>
+public sealed class MembershipTests
+{
+    [Theory]
+    [InlineData(2)]
+    [InlineData(9)]
+    public async Task Two_to_nine_nodes_form_a_cluster(int size)
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = size, Settings = new() { ["WRITE_QUORUM"] = $"{size - 1}" } });
+
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+
+        Assert.Equal("v", await cluster.Followers[^1].Client.GetValueAsync("k"));
+    }
+
+    [Fact]
+    public async Task A_wiped_follower_catches_up_and_becomes_a_voter_while_writes_continue()
+    {
+        await using var cluster = await StartThreeNodesAsync();
+        await WriteKeysAsync("old");
+        var oldStoreId = await GetStoreIdAsync(cluster.Followers[1]);
+
+        await cluster.StopNodeAsync("follower2");
+        var wiped = await cluster.StartNodeAsync("follower2", wipeData: true);
+        await WriteKeysAsync("new");
+
+        Assert.NotEqual(oldStoreId, await GetStoreIdAsync(wiped));
+        await cluster.WaitUntilHealthyAsync(); // A learner is not reported as healthy until it has been promoted.
+        await cluster.WaitForConvergenceAsync();
+
+        async Task WriteKeysAsync(string value)
+        {
+            for (var i = 0; i < 50; i++)
+            {
+                (await cluster.Client.PutKeyAsync($"k{i}", value)).AssertOk();
+            }
+        }
+
+        static async Task<string> GetStoreIdAsync(TestNode node) =>
+            (await node.Client.GetJsonAsync("/")).GetString("store_id");
+    }
+
+    [Fact]
+    public async Task An_isolated_follower_rejoins_when_the_isolation_expires()
+    {
+        await using var cluster = await StartThreeNodesAsync();
+        var isolated = cluster.Followers[0];
+
+        (await isolated.Client.PostAdminAsync("/admin/cut/600")).AssertOk();
+        await cluster.WaitForFollowerAsync(
+            isolated.Id, follower => follower.GetString("state") == "unreachable", "the follower to be unreachable");
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+
+        // The second request replaces the deadline, so the isolation ends only after the test has observed it.
+        (await isolated.Client.PostAdminAsync("/admin/cut/1")).AssertOk();
+        await cluster.WaitUntilHealthyAsync();
+        await cluster.WaitForConvergenceAsync();
+    }
+
+    [Fact]
+    public async Task A_node_with_a_different_node_list_or_secret_is_refused_and_both_sides_report_why()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Secret = "right" });
+        await Task.WhenAll(cluster.StopNodeAsync("follower4"), cluster.StopNodeAsync("follower5"));
+
+        var otherNodeList = $"leader={cluster.Leader.Url},follower5={cluster.FollowerUrls[4]}";
+        var wrongSecret = await cluster.StartNodeAsync("follower4", new() { ["CLUSTER_SECRET"] = "wrong" });
+        var wrongList = await cluster.StartNodeAsync("follower5", new() { ["NODES"] = otherNodeList }, wipeData: true);
+
+        await cluster.WaitForFollowerCauseAsync(wrongSecret.Id, "CLUSTER_SECRET");
+        await WaitUntilUnhealthyAsync(wrongSecret, "CLUSTER_SECRET");
+        await cluster.WaitForFollowerCauseAsync(wrongList.Id, "NODES names");
+        await WaitUntilUnhealthyAsync(wrongList, "NODES names");
+    }
+
+    [Fact]
+    public async Task A_second_node_with_the_same_ID_is_refused_and_reports_why()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+
+        await using var duplicate = await cluster.StartDuplicateNodeAsync("leader");
+
+        await WaitUntilUnhealthyAsync(duplicate, "two nodes named leader");
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+    }
+
+    // The write quorum of 1 can still be met while one of the followers is away.
+    private static Task<TestCluster> StartThreeNodesAsync() =>
+        TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
+
+    private static Task<ApiResponse> WaitUntilUnhealthyAsync(TestNode node, string reason) => Eventually.WaitForAsync(
+        () => node.Client.FetchAsync("/health"),
+        health => health.Status == HttpStatusCode.ServiceUnavailable
+            && health.Text.Contains(reason, StringComparison.Ordinal),
+        health => health.Text,
+        $"{node.Id} to be unhealthy because of '{reason}'");
+}

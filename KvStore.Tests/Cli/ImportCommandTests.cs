@@ -1,0 +1,139 @@
+using KvStore.Tests.Api;
+using KvStore.Tests.Redis;
+using KvStore.Tests.Storage;
+
+namespace KvStore.Tests.Cli;
+
+/// <summary>
+/// <c>kvstore import</c> from RDB files and from another cluster. KvStore.SystemTests covers real Redis servers.
+/// </summary>
+[Collection(FlushableCluster.Name)]
+public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetime, IDisposable
+{
+    // RDB opcodes, and the value type of a string.
+    private const byte SelectDatabase = 0xFE;
+    private const byte EndOfFile = 0xFF;
+    private const byte StringType = 0;
+
+    private static readonly byte[] CityKey = [StringType, 4, .. "city"u8, 6, .. "Soroca"u8];
+
+    private readonly TemporaryFolder _folder = new();
+
+    // A follower, so that the tool has to discover the leader.
+    private string Target => $"127.0.0.1:{cluster.GetRedisPort("follower2")}";
+
+    public async Task InitializeAsync() => Assert.Equal("+OK", await ExecuteOnTargetAsync("FLUSHALL"));
+
+    public Task DisposeAsync() => Task.CompletedTask;
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task An_RDB_file_replaces_keys_of_the_same_name()
+    {
+        await ExecuteOnTargetAsync("SET city Orhei");
+
+        var result = (await KvStoreCli.RunAsync("import", WriteRdbFile(CityKey), "--to", Target)).AssertSuccess();
+
+        Assert.Equal("The target has all of the source's data. Keys verified: 1.", result.Output.TrimEnd());
+        Assert.Contains("1 keys copied", result.Error, StringComparison.Ordinal);
+        Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
+    }
+
+    [Fact]
+    public async Task Data_that_the_cluster_cannot_store_is_listed_and_the_rest_is_imported()
+    {
+        // 0x80 introduces a 32-bit big-endian length, here 2 MiB.
+        byte[] oversizedKey = [StringType, 3, .. "big"u8, 0x80, 0, 0x20, 0, 0, .. new byte[2 << 20]];
+        var file = WriteRdbFile([.. CityKey, .. oversizedKey, SelectDatabase, 3, .. CityKey]);
+
+        var text = (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertExitCode(3).Output;
+        var report = (await KvStoreCli.RunAsync("import", file, "--to", Target, "--json")).AssertExitCode(3).Json;
+
+        Assert.Matches(@"^The target is missing:\s+'big': ERR .*\s+database 3 \(keys: 1\)", text);
+        Assert.False(report.GetProperty("complete").GetBoolean());
+        Assert.Equal(2, report.GetInt64("keys_verified"));
+        Assert.Equal("big", report.GetProperty("missing")[0].GetString("key"));
+        Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
+    }
+
+    [Fact]
+    public async Task Another_cluster_is_imported_with_a_password_over_TLS()
+    {
+        using var authority = new TestCertificateAuthority("test authority");
+        var settings = new Dictionary<string, string>(authority.IssueNodeSettings("127.0.0.1"))
+        {
+            ["REDIS_PASSWORD"] = "p@ss",
+        };
+        await using var other =
+            await TestCluster.StartAsync(new TestCluster { Size = 2, Scheme = "https", Settings = settings });
+        await other.Client.PutKeyAsync("city", "Soroca");
+        await ExecuteOnTargetAsync("SET extra 1");
+        var address = $"127.0.0.1:{other.GetRedisPort("leader")}";
+        var environment = new Dictionary<string, string?> { ["TLS_CA_CERT_FILE"] = authority.CaCertificateFile };
+
+        string[] command = ["import", $"rediss://:p%40ss@{address}", "--to", Target, "--once", "--json"];
+        var report = (await KvStoreCli.RunAsync(command, environment)).AssertSuccess().Json;
+
+        Assert.Equal(1, report.GetInt64("keys_copied"));
+        Assert.Equal(["extra"], report.GetStrings("extra_keys"));
+        Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
+
+        (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");
+        (await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://{address}"], environment))
+            .AssertError(1, "requires a password");
+        var rejected = await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://:guess@{address}"], environment);
+        rejected.AssertError(1, "WRONGPASS");
+        Assert.DoesNotContain("guess", rejected.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_wrong_address_fails_without_retries()
+    {
+        var closed = $"127.0.0.1:{FreePort.Next()}";
+        var httpPort = cluster.Nodes.Leader.Address.Authority;
+
+        (await KvStoreCli.RunAsync("import", closed, "--to", Target)).AssertError(1, $"Cannot connect to {closed}");
+        (await KvStoreCli.RunAsync("import", Target, "--to", closed))
+            .AssertError(1, $"Error: Cannot connect to {closed}");
+        (await KvStoreCli.RunAsync("import", Target, "--to", httpPort)).AssertError(1, "Check the port");
+    }
+
+    [Theory]
+    [InlineData("This is a text file.", "RDB file")]
+    [InlineData("REDIS0011\0\u0004ci", "ended unexpectedly")]
+    public async Task An_invalid_or_truncated_file_is_an_error(string content, string error)
+    {
+        var file = Path.Combine(_folder.Path, "dump.rdb");
+        await File.WriteAllTextAsync(file, content);
+
+        (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertError(1, error);
+    }
+
+    [Fact]
+    public async Task Ctrl_C_aborts_the_import_of_a_file()
+    {
+        using var hung = new SilentServer();
+        using var interrupt = new CancellationTokenSource();
+        var import = KvStoreCli.RunAsync(["import", WriteRdbFile(CityKey), "--to", hung.Address], [], interrupt.Token);
+        await hung.WaitForConnectionAsync();
+
+        await interrupt.CancelAsync();
+
+        (await import).AssertError(130, "Interrupted");
+    }
+
+    private string WriteRdbFile(byte[] body)
+    {
+        var path = Path.Combine(_folder.Path, "dump.rdb");
+        var disabledChecksum = new byte[sizeof(long)];
+        File.WriteAllBytes(path, [.. "REDIS0011"u8, SelectDatabase, 0, .. body, EndOfFile, .. disabledChecksum]);
+        return path;
+    }
+
+    private async Task<string> ExecuteOnTargetAsync(string command)
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        return await client.ExecuteAsync(command);
+    }
+}

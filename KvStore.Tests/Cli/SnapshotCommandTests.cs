@@ -1,0 +1,191 @@
+using System.Net;
+using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.Logging;
+
+namespace KvStore.Tests.Cli;
+
+/// <summary><c>kvstore snapshot save</c> and <c>kvstore snapshot restore</c>.</summary>
+public sealed class SnapshotCommandTests : IDisposable
+{
+    private readonly TemporaryFolder _folder = new();
+
+    private string SnapshotPath => Path.Combine(_folder.Path, "backup.snap");
+
+    private string DataDirectory => Path.Combine(_folder.Path, "data");
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task A_new_cluster_bootstraps_from_the_snapshot_of_a_running_node()
+    {
+        long version;
+        await using (var cluster = await TestCluster.StartAsync(new TestCluster()))
+        {
+            version = await WriteTestDataAsync(cluster);
+            var addresses = $"127.0.0.1:{FreePort.Next()},{cluster.Followers[2].Url}";
+
+            var result = await KvStoreCli.RunAsync("snapshot", "save", "--node", addresses, SnapshotPath, "--json");
+
+            var saved = result.AssertSuccess().Json;
+            Assert.Equal(SnapshotPath, saved.GetString("file"));
+            Assert.Equal("follower3", saved.GetString("source"));
+            Assert.InRange(saved.GetInt64("index"), version, await cluster.GetLastIndexAsync());
+            Assert.Equal(new FileInfo(SnapshotPath).Length, saved.GetInt64("size_bytes"));
+        }
+
+        await AssertRestoresTestDataAsync(version);
+    }
+
+    [Fact]
+    public async Task A_new_cluster_bootstraps_from_the_data_directory_of_a_stopped_node()
+    {
+        long version;
+        await using (var cluster = await TestCluster.StartAsync(new TestCluster()))
+        {
+            version = await WriteTestDataAsync(cluster);
+            string[] save = ["snapshot", "save", "--data", cluster.GetDataDirectory("follower3"), SnapshotPath];
+            (await KvStoreCli.RunAsync(save)).AssertExitCode(1); // The running node has locked its database.
+
+            await cluster.StopNodeAsync("follower3");
+            (await KvStoreCli.RunAsync(save)).AssertSuccess();
+        }
+
+        await AssertRestoresTestDataAsync(version);
+    }
+
+    [Fact]
+    public async Task Saving_needs_the_cluster_secret_and_a_truncated_snapshot_is_not_restored()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2, Secret = "s3cret" });
+        string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
+
+        (await KvStoreCli.RunAsync(save)).AssertError(1, "Set CLUSTER_SECRET");
+        AssertNothingWasCreated();
+        (await KvStoreCli.RunAsync(save, new() { ["CLUSTER_SECRET"] = "s3cret" })).AssertSuccess();
+
+        await File.WriteAllBytesAsync(SnapshotPath, (await File.ReadAllBytesAsync(SnapshotPath))[..^1]);
+        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertExitCode(1);
+        Assert.False(Directory.Exists(DataDirectory));
+    }
+
+    [Fact]
+    public async Task A_corrupt_download_is_not_saved()
+    {
+        var builder = WebApplication.CreateSlimBuilder();
+        builder.Logging.ClearProviders();
+        await using var server = builder.Build();
+        var url = $"http://127.0.0.1:{FreePort.Next()}";
+        server.Urls.Add(url);
+        server.MapGet("/replication", () => new { Id = "leader", Role = "leader" });
+        server.MapGet("/admin/snapshot", () => "<html>This is not a snapshot.</html>");
+        await server.StartAsync();
+
+        (await KvStoreCli.RunAsync("snapshot", "save", "--node", url, SnapshotPath)).AssertExitCode(1);
+
+        AssertNothingWasCreated();
+    }
+
+    [Fact]
+    public async Task Ctrl_C_during_a_save_leaves_no_file()
+    {
+        using var server = new SilentServer();
+        using var interrupt = new CancellationTokenSource();
+        string[] command = ["snapshot", "save", "--node", server.Address, SnapshotPath];
+        var save = KvStoreCli.RunAsync(command, [], interrupt.Token);
+        await server.WaitForConnectionAsync();
+
+        await interrupt.CancelAsync();
+
+        (await save).AssertError(130, "Interrupted");
+        AssertNothingWasCreated();
+    }
+
+    [Fact]
+    public async Task Saving_does_not_overwrite_a_file()
+    {
+        await File.WriteAllTextAsync(SnapshotPath, "an older backup");
+
+        (await KvStoreCli.RunAsync("snapshot", "save", "--data", DataDirectory, SnapshotPath))
+            .AssertError(1, "already exists");
+
+        Assert.Equal("an older backup", await File.ReadAllTextAsync(SnapshotPath));
+    }
+
+    [Fact]
+    public async Task A_directory_without_a_database_is_not_saved_as_an_empty_snapshot()
+    {
+        (await KvStoreCli.RunAsync("snapshot", "save", "--data", _folder.Path, SnapshotPath))
+            .AssertError(1, "is not a data directory");
+
+        AssertNothingWasCreated();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Restoring_a_corrupt_file_leaves_the_directory_as_it_was(bool directoryExists)
+    {
+        await File.WriteAllBytesAsync(SnapshotPath, new byte[100]);
+        if (directoryExists)
+        {
+            Directory.CreateDirectory(DataDirectory);
+        }
+
+        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", DataDirectory)).AssertExitCode(1);
+
+        Assert.Equal(directoryExists, Directory.Exists(DataDirectory));
+        Assert.False(Directory.Exists(Path.Combine(DataDirectory, "db")));
+    }
+
+    [Fact]
+    public async Task Restoring_needs_an_existing_file_and_an_empty_directory()
+    {
+        string[] restore = ["snapshot", "restore", SnapshotPath, "--data", _folder.Path];
+        (await KvStoreCli.RunAsync(restore)).AssertError(1, "does not exist");
+
+        await File.WriteAllBytesAsync(SnapshotPath, new byte[100]);
+        (await KvStoreCli.RunAsync(restore)).AssertError(1, "is not empty");
+        Assert.True(File.Exists(SnapshotPath));
+    }
+
+    /// <returns>The version of the last write, which has the idempotency key <c>once</c>.</returns>
+    private static async Task<long> WriteTestDataAsync(TestCluster cluster)
+    {
+        for (var i = 0; i < 20; i++)
+        {
+            (await cluster.Client.PutKeyAsync($"k{i % 10}", $"v{i}")).AssertJson(HttpStatusCode.OK);
+        }
+
+        (await cluster.Client.DeleteKeyAsync("k0")).AssertJson(HttpStatusCode.OK);
+        var last = await cluster.Client.PutKeyAsync("last", "v", idempotencyKey: "once");
+        await cluster.WaitForConvergenceAsync();
+        return last.AssertJson(HttpStatusCode.OK).GetInt64("version");
+    }
+
+    private async Task AssertRestoresTestDataAsync(long version)
+    {
+        var restored = new TestCluster();
+        var directory = restored.GetDataDirectory("leader");
+        var result = await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", directory, "--json");
+        Assert.Equal(directory, result.AssertSuccess().Json.GetString("data_directory"));
+        Assert.True(result.Json.GetInt64("index") >= version);
+
+        await using var cluster = await TestCluster.StartAsync(restored);
+        await cluster.WaitForConvergenceAsync();
+        foreach (var node in cluster.Nodes)
+        {
+            Assert.Equal("v19", (await node.Client.GetKeyAsync("k9")).AssertJson(HttpStatusCode.OK).GetString("value"));
+            (await node.Client.GetKeyAsync("k0")).AssertProblem(HttpStatusCode.NotFound);
+        }
+
+        // Idempotency keys survive the restore, and new versions continue after the old ones.
+        var repeated = await cluster.Client.PutKeyAsync("last", "v", idempotencyKey: "once");
+        Assert.Equal(version, repeated.AssertJson(HttpStatusCode.OK).GetInt64("version"));
+        var next = await cluster.Client.PutKeyAsync("new", "v");
+        Assert.True(next.AssertJson(HttpStatusCode.OK).GetInt64("version") > version);
+    }
+
+    private void AssertNothingWasCreated() => Assert.Empty(Directory.GetFileSystemEntries(_folder.Path));
+}

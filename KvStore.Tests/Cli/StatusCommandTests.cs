@@ -1,0 +1,133 @@
+using System.Text.Json;
+using System.Text.RegularExpressions;
+using KvStore.Tests.Api;
+
+namespace KvStore.Tests.Cli;
+
+/// <summary><c>kvstore status</c> against real nodes.</summary>
+public sealed class StatusCommandTests
+{
+    [Fact]
+    public async Task One_follower_address_shows_the_whole_cluster_without_a_secret()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Secret = "s3cret" });
+        await cluster.Client.PutKeyAsync("city", "Soroca");
+        await cluster.WaitUntilVisibleEverywhereAsync();
+        var follower = cluster.Followers[1];
+
+        var table = (await WaitUntilHealthyAsync(["status", "--node", follower.Url])).Output;
+        var status = (await WaitUntilHealthyAsync(["status", "--node", follower.Url, "--json"])).Json;
+
+        Assert.Matches(@"^NODE +ADDRESS +ROLE +STATE +TERM +INDEX +LAG +PROBLEM\r?\nleader ", table);
+        Assert.Matches($@"\nfollower2 +{Regex.Escape(follower.Url)} +follower +healthy +\d+ +\d+ +\d", table);
+        Assert.Contains("The cluster is healthy. Leader: leader.", table, StringComparison.Ordinal);
+
+        Assert.Equal(
+            ["healthy", "leader", "preferred_leader", "term", "write_quorum", "cluster_id", "nodes"],
+            status.EnumerateObject().Select(property => property.Name));
+        Assert.Equal(
+            [
+                "id", "address", "responded", "role", "state", "term", "last_index", "commit_index", "lag_entries",
+                "lag_seconds", "problem",
+            ],
+            GetNodes(status)[0].EnumerateObject().Select(property => property.Name));
+        Assert.Equal(
+            cluster.Nodes.Select(node => node.Url), GetNodes(status).Select(node => node.GetString("address")));
+        Assert.All(GetNodes(status), node => Assert.True(node.GetProperty("responded").GetBoolean()));
+        Assert.All(GetNodes(status), node => Assert.Equal(status.GetInt64("term"), node.GetInt64("term")));
+    }
+
+    [Fact]
+    public async Task Stopped_nodes_degrade_the_cluster_until_it_has_no_leader()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3 });
+        var nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Id}={node.Url}"));
+        var environment = new Dictionary<string, string?> { ["NODES"] = nodes };
+        string[] addresses = ["--node", cluster.Leader.Url, "--node", cluster.Followers[0].Url];
+
+        await cluster.StopNodeAsync("follower2");
+        var degraded = await WaitForAsync(
+            ["status"], environment, result => Regex.IsMatch(result.Output, "\nfollower2 .* unreachable "));
+
+        degraded.AssertExitCode(3);
+        Assert.Contains("The cluster is degraded", degraded.Output, StringComparison.Ordinal);
+
+        // The first address is now down too. The last node cannot win an election alone.
+        await cluster.StopNodeAsync("leader");
+        var leaderless = await WaitForAsync(
+            ["status", "--json", .. addresses],
+            environment: [],
+            result => GetNodes(result.Json).Select(node => node.GetString("state"))
+                .SequenceEqual(["unhealthy", "unreachable", "unreachable"]));
+
+        leaderless.AssertExitCode(3);
+        Assert.Equal(JsonValueKind.Null, leaderless.Json.GetProperty("leader").ValueKind);
+        Assert.All(GetNodes(leaderless.Json), node => Assert.NotEmpty(node.GetString("problem")));
+    }
+
+    [Fact]
+    public async Task Nodes_whose_advertised_address_does_not_work_from_here_are_still_healthy()
+    {
+        var settings = new Dictionary<string, string> { ["PUBLIC_URL"] = $"http://127.0.0.1:{FreePort.Next()}" };
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = settings });
+
+        var fromLeader = await WaitUntilHealthyAsync(["status", "--node", cluster.Leader.Url]);
+        var fromFollower = await WaitUntilHealthyAsync(["status", "--node", cluster.Followers[0].Url]);
+
+        Assert.Matches(@"\nfollower1 .* follower +healthy +\d+ +\d+", fromLeader.Output);
+        Assert.Matches("Not reachable from this machine.*: follower1, follower2", fromLeader.Output);
+        Assert.Matches(@"\nleader .* leader +connected ", fromFollower.Output);
+        (await KvStoreCli.RunAsync("transfer-leader", "--node", cluster.Followers[0].Url))
+            .AssertError(1, "is not reachable from this machine");
+    }
+
+    [Fact]
+    public async Task A_private_certificate_authority_is_trusted_only_if_it_is_named()
+    {
+        using var authority = new TestCertificateAuthority("test authority");
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+        string[] command = ["status", "--node", cluster.Leader.Url];
+
+        (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");
+
+        var environment = new Dictionary<string, string?> { ["TLS_CA_CERT_FILE"] = authority.CaCertificateFile };
+        await WaitForAsync(command, environment, result => result.ExitCode == 0);
+    }
+
+    [Fact]
+    public async Task When_no_node_responds_the_error_lists_every_address()
+    {
+        var closed = $"127.0.0.1:{FreePort.Next()}";
+        using var hung = new SilentServer();
+
+        var result = await KvStoreCli.RunAsync("status", "--node", $"{closed},{hung.Address}", "--timeout", "0.2");
+
+        result.AssertError(1, $"http://{closed}: ");
+        result.AssertError(1, $"http://{hung.Address}: No response within 0.2 s");
+    }
+
+    [Fact]
+    public async Task Ctrl_C_interrupts_the_wait_for_a_hung_node()
+    {
+        using var hung = new SilentServer();
+        using var interrupt = new CancellationTokenSource();
+        var status = KvStoreCli.RunAsync(["status", "--node", hung.Address], [], interrupt.Token);
+        await hung.WaitForConnectionAsync();
+
+        await interrupt.CancelAsync();
+
+        (await status).AssertError(130, "Interrupted");
+    }
+
+    private static List<JsonElement> GetNodes(JsonElement status) => [.. status.GetProperty("nodes").EnumerateArray()];
+
+    // Nodes notice one another's state with a delay, so tests poll for the status that they expect.
+    private static Task<CliResult> WaitForAsync(
+        string[] args, Dictionary<string, string?> environment, Func<CliResult, bool> isExpected) =>
+        Eventually.WaitForAsync(
+            () => KvStoreCli.RunAsync(args, environment), isExpected, result => $"{result}", "the expected status");
+
+    private static Task<CliResult> WaitUntilHealthyAsync(string[] args) =>
+        WaitForAsync(args, environment: [], result => result.ExitCode == 0);
+}

@@ -1,0 +1,71 @@
+namespace KvStore.Tests.Cli;
+
+/// <summary>The help of <c>kvstore</c>, and how it reports invalid arguments and environment variables.</summary>
+public sealed class UsageTests
+{
+    [Theory]
+    [InlineData("")]
+    [InlineData("status")]
+    [InlineData("transfer-leader")]
+    [InlineData("snapshot")]
+    [InlineData("snapshot save")]
+    [InlineData("snapshot restore")]
+    [InlineData("import")]
+    public async Task Every_command_has_help_with_an_example(string command)
+    {
+        var result = (await RunAsync($"{command} --help")).AssertSuccess();
+
+        Assert.Matches($@"Usage:\s+kvstore {command}", result.Output);
+        Assert.Matches($@"Examples:\s+kvstore {command}", result.Output);
+        Assert.Empty(result.Error);
+    }
+
+    [Fact]
+    public async Task The_version_is_printed() => Assert.Matches(@"^\d+\.\d+", (await RunAsync("--version")).Output);
+
+    [Theory]
+    [InlineData("", "transfer-leader")]
+    [InlineData("snapshot", "restore")]
+    public async Task Without_a_command_the_help_goes_to_standard_error(string commandLine, string subcommand) =>
+        (await RunAsync(commandLine)).AssertError(2, subcommand);
+
+    [Theory]
+    [InlineData("staus", "'staus'")]
+    [InlineData("status --jsno", "'--jsno'")]
+    [InlineData("status --node", "--node")]
+    [InlineData("status --node redis://localhost:6380", "must be an HTTP address")]
+    [InlineData("status --timeout", "--timeout")]
+    [InlineData("status --timeout 0", "positive number of seconds")]
+    [InlineData("status --timeout soon", "positive number of seconds")]
+    [InlineData("transfer-leader --force", "Unrecognized option '--force'")]
+    [InlineData("transfer-leader a b", "'b'")]
+    [InlineData("snapshot save", "Required argument missing")]
+    [InlineData("snapshot save --node localhost:8000 --data data backup.snap", "not both")]
+    [InlineData("snapshot restore backup.snap", "--data")]
+    [InlineData("import localhost:6379", "--to")]
+    [InlineData("import localhost:6379 --to http://localhost:8000", "--to must be a Redis address")]
+    [InlineData("import missing.rdb --to localhost:6380", "missing.rdb does not exist")]
+    [InlineData("import http://localhost --to localhost:6380", "The source must be")]
+    public async Task Invalid_arguments_are_a_usage_error_that_points_to_the_help(string commandLine, string error)
+    {
+        var result = await RunAsync(commandLine);
+
+        result.AssertError(2, error);
+        Assert.Matches("Run 'kvstore[a-z -]* --help'", result.Error);
+    }
+
+    [Theory]
+    [InlineData("NODES", "nonsense")]
+    [InlineData("TLS_CA_CERT_FILE", "no-such-file.pem")]
+    [InlineData("CLUSTER_SECRET_FILE", "no-such-secret")]
+    public async Task An_invalid_environment_variable_is_a_usage_error(string name, string value)
+    {
+        var result = await KvStoreCli.RunAsync(["transfer-leader"], new() { [name] = value });
+
+        result.AssertError(2, name);
+        Assert.False(File.Exists(value)); // Unlike a node, the tool must not generate a missing secret file.
+    }
+
+    private static Task<CliResult> RunAsync(string commandLine) =>
+        KvStoreCli.RunAsync(commandLine.Split(' ', StringSplitOptions.RemoveEmptyEntries));
+}

@@ -1,0 +1,77 @@
+using KvStore.Node.Redis.Connection;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Tests.Simulation;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests that the ACL checks made during execution fail closed when the caller is unknown.</summary>
+public sealed class UnknownCallerTests : IDisposable
+{
+    private const string Denial = "NOPERM The caller is unknown";
+    private const string WritingScript = "EVAL \"return redis.call('SET', 'secret', 1)\" 0";
+
+    private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
+
+    [Fact]
+    public void A_script_with_a_known_caller_can_write()
+    {
+        var txn = BeginTransaction(UnrestrictedCaller.Instance);
+
+        Assert.Equal("OK", Execute(txn, WritingScript).ToText());
+        Assert.NotNull(txn.Read("secret"u8).Value);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_script_without_a_known_caller_cannot_call_commands(bool hasForeignCaller)
+    {
+        var txn = BeginTransaction(hasForeignCaller ? new ForeignCaller() : null);
+
+        Assert.StartsWith(Denial, Execute(txn, WritingScript).ToText(), StringComparison.Ordinal);
+        Assert.Null(txn.Read("secret"u8).Value);
+    }
+
+    [Fact]
+    public void EXEC_without_a_caller_executes_no_command()
+    {
+        var multi = new MultiState();
+        multi.Enqueue(Parse("SET secret 1"), UnrestrictedCaller.Instance);
+        var txn = BeginTransaction(caller: null);
+
+        var reply = Assert.Single(multi.Execute(txn).Items!);
+
+        Assert.StartsWith(Denial, reply.ToText(), StringComparison.Ordinal);
+        Assert.Null(txn.Read("secret"u8).Value);
+    }
+
+    [Fact]
+    public void SORT_without_a_caller_cannot_read_keys_by_pattern() => Assert.StartsWith(
+        Denial, Execute(BeginTransaction(caller: null), "SORT list GET secret*").ToText(), StringComparison.Ordinal);
+
+    public void Dispose() => _store.Dispose();
+
+    private static Arguments Parse(string command) => Arguments.Create(
+        [.. RedisClient.SplitArguments(command).Select(word => (ReadOnlyMemory<byte>)Encoding.UTF8.GetBytes(word))]);
+
+    private static Reply Execute(Transaction txn, string command)
+    {
+        var request = Parse(command);
+        return DataCommand.RunWithinLimits(((DataCommand)UnrestrictedCaller.Resolve(request)).Handler, txn, request);
+    }
+
+    private Transaction BeginTransaction(ICommandCaller? caller)
+    {
+        var txn = new Transaction(_store.LogTail) { Caller = caller };
+        txn.Begin(nowMs: 1);
+        return txn;
+    }
+
+    // A caller that carries no permissions.
+    private sealed class ForeignCaller : ICommandCaller
+    {
+        public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
+    }
+}

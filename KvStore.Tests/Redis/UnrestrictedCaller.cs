@@ -1,0 +1,33 @@
+using KvStore.Node.Redis.Commands;
+using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.Metadata;
+using KvStore.Resp;
+using KvStore.Storage.Transactions;
+using Command = KvStore.Node.Redis.Metadata.Command;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>A caller with every permission, for tests that execute commands without a connection.</summary>
+internal sealed class UnrestrictedCaller : IRedisCaller
+{
+    public static UnrestrictedCaller Instance { get; } = new();
+
+    public CommandTable Commands => BuiltInCommands.Table;
+
+    public bool CanReadAllKeys => true;
+
+    /// <summary>Finds and validates the command of a request, as a connection does.</summary>
+    /// <exception cref="CommandException">The request is invalid.</exception>
+    public static ExecutableCommand Resolve(Arguments request)
+    {
+        var command = ExecutableCommand.Resolve(BuiltInCommands.Table, request);
+        command.ValidateArguments(request);
+        return command;
+    }
+
+    public void Authorize(Command command, Arguments request, string context)
+    {
+    }
+
+    public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
+}

@@ -1,0 +1,103 @@
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using KvStore.Tests.Simulation;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace KvStore.Tests.Replication;
+
+/// <summary>Tests which threads run a command's handler, and the outcome of each run.</summary>
+public sealed class CommandExecutorTests : IDisposable
+{
+    private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
+    private readonly RecordingOutput _output = new();
+    private readonly CommandQueue _queue;
+    private readonly CommandExecutor _executor;
+
+    public CommandExecutorTests()
+    {
+        var clock = new ClusterTime(TimeProvider.System);
+        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, clock, TimeProvider.System, _output);
+        _executor = new CommandExecutor(_store.LogTail, _queue, clock, _output, NullLogger.Instance);
+    }
+
+    public void Dispose() => _store.Dispose();
+
+    [Fact]
+    public async Task A_command_within_the_step_budget_runs_inline()
+    {
+        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = txn => txn.Steps += CommandExecutor.MaxShortSteps,
+        });
+
+        Assert.Empty(_output.Workers);
+        Assert.Equal(1, _queue.QueuedCount);
+    }
+
+    [Fact]
+    public async Task A_command_over_the_step_budget_moves_to_the_thread_pool_and_then_to_a_dedicated_thread()
+    {
+        var command = new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = txn => txn.Steps += CommandExecutor.MaxShortSteps + 1,
+        };
+
+        await _executor.SubmitAsync(command);
+
+        Assert.Equal([ExecutionThread.ThreadPool, ExecutionThread.Dedicated], _output.Workers);
+        Assert.True(command.IsLongRunning);
+        Assert.Equal(1, _queue.QueuedCount);
+        Assert.Equal(0, _executor.OffloadedCount);
+    }
+
+    [Fact]
+    public async Task A_command_whose_handler_throws_is_rejected()
+    {
+        var command = new PendingCommand([], arrivedAt: 1) { Execute = _ => throw new InvalidOperationException() };
+
+        await _executor.SubmitAsync(command);
+
+        Assert.IsType<WriteResult.Rejected>(await command.Completion);
+        Assert.Equal(0, _queue.InFlightCount);
+    }
+
+    [Theory]
+    [InlineData(2, true)]
+    [InlineData(20, false)]
+    public async Task Reexecution_on_the_loop_has_a_larger_but_limited_budget(int budgets, bool completes)
+    {
+        var steps = 0;
+        var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Steps += steps };
+        await _executor.SubmitAsync(command);
+
+        steps = budgets * CommandExecutor.MaxShortSteps;
+        var outcome = _executor.Reexecute(command);
+
+        Assert.Equal(completes ? ExecutionOutcome.Completed : ExecutionOutcome.NeedsOffload, outcome);
+    }
+
+    /// <summary>Runs work synchronously, and records the kind of worker thread that was requested.</summary>
+    private sealed class RecordingOutput : IReplicaOutput
+    {
+        public List<ExecutionThread> Workers { get; } = [];
+
+        public Task RunOnWorkerAsync(Action work, bool isLongRunning)
+        {
+            Workers.Add(isLongRunning ? ExecutionThread.Dedicated : ExecutionThread.ThreadPool);
+            work();
+            return Task.CompletedTask;
+        }
+
+        public void Wake()
+        {
+        }
+
+        public void Send(string to, Message message) => throw new NotSupportedException();
+
+        public void Flush() => throw new NotSupportedException();
+
+        public string? GetRefusal(string peer) => throw new NotSupportedException();
+
+        public void DispatchCompletions(CompletionBatch completions) => throw new NotSupportedException();
+    }
+}

@@ -1,0 +1,300 @@
+using KvStore.Node.Replication;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+// Checks the responses that clients receive against the log.
+internal sealed partial class Oracle
+{
+    // Responses are checked at the end of the step, when the oracle has seen what the step has committed.
+    private readonly Queue<Action> _pendingResponseChecks = [];
+
+    private readonly HashSet<ulong> _rejectedCommandIds = [];
+    private readonly HashSet<ulong> _loggedCommandIds = [];
+    private readonly HashSet<LogPosition> _reportedLost = [];
+    private readonly Dictionary<string, long> _highestObservedIndexByKey = [];
+    private long _highestObservedIndex;
+
+    /// <summary>Captures what clients have observed at the start of a request for the given keys.</summary>
+    public ClientKnowledge CaptureClientKnowledge(params IEnumerable<string> keys) => new(
+        _highestObservedIndex, keys.ToDictionary(key => key, key => _highestObservedIndexByKey.GetValueOrDefault(key)));
+
+    /// <summary>Checks that the result of a write is accurate.</summary>
+    /// <param name="machine">The node that has responded.</param>
+    /// <param name="knowledge">What clients had observed when the write started.</param>
+    public void OnWriteResult(
+        Machine machine, SimulatedCommand command, ClientKnowledge knowledge, WriteResult result) =>
+        _pendingResponseChecks.Enqueue(() => CheckWriteResult(machine, command, knowledge, result));
+
+    /// <summary>Checks that a successful settings change is committed.</summary>
+    public void OnSettingsResult(WriteResult result) => _pendingResponseChecks.Enqueue(() =>
+    {
+        if (result is WriteResult.Success success && !IsCommitted(GetPosition(success)))
+        {
+            Fail($"Accurate Outcomes: a settings change succeeded, but entry {GetPosition(success)} is not committed.");
+        }
+    });
+
+    /// <summary>Checks that a <i>latest</i> read is linearizable, using the log as the order of writes.</summary>
+    /// <param name="knowledge">What clients had observed when the read started.</param>
+    /// <param name="readAtMs">The cluster time of the read.</param>
+    public void OnLatestRead(
+        ClientKnowledge knowledge, string key, long readAtMs, ReadOutcome outcome, ReadResult read) =>
+        _pendingResponseChecks.Enqueue(() =>
+        {
+            world.Count($"latest read {outcome}");
+            if (outcome == ReadOutcome.Ready)
+            {
+                CheckLinearizable(knowledge, key, readAtMs, read, read.Position);
+            }
+        });
+
+    /// <summary>
+    /// Checks that a session read returns the value as of its new token, and that the new token extends the old one.
+    /// Together these imply read-your-writes, monotonic reads and consistent prefix reads.
+    /// </summary>
+    /// <param name="token">The session's token before the read.</param>
+    /// <param name="readAtMs">The cluster time of the read.</param>
+    /// <returns>The session's new token.</returns>
+    public LogPosition OnSessionRead(LogPosition token, string key, long readAtMs, ReadResult read)
+    {
+        var newToken = token.Max(read.Position);
+        if (!IsPrefixOf(token, newToken))
+        {
+            Fail($"Session Consistency: the log up to {newToken} does not contain the previous token {token}.");
+        }
+
+        CheckValue(key, newToken, readAtMs, read, "Session Consistency");
+        return newToken;
+    }
+
+    /// <summary>Checks that an entry that a session was told is lost is not committed, now or later.</summary>
+    public void OnSessionLost(LogPosition token)
+    {
+        _reportedLost.Add(token);
+        if (IsCommitted(token))
+        {
+            Fail($"Session Consistency: entry {token} was reported as lost, but is committed.");
+        }
+    }
+
+    private static LogPosition GetPosition(WriteResult.Success success) => new(success.Term, success.Version);
+
+    // Checks an entry when it first reaches any disk.
+    private void CheckNewEntry(Machine machine, DurableEntry durable)
+    {
+        var entry = durable.Entry;
+        _loggedCommandIds.Add(entry.Fingerprint);
+        if (_rejectedCommandIds.Contains(entry.Fingerprint))
+        {
+            Fail($"Accurate Outcomes: {entry} was rejected, but is in the log of {machine.Name}.");
+        }
+
+        // An entry that no client has requested may only delete expired keys.
+        if (entry.Fingerprint == 0)
+        {
+            foreach (var key in durable.Writes.Keys)
+            {
+                world.Count("expired key deleted");
+                CheckValue(key, durable.Previous, entry.TimeMs, read: default, "Active Expiration");
+            }
+        }
+    }
+
+    private void CheckWriteResult(
+        Machine machine, SimulatedCommand command, ClientKnowledge knowledge, WriteResult result)
+    {
+        world.Count($"write {result.GetType().Name}");
+        switch (result)
+        {
+            case WriteResult.Success success:
+                CheckWriteQuorum(machine, success);
+                CheckEntryMatchesCommand(command, success);
+                CheckCommitStatus(command, knowledge, success);
+                break;
+            case WriteResult.Unchanged unchanged:
+                foreach (var (key, read) in command.Reads!)
+                {
+                    CheckLinearizable(knowledge, key, command.ExecutedAtMs, read, unchanged.At);
+                }
+
+                CheckNeverLogged(command);
+                break;
+            case WriteResult.Rejected or WriteResult.NotLeader:
+            case WriteResult.IdempotencyConflict or WriteResult.SessionLost:
+                CheckNeverLogged(command);
+                break;
+        }
+    }
+
+    private void CheckNeverLogged(SimulatedCommand command)
+    {
+        if (command.IsIdempotent)
+        {
+            return; // Another attempt with the same ID may be logged.
+        }
+
+        _rejectedCommandIds.Add(command.Id);
+        if (_loggedCommandIds.Contains(command.Id))
+        {
+            Fail($"Accurate Outcomes: command {command.Id} was rejected, but is in a log.");
+        }
+    }
+
+    private void CheckWriteQuorum(Machine machine, WriteResult.Success success)
+    {
+        var position = GetPosition(success);
+        var holders = _holders.GetValueOrDefault(position) ?? [];
+        if (!holders.Contains(machine.Name))
+        {
+            Fail($"Durability: {machine.Name} responded with {success}, but has not persisted the entry.");
+        }
+
+        var visibleOn = holders.Where(holder => !IsStillLagging(holder, position)).ToList();
+        var followerCount = visibleOn.Count - 1;
+        if (followerCount < success.WriteQuorum || success.ReplicatedTo < success.WriteQuorum)
+        {
+            Fail($"Write Quorum: {success}, but the entry was only visible on {string.Join(", ", visibleOn)}.");
+        }
+    }
+
+    // A node that has since crashed or truncated the entry is not lagging: its acknowledgement may have been valid.
+    private bool IsStillLagging(string name, LogPosition position) =>
+        world.GetMachine(name).Replica?.Raft is { } raft
+        && raft.PersistedIndex >= position.Index
+        && raft.Terms.TermAt(position.Index) == position.Term
+        && !raft.IsVisible(position.Index);
+
+    // Checks that the entry is the command's, and that no other write came between the command's reads and its writes.
+    private void CheckEntryMatchesCommand(SimulatedCommand command, WriteResult.Success success)
+    {
+        var durable = _entries[GetPosition(success)];
+        if (durable.Entry.Fingerprint != command.Id)
+        {
+            Fail($"Accurate Outcomes: command {command.Id} got {success}, but that entry is {durable.Entry}.");
+        }
+
+        // A duplicate gets the result of the earlier attempt, whatever this attempt has read.
+        if (success.IsDuplicate || command.Reads is null)
+        {
+            return;
+        }
+
+        foreach (var (key, read) in command.Reads)
+        {
+            CheckValue(key, durable.Previous, command.ExecutedAtMs, read, "Isolation");
+        }
+
+        var logged = durable.Writes.ToDictionary(
+            write => write.Key, write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
+        if (!logged.ToHashSet().SetEquals(command.Changes))
+        {
+            Fail($"Isolation: {command} wrote {string.Join(", ", command.Changes)}, but its entry is {durable.Entry}.");
+        }
+    }
+
+    private void CheckCommitStatus(SimulatedCommand command, ClientKnowledge knowledge, WriteResult.Success success)
+    {
+        if (!success.IsCommitted)
+        {
+            if (command.MustCommit)
+            {
+                Fail($"Accurate Outcomes: {success} for a command that requires a commit.");
+            }
+
+            world.Count("success without commit");
+            return;
+        }
+
+        var position = GetPosition(success);
+        if (!IsCommitted(position))
+        {
+            Fail($"Accurate Outcomes: {success}, but the entry is not committed.");
+        }
+
+        if (!command.IsIdempotent && position.Index <= knowledge.HighestIndex)
+        {
+            Fail($"Leader Completeness: {success} for a write that started after index {knowledge.HighestIndex} "
+                + "had been reported as committed.");
+        }
+
+        foreach (var key in _entries[position].Writes.Keys)
+        {
+            RecordObserved(key, position.Index);
+        }
+    }
+
+    private void CheckLinearizable(
+        ClientKnowledge knowledge, string key, long readAtMs, ReadResult read, LogPosition position)
+    {
+        if (!IsCommitted(position))
+        {
+            Fail($"Linearizability: {key} was read at {position}, which is not committed.");
+        }
+
+        var index = CheckValue(key, position, readAtMs, read, "Linearizability");
+        if (index < knowledge.HighestIndexByKey[key])
+        {
+            Fail($"Linearizability: a read of {key} returned the write at index {index}, "
+                + $"although the write at index {knowledge.HighestIndexByKey[key]} had already been observed.");
+        }
+
+        RecordObserved(key, index);
+    }
+
+    // Checks that a read returned the key's last write up to a position, or nothing if the key was deleted or expired.
+    // Returns the index of that write, or 0 if there is none.
+    private long CheckValue(string key, LogPosition position, long readAtMs, ReadResult read, string guarantee)
+    {
+        var write = FindLastWrite(key, position);
+        var isExpired = write is { ExpiresAtMs: > 0 } && write.ExpiresAtMs <= readAtMs;
+        if (isExpired)
+        {
+            world.Count("expired key read");
+        }
+
+        var isCorrect = write is null || write.IsDelete || isExpired
+            ? read.Value is null
+            : read.Value is { } value
+                && write.Index == read.Position.Index
+                && write.Value.Span.SequenceEqual(value.Span);
+        if (!isCorrect)
+        {
+            Fail($"{guarantee}: {key} was read as {read}, but its last write up to {position} is {write}.");
+        }
+
+        return write?.Index ?? 0;
+    }
+
+    private Entry? FindLastWrite(string key, LogPosition position)
+    {
+        while (position.Index > 0)
+        {
+            var entry = _entries[position];
+            if (entry.Writes.TryGetValue(key, out var write))
+            {
+                return write;
+            }
+
+            position = entry.Previous;
+        }
+
+        return null;
+    }
+
+    private bool IsPrefixOf(LogPosition prefix, LogPosition position)
+    {
+        while (position.Index > prefix.Index)
+        {
+            position = _entries[position].Previous;
+        }
+
+        return position == prefix;
+    }
+
+    private void RecordObserved(string key, long index)
+    {
+        _highestObservedIndexByKey[key] = Math.Max(index, _highestObservedIndexByKey.GetValueOrDefault(key));
+        _highestObservedIndex = Math.Max(_highestObservedIndex, index);
+    }
+}

@@ -17,7 +17,7 @@ public sealed class KvStoreResource
     /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
     public IReadOnlyList<KvStoreNodeResource> Nodes => MutableNodes;
 
-    /// <summary>The cluster page.</summary>
+    /// <summary>The cluster page: the web UI that shows the state of the nodes.</summary>
     public KvStorePageResource Page { get; internal set; } = null!;
 
     /// <summary>The password for Redis clients.</summary>

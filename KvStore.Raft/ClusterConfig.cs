@@ -2,12 +2,12 @@ namespace KvStore.Raft;
 
 /// <summary>The content of a configuration entry.</summary>
 /// <remarks>The property names, including those of nested types, are part of the JSON disk and wire formats.</remarks>
-/// <param name="Voters">The voting store of every node.</param>
-/// <param name="Format">The format that later entries may use. Every node can read it (Rule 16).</param>
+/// <param name="Voters">Every node, with the ID of the store (data directory) with which it is a voter.</param>
+/// <param name="Format">The data format version that later entries may use. Every node can read it (Rule 16).</param>
 public sealed record ClusterConfig(
     string ClusterId, ClusterSettings Settings, IReadOnlyList<Voter> Voters, int Format = 0)
 {
-    /// <summary>Returns the ID of a node's voting store, or an empty string if the node is unknown.</summary>
+    /// <summary>Returns the store ID with which a node votes, or an empty string if the node is unknown.</summary>
     public string GetStoreId(string nodeId) => Voters.FirstOrDefault(voter => voter.NodeId == nodeId)?.StoreId ?? "";
 }
 

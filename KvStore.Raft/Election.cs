@@ -30,8 +30,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     // Another fetch request would restart the snapshot, and a large snapshot would never complete.
     private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < 2 * PreVoteInterval;
 
-    // Rule 11. No other node may campaign with only a bootstrap configuration in its log. Otherwise that cluster could
-    // come to life while the first node, having lost its disk, bootstraps a second one.
+    // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
+    // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
     private bool IsBootstrapNode => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
 
     /// <summary>Estimates each peer's current clock reading from its last pre-vote response.</summary>

@@ -13,7 +13,8 @@ namespace KvStore.Raft;
 /// <param name="CommitIndex">The commit index when this state was saved.</param>
 /// <param name="ClusterTimeMs">The cluster time when this state was saved; 0 if it was unknown.</param>
 /// <param name="StartupSettings">
-/// The settings that this node had been started with when it last led as the preferred leader; null if it never has.
+/// This node's startup settings when it was last elected as the preferred leader; null if it never was. The next
+/// election compares against them to detect that the operator has changed the settings.
 /// </param>
 /// <param name="Format">The format of the store. A release that cannot read it must not open the store.</param>
 public sealed record HardState(

@@ -32,7 +32,7 @@ public enum InjectedBug
     /// <summary>A follower adopts the leader's commit index before it truncates its conflicting entries.</summary>
     CommitBeforeProbe,
 
-    /// <summary>A truncated entry's lag keeps running, and later acknowledges another entry at that index.</summary>
+    /// <summary>A truncated entry's lag timer still fires, and acknowledges the entry that replaced it.</summary>
     LagOutlivesEntry,
 
     /// <summary>A restarted leader resumes its term without an election.</summary>
@@ -68,6 +68,6 @@ public enum InjectedBug
     /// <summary>Group commit waits for all recent writers, even if they never write again.</summary>
     GroupCommitWaitsForAllClients,
 
-    /// <summary>An expensive command that fails validation is not re-executed, and never completes.</summary>
-    ExpensiveCommandNotReexecuted,
+    /// <summary>A long-running command that fails validation is not re-executed, and never completes.</summary>
+    LongRunningCommandNotReexecuted,
 }

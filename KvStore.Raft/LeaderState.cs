@@ -22,7 +22,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     // follower one fsync, whereas several small ones cost one each. A higher value results in smaller messages.
     private const int BatchingThreshold = 8;
 
-    private static readonly TimeSpan IsolationTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan QuorumLossTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(1);
 
     // A term starts with frequent heartbeats, from which the previous leader learns the outcome of its last writes.
@@ -45,7 +45,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     /// <summary>When the next heartbeat, batch of entries or transfer deadline is due.</summary>
     public TimeSpan NextTimer => TimeSpans.Min(TimeSpans.Min(_nextHeartbeatAt, _nextBatchAt), Transfer.NextTimer);
 
-    /// <summary>Whether so many nodes are active that the rest cannot elect another leader (Rule 4).</summary>
+    /// <summary>Whether the leader and its active followers form an election quorum (Rule 4).</summary>
     public bool HasMajority
     {
         get
@@ -68,7 +68,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         _followers.Count(follower => follower.IsVoter && state.IsActive(follower.Peer)) >= state.Quorums.Commit;
 
     /// <summary>Whether the commit quorum has been unreachable for longer than a reconnect would take.</summary>
-    public bool IsIsolated => !CanCommit && state.Now - _lastCommitQuorumAt >= IsolationTimeout;
+    public bool HasLostQuorum => !CanCommit && state.Now - _lastCommitQuorumAt >= QuorumLossTimeout;
 
     /// <summary>
     /// The lowest match index of the followers that are catching up from the log; null if there are none. Compacting
@@ -296,8 +296,8 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         }
     }
 
-    // A new leader has not heard from every node yet. Without this grace period it could report that it lacks a
-    // majority, and its followers would immediately start another election.
+    // Not every node has responded to a new leader yet. Without this grace period the leader could report that it
+    // lacks a majority, and its followers would immediately start another election.
     private bool IsPresumedActive(Peer peer) =>
         state.IsActive(peer) || (peer.IsConnected && state.Now - _electedAt < RaftState.ResponseTimeout);
 
@@ -384,7 +384,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
         && follower.NextIndex <= state.LastIndex
         && IsWithinFlowControlLimits(follower);
 
-    // Rule 12.
+    // Rule 12: bounds the entries that a follower has not acknowledged, and those that are not yet visible on it.
     private bool IsWithinFlowControlLimits(Progress follower)
     {
         var limits = state.Options.Limits;

@@ -88,8 +88,8 @@ public sealed class LogTerms
     /// Finds the highest index at which two logs have the same term. By Log Matching they are identical up to it.
     /// </summary>
     /// <param name="other">
-    /// The other log's terms, possibly only the most recent ones. If its <see cref="TermAt"/> returns 0 for the
-    /// result, they did not reach back far enough, and the result is only an upper bound.
+    /// The other log's terms, possibly only the most recent ones. If <c>other.TermAt(result)</c> is 0, the match index
+    /// precedes those terms, and the result is only an upper bound.
     /// </param>
     public long FindMatchIndex(LogTerms other, long lastIndex, long otherLastIndex)
     {

@@ -6,7 +6,7 @@ namespace KvStore.Raft;
 /// </summary>
 internal sealed class Membership(RaftState state)
 {
-    // The startup settings that this leader has logged; null if there are none, or once they are committed.
+    // The startup settings that this leader has appended; null if there are none, or once they are committed.
     private ClusterSettings? _uncommittedStartupSettings;
 
     // The latest format that all nodes can read. It is 0 while a node is disconnected, because that node may come back
@@ -41,8 +41,8 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
-    /// Checks a message's cluster ID. A node with an empty log joins the cluster that invites it; any other node
-    /// rejects the invitation with an explanation for the operator.
+    /// Checks a message's cluster ID. A probe or a bootstrap vote request from another cluster makes this node join
+    /// that cluster if its log is empty. Otherwise this node rejects it with an explanation for the operator.
     /// </summary>
     /// <returns>Whether the message should be processed.</returns>
     public bool Admit(Peer peer, Message message)
@@ -63,9 +63,9 @@ internal sealed class Membership(RaftState state)
             return true; // A node without a cluster uses pre-votes to find out whether its peers have one.
         }
 
-        var isInvitation = message is Probe or RequestVote { BootstrapConfig: not null }
+        var canTriggerJoin = message is Probe or RequestVote { BootstrapConfig: not null }
             || BugInjection.IsActive(InjectedBug.WipedStoreVotes);
-        if (message.ClusterId.Length == 0 || !isInvitation)
+        if (message.ClusterId.Length == 0 || !canTriggerJoin)
         {
             return false;
         }
@@ -77,7 +77,7 @@ internal sealed class Membership(RaftState state)
             return true;
         }
 
-        RejectInvitation(peer, message.ClusterId);
+        RefuseToJoin(peer, message.ClusterId);
         return false;
     }
 
@@ -178,15 +178,15 @@ internal sealed class Membership(RaftState state)
         }
     }
 
-    private void Join(Message invitation)
+    private void Join(Message message)
     {
-        state.ClusterId = invitation.ClusterId;
+        state.ClusterId = message.ClusterId;
         state.BootstrapIndex = 0;
         state.IsHardStateDirty = true;
-        state.Log.ResetConfig(0, (invitation as Probe)?.Config ?? (invitation as RequestVote)?.BootstrapConfig);
+        state.Log.ResetConfig(0, (message as Probe)?.Config ?? (message as RequestVote)?.BootstrapConfig);
     }
 
-    private void RejectInvitation(Peer peer, string peerClusterId)
+    private void RefuseToJoin(Peer peer, string peerClusterId)
     {
         var situation = state.ClusterId.Length > 0
             ? $"belongs to cluster {state.ClusterId}"

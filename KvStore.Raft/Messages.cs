@@ -46,7 +46,10 @@ public sealed record PreVote(
 /// The responder refuses only because its own log is more up-to-date. The requester can fetch the difference.
 /// </param>
 /// <param name="LastPosition">The last entry in the responder's log.</param>
-/// <param name="BelongsToCluster">The responder's log is not empty, so it cannot join a new cluster.</param>
+/// <param name="BelongsToCluster">
+/// The responder's log is not empty, so the requester must not bootstrap a new cluster. Unlike in
+/// <see cref="RaftState.BelongsToCluster"/>, a bootstrap configuration alone counts.
+/// </param>
 /// <param name="RequestId">The ID of the request.</param>
 /// <param name="Clock">The responder's estimate of the current time.</param>
 public sealed record PreVoteResponse(
@@ -125,7 +128,7 @@ public sealed record AppendEntries(
     [JsonPropertyName("ClockMs")]
     public long ClusterTimeMs { get; init; }
 
-    /// <summary>The visible index of every follower, with which a former leader completes its last writes.</summary>
+    /// <summary>The visible index of every follower. A former leader uses it to complete its pending writes.</summary>
     [JsonPropertyName("Visible")]
     public IReadOnlyList<long> VisibleIndexes { get; init; } = [];
 }
@@ -175,7 +178,7 @@ public sealed record FetchRequest(IReadOnlyList<TermStart> Terms, long LastIndex
 /// <param name="RequesterPosition">
 /// The requester's last entry at the time of the request. The response is stale if that has changed.
 /// </param>
-/// <param name="LastPosition">The responder's last entry. The requester keeps fetching until it has that.</param>
+/// <param name="LastPosition">The responder's last entry, up to which the requester keeps fetching.</param>
 public sealed record FetchResponse(
     long FirstIndex,
     int Count,

@@ -9,7 +9,7 @@ public sealed class Peer(string id)
     /// <summary>Whether a connection to the peer is open.</summary>
     public bool IsConnected { get; internal set; }
 
-    /// <summary>The latest format that the peer can read, as announced when it last connected.</summary>
+    /// <summary>The newest format version that the peer can read, as announced when it last connected.</summary>
     public int Format { get; internal set; }
 
     /// <summary>The monotonic time of the peer's last message; null if it has sent none.</summary>

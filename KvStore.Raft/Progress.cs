@@ -53,7 +53,7 @@ public sealed class Progress(Peer peer)
     /// <summary>The follower's wall clock minus the leader's monotonic time; null before the first response.</summary>
     internal long? WallClockOffsetMs { get; set; }
 
-    /// <summary>Since when the preferred leader has been ready to take over; null while it is not.</summary>
+    /// <summary>When the preferred leader became ready to take over; null while it is not ready.</summary>
     internal TimeSpan? ReadyToLeadSince { get; set; }
 
     /// <summary>Makes the leader resend everything after <see cref="MatchIndex"/>.</summary>

@@ -1,6 +1,6 @@
 namespace KvStore.Raft;
 
-/// <summary>A protocol event that is of interest to the operator. The driver writes it to the node's log.</summary>
+/// <summary>A protocol event that is of interest to the operator. The driver emits it as a log message.</summary>
 public abstract record RaftEvent
 {
     /// <summary>This node has become a candidate.</summary>
@@ -19,7 +19,7 @@ public abstract record RaftEvent
     /// <param name="Index">The index of the snapshot that the cluster starts from; 0 for an empty store.</param>
     public sealed record ClusterBootstrapped(long Index) : RaftEvent;
 
-    /// <summary>This node has removed the uncommitted entries after an index, which a peer lacks (Rule 8).</summary>
+    /// <summary>This node has truncated uncommitted entries because a peer does not have them (Rule 8).</summary>
     public sealed record LogTruncated(string PeerId, long LastIndex) : RaftEvent;
 
     /// <summary>This node has asked a peer for the entries that it needs to win an election (Rule 5).</summary>

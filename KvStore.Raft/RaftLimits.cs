@@ -1,6 +1,9 @@
 namespace KvStore.Raft;
 
-/// <summary>Limits on the memory, disk space and network buffers that replication uses (Bounded Resources).</summary>
+/// <summary>
+/// Limits on the memory, disk space and network buffers that replication uses. They enforce the Bounded Resources
+/// invariant of docs/architecture.md.
+/// </summary>
 public sealed record RaftLimits
 {
     /// <summary>

@@ -43,8 +43,8 @@ internal sealed class RaftLog
     public LogTerms Terms { get; private set; }
 
     /// <summary>
-    /// The last configuration before <see cref="FirstIndex"/> and every change since. The unchanged copy with which
-    /// each leader starts its term is omitted.
+    /// The last configuration before <see cref="FirstIndex"/> and every change since. Entries that only repeat the
+    /// previous configuration, such as a new leader's first entry, are omitted.
     /// </summary>
     public IReadOnlyList<ConfigEntry> Configs => _configs;
 

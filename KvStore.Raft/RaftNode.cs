@@ -81,7 +81,7 @@ public sealed class RaftNode : RaftState
     }
 
     /// <summary>Reports that the connection to a peer has opened or closed.</summary>
-    /// <param name="format">The latest format that the peer can read; null to keep the previous value.</param>
+    /// <param name="format">The newest data format version that the peer can read; null if unchanged.</param>
     /// <exception cref="ArgumentException">The peer is not a node of this cluster.</exception>
     public void SetConnected(string peerId, bool isConnected, int? format = null)
     {
@@ -114,7 +114,7 @@ public sealed class RaftNode : RaftState
     public long Propose(ClusterSettings settings) =>
         AppendAsLeader(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
 
-    /// <summary>Pauses or resumes replication to a follower, which then catches up without simulated lag.</summary>
+    /// <summary>Pauses or resumes replication to a follower. A resumed one catches up without simulated lag.</summary>
     public void SetReplicationPaused(string followerId, bool isPaused) =>
         Leader?.SetReplicationPaused(followerId, isPaused);
 
@@ -291,7 +291,7 @@ public sealed class RaftNode : RaftState
         return Follower;
     }
 
-    // Rule 12. Returns whether entries were discarded.
+    // Discards old entries to keep the log bounded (Rule 12). Returns whether any were discarded.
     private bool CompactLog()
     {
         var retainedBytes = Options.Limits.RetainedLogBytes;
@@ -301,7 +301,7 @@ public sealed class RaftNode : RaftState
         }
 
         // Keep the entries that lagging peers still need, within bounds. A peer that is further behind starts over
-        // with a new snapshot (Bounded Resources).
+        // with a new snapshot (the Bounded Resources invariant).
         var limit = Math.Min(_snapshots.CompactionLimit ?? long.MaxValue, Leader?.CompactionLimit ?? long.MaxValue);
         var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
         return Log.Compact(retainedBytes, canRetain ? Math.Min(_durableIndex, limit) : _durableIndex);

@@ -4,7 +4,7 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// The state that all roles share: term, vote and log, as in figure 2 of the Raft paper, plus the peers, the clocks
-/// and the output of the current step. Code outside this assembly reads it between steps of <see cref="RaftNode"/>.
+/// and the output of the current step. The driver reads this state between steps of <see cref="RaftNode"/>.
 /// </summary>
 public abstract class RaftState(
     RaftOptions options, string storeId, HardState hardState, LogBounds bounds, Random random)
@@ -55,9 +55,9 @@ public abstract class RaftState(
     public bool CanCommit => Leader?.CanCommit ?? false;
 
     /// <summary>
-    /// Whether this node is the leader but has lacked a commit quorum for a while, so that it may have been replaced.
+    /// Whether this node is the leader but has lacked a commit quorum for at least 1 s, and may have been replaced.
     /// </summary>
-    public bool IsIsolated => Leader?.IsIsolated ?? false;
+    public bool HasLostQuorum => Leader?.HasLostQuorum ?? false;
 
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => Leader?.Transfer.IsInProgress ?? false;
@@ -162,7 +162,7 @@ public abstract class RaftState(
     /// <summary>The ID of this node's store.</summary>
     internal string StoreId { get; private set; } = storeId;
 
-    /// <summary>The ID that the store takes when this step is persisted; null to keep the current one.</summary>
+    /// <summary>The ID to assign to the store when this step is persisted; null to keep the current one.</summary>
     internal string? NewStoreId { get; set; }
 
     /// <inheritdoc cref="HardState.StartupSettings"/>
@@ -224,7 +224,7 @@ public abstract class RaftState(
         return Follower is not null && index <= CommitIndex ? Follower.CountAcknowledgements(index) : 0;
     }
 
-    /// <summary>Sends a message before this step's fsync. The message must not vouch for unpersisted state.</summary>
+    /// <summary>Sends a message before this step's fsync. The message must not depend on unpersisted state.</summary>
     internal void Send(Peer peer, Message message)
     {
         if (CanReadFormat(peer))
@@ -233,7 +233,7 @@ public abstract class RaftState(
         }
     }
 
-    /// <summary>Has the driver read log entries and send them before this step's fsync.</summary>
+    /// <summary>Asks the driver to read log entries and send them before this step's fsync.</summary>
     internal void SendEntries(Peer peer, EntriesMessage template)
     {
         if (CanReadFormat(peer))
@@ -242,7 +242,7 @@ public abstract class RaftState(
         }
     }
 
-    /// <summary>Has the driver read the next snapshot chunk and send it.</summary>
+    /// <summary>Asks the driver to read the next snapshot chunk and send it.</summary>
     internal void SendChunk(Peer peer, InstallSnapshot template)
     {
         if (CanReadFormat(peer))
@@ -302,7 +302,7 @@ public abstract class RaftState(
         }
     }
 
-    /// <summary>Removes the entries after an index, which the leader or a peer with a newer log lacks.</summary>
+    /// <summary>Removes the entries after an index, because the leader or a peer with a newer log lacks them.</summary>
     /// <returns>
     /// False, without truncating, if any of them is committed. That happens only if stores were replaced by stale
     /// copies.

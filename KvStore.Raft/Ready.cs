@@ -13,7 +13,7 @@ namespace KvStore.Raft;
 /// <param name="HardState">The state to persist with the fsync; null if it is unchanged.</param>
 /// <param name="NewlyVisible">The indexes of the entries to make visible to readers after the fsync.</param>
 /// <param name="MessagesAfterSync">
-/// The messages to send only after the fsync, because they vouch for persisted state (Durability).
+/// The messages to send only after the fsync, because they depend on persisted state (the Durability invariant).
 /// </param>
 public sealed record Ready(
     IReadOnlyList<RaftEvent> Events,

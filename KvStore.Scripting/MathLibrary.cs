@@ -2,7 +2,9 @@ using Lua;
 
 namespace KvStore.Scripting;
 
-/// <summary>Lua's <c>math</c> library. <c>math.random</c> repeats only after <c>math.randomseed</c>.</summary>
+/// <summary>
+/// Lua's <c>math</c> library. <c>math.random</c> is deterministic only if the script has called <c>math.randomseed</c>.
+/// </summary>
 internal static class MathLibrary
 {
     private const double RadiansPerDegree = Math.PI / 180;

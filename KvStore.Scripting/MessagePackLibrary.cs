@@ -92,7 +92,7 @@ internal static class MessagePackLibrary
 
     private static void PackTable(LuaCall call, StringBuilder output, LuaTable table, int depth)
     {
-        call.Context.Charge(0);
+        call.Context.Charge(0); // Enforces the script limits: tables that share subtables expand exponentially.
         var count = table.Count();
         var isArray = count == TableLibrary.GetLength(table);
         _ = count switch

@@ -14,7 +14,7 @@ namespace KvStore.Scripting;
 /// <param name="IsLibrary">Whether the source was given to <c>FUNCTION LOAD</c>.</param>
 internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool IsLibrary)
 {
-    /// <summary>Compiling this many bytes of source takes about a microsecond.</summary>
+    /// <summary>How many bytes of source are compiled in one step of the budget, about a microsecond.</summary>
     public const int SourceBytesPerStep = 20;
 
     private const int MaxCacheBytes = 4 << 20;

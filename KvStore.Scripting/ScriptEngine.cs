@@ -20,7 +20,7 @@ internal sealed class ScriptEngine
     public const int MaxStringBytes = 4 << 20;
 
     private const int InstructionsPerHook = 500;
-    private const int StepsPerHook = 5; // The time that those instructions take, in microseconds.
+    private const int StepsPerHook = 5; // The cost of those instructions in Transaction.Steps (about 1 µs each).
     private const int MaxPooledStackSlots = 10_000;
 
     // EVAL and FCALL requests have the form: command, script, key count, keys..., arguments...

@@ -43,7 +43,7 @@ internal static class StringLibrary
         return call.Return(string.Concat(operands));
     }
 
-    /// <summary>Takes an inclusive Lua range, whose positions start at 1 or, if negative, count from the end.</summary>
+    /// <summary>Returns a substring. Positions are inclusive and 1-based; negative ones count from the end.</summary>
     private static string Slice(string text, int first, int last)
     {
         first = Math.Max(first < 0 ? text.Length + first + 1 : first, 1);

@@ -6,7 +6,7 @@ namespace KvStore.Scripting;
 /// <summary>Lua's <c>table</c> library.</summary>
 internal static class TableLibrary
 {
-    // How many items can be traversed or sorted in about a microsecond.
+    // The items that can be traversed or sorted in one step of the script's budget, which is about a microsecond.
     private const int TraversedItemsPerStep = 1_000;
     private const int SortedItemsPerStep = 50;
 

@@ -61,7 +61,7 @@ public static class ServiceExtensions
         builder.Services.AddServiceDiscovery();
         builder.Services.ConfigureHttpClientDefaults(http =>
         {
-            // Accurate Outcomes: a failed POST may have taken effect, so only the caller can decide to retry it.
+            // A failed POST may have taken effect, so only the caller can decide to retry it.
             // Each host has its own circuit breaker, so that one dead peer does not block requests to the others.
             http.AddStandardResilienceHandler(options => options.Retry.DisableForUnsafeHttpMethods())
                 .SelectPipelineByAuthority();

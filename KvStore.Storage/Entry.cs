@@ -15,7 +15,7 @@ internal sealed partial class Entry
     public RowBlock? Block => _block ??= PackedRows.IsEmpty ? null : new RowBlock(PackedRows.Memory, Index);
 
     /// <summary>
-    /// The entry's writes, one per row, however they are encoded. A configuration entry has none. Enumerating packed
+    /// The entry's writes, each as a single-row <see cref="Entry"/>. A configuration entry has none. Enumerating packed
     /// writes allocates an object per row, so hot paths use <see cref="Block"/> instead.
     /// </summary>
     public IEnumerable<Entry> Writes

@@ -13,8 +13,8 @@ internal sealed partial class NodeStore
     private ApplyOperation? _applyInProgress;
 
     /// <summary>
-    /// The number of packed rows from which a batch is ingested as SST files. Below it, creating the files costs more
-    /// than it saves. Tests lower the value.
+    /// The minimum number of packed rows for a batch to be ingested as SST files. With fewer, creating the files costs
+    /// more than it saves. Tests lower the value.
     /// </summary>
     public int MinIngestRows { get; set; } = 10_000;
 
@@ -32,7 +32,7 @@ internal sealed partial class NodeStore
     public Action BeginApply(long target, int maxEntries, out bool isBulk)
     {
         Invariant.Check(
-            _pending is null && target > AppliedIndex && target <= LastIndex,
+            _pendingBatch is null && target > AppliedIndex && target <= LastIndex,
             $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
 
         var batch = _engine.CreateBatch();

@@ -39,7 +39,7 @@ internal sealed partial class NodeStore
         Invariant.Check(
             slice.LastIndex == LastIndex,
             $"Log Matching: the appended batch ends at index {slice.LastIndex}, but the log ends at {LastIndex}.");
-        Pending.Put(ColumnFamily.Log, CreateLogKey(slice.LastIndex, slice.Count), slice.Batch.Span);
+        PendingBatch.Put(ColumnFamily.Log, CreateLogKey(slice.LastIndex, slice.Count), slice.Batch.Span);
         _recentLogRows.Add(slice);
     }
 
@@ -113,7 +113,7 @@ internal sealed partial class NodeStore
 
         _archive?.Save(truncated);
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
-        Pending.DeleteRange(ColumnFamily.Log, CreateLogKey(lastIndex + 1, 0), MaxKey);
+        PendingBatch.DeleteRange(ColumnFamily.Log, CreateLogKey(lastIndex + 1, 0), MaxKey);
         _recentLogRows.RemoveAll(row => row.LastIndex > lastIndex);
         if (boundaryRow.FirstIndex <= lastIndex)
         {
@@ -218,20 +218,20 @@ internal sealed partial class NodeStore
         // By Log Matching, if one term start is unchanged then so are all before it. An election therefore rewrites
         // only the last few rows.
         var terms = state.Terms;
-        for (var i = terms.Count - 1; i >= 0 && (i >= _termRowCount || terms[i] != Saved.Terms[i]); i--)
+        for (var i = terms.Count - 1; i >= 0 && (i >= _termRowCount || terms[i] != HardState.Terms[i]); i--)
         {
             ReadOnlySpan<byte> value = [.. ToBigEndian(terms[i].Term), .. ToBigEndian(terms[i].FirstIndex)];
-            Pending.Put(ColumnFamily.Meta, CreateTermKey(i), value);
+            PendingBatch.Put(ColumnFamily.Meta, CreateTermKey(i), value);
         }
 
         if (terms.Count < _termRowCount)
         {
-            Pending.DeleteRange(ColumnFamily.Meta, CreateTermKey(terms.Count), CreateTermKey(long.MaxValue));
+            PendingBatch.DeleteRange(ColumnFamily.Meta, CreateTermKey(terms.Count), CreateTermKey(long.MaxValue));
         }
 
         var json = JsonSerializer.SerializeToUtf8Bytes(state with { Terms = [] }, StoreJsonContext.Default.HardState);
-        Pending.Put(ColumnFamily.Meta, HardStateKey, json);
-        Saved = state;
+        PendingBatch.Put(ColumnFamily.Meta, HardStateKey, json);
+        HardState = state;
         _termRowCount = terms.Count;
     }
 

@@ -37,7 +37,7 @@ internal sealed partial class NodeStore
     {
         public KeyChangeTracker Changes => store.Changes;
 
-        public int Format => store.Saved.Format;
+        public int Format => store.HardState.Format;
 
         public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
         {

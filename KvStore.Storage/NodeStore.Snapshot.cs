@@ -24,7 +24,7 @@ internal sealed partial class NodeStore
         var view = new StateView(state, []) { Index = AppliedIndex };
         return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
         {
-            RawRows = Saved.Format >= MinFormatForRawBlocks ? state : null,
+            RawRows = HardState.Format >= MinFormatForRawBlocks ? state : null,
         };
     }
 
@@ -72,7 +72,7 @@ internal sealed partial class NodeStore
     {
         var unapplied = Unapplied.Copy(includeHidden: true);
         var termStarts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
-        var firstChunk = new SnapshotChunk { Terms = { termStarts }, TimeMs = timeMs, Format = Saved.Format };
+        var firstChunk = new SnapshotChunk { Terms = { termStarts }, TimeMs = timeMs, Format = HardState.Format };
         var idempotencyRows = Idempotency.Applied.ToArray()
             .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
         var view = new StateView(_engine.OpenView(LatestGeneration.Family), unapplied) { Index = LastIndex };
@@ -103,13 +103,14 @@ internal sealed partial class NodeStore
 
     private void StageSwitchToSnapshot(long index)
     {
-        Pending.DeleteRange(ColumnFamily.Log, [], MaxKey);
-        Pending.DeleteRange(ColumnFamily.Meta, IdempotencyKeyPrefix, [.. IdempotencyKeyPrefix, 0xFF]);
+        PendingBatch.DeleteRange(ColumnFamily.Log, [], MaxKey);
+        PendingBatch.DeleteRange(ColumnFamily.Meta, IdempotencyKeyPrefix, [.. IdempotencyKeyPrefix, 0xFF]);
         Idempotency.Clear();
-        _incomingIdempotencyRows.ForEach(row => ApplyIdempotency(Pending, row));
-        Pending.Put(ColumnFamily.Meta, ActiveFamilyKey, [InactiveFamily == ColumnFamily.StateB ? (byte)1 : (byte)0]);
-        Pending.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
-        Pending.Delete(ColumnFamily.Meta, ApplyIntentKey);
+        _incomingIdempotencyRows.ForEach(row => ApplyIdempotency(PendingBatch, row));
+        PendingBatch.Put(
+            ColumnFamily.Meta, ActiveFamilyKey, [InactiveFamily == ColumnFamily.StateB ? (byte)1 : (byte)0]);
+        PendingBatch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
+        PendingBatch.Delete(ColumnFamily.Meta, ApplyIntentKey);
         _incomingGeneration = CreateGeneration(index, InactiveFamily);
         AppliedIndex = index;
         _recentLogRows.Clear();

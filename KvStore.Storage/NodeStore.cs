@@ -24,7 +24,7 @@ internal sealed partial class NodeStore : IDisposable
     private readonly IStorageEngine _engine;
     private readonly Random _random;
     private readonly TruncatedEntryArchive? _archive;
-    private IStorageBatch? _pending; // The changes that the next Commit makes durable.
+    private IStorageBatch? _pendingBatch; // The changes that the next Commit makes durable.
     private volatile Generation _generation;
     private Generation? _incomingGeneration; // A complete snapshot that the next Commit publishes to readers.
 
@@ -37,7 +37,7 @@ internal sealed partial class NodeStore : IDisposable
         Visible = new KeySource(this, includeHidden: false);
         LogTail = new KeySource(this, includeHidden: true);
 
-        Saved = LoadHardState();
+        HardState = LoadHardState();
         AppliedIndex = ReadMetaIndex(AppliedIndexKey);
         DurableIndex = AppliedIndex;
         var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
@@ -62,7 +62,7 @@ internal sealed partial class NodeStore : IDisposable
     public string StoreId { get; private set; }
 
     /// <summary>The most recently saved Raft hard state.</summary>
-    public HardState Saved
+    public HardState HardState
     {
         get;
         private set
@@ -105,7 +105,7 @@ internal sealed partial class NodeStore : IDisposable
 
     private UnappliedEntries Unapplied => LatestGeneration.Unapplied;
 
-    private IStorageBatch Pending => _pending ??= _engine.CreateBatch();
+    private IStorageBatch PendingBatch => _pendingBatch ??= _engine.CreateBatch();
 
     private ColumnFamily InactiveFamily =>
         _generation.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
@@ -162,7 +162,7 @@ internal sealed partial class NodeStore : IDisposable
     }
 
     /// <summary>
-    /// Replaces the store ID, so that the cluster treats this store as a new disk. The change becomes durable with the
+    /// Replaces the store ID, so that the cluster treats this node as a learner. The change becomes durable with the
     /// next <see cref="Commit"/>.
     /// </summary>
     public void SetStoreId(string storeId)
@@ -170,7 +170,7 @@ internal sealed partial class NodeStore : IDisposable
         var owner = StoreOwner.Parser.ParseFrom(_engine.Get(ColumnFamily.Meta, OwnerKey));
         owner.StoreId = storeId;
         StoreId = storeId;
-        Pending.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
+        PendingBatch.Put(ColumnFamily.Meta, OwnerKey, owner.ToByteArray());
     }
 
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
@@ -185,15 +185,15 @@ internal sealed partial class NodeStore : IDisposable
             SaveHardState(saved);
         }
 
-        if (_pending is null)
+        if (_pendingBatch is null)
         {
             return false;
         }
 
-        _engine.Commit(_pending, sync);
+        _engine.Commit(_pendingBatch, sync);
         DurableIndex = AppliedIndex;
-        _pending.Dispose();
-        _pending = null;
+        _pendingBatch.Dispose();
+        _pendingBatch = null;
         if (_incomingGeneration is not null)
         {
             Changes.BeginChangeAll();
@@ -221,7 +221,7 @@ internal sealed partial class NodeStore : IDisposable
 
     public void Dispose()
     {
-        _pending?.Dispose();
+        _pendingBatch?.Dispose();
         ResetIncomingRows();
         _engine.Dispose();
     }

@@ -51,8 +51,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     private readonly string _ingestDirectory; // Where SST files are built before ingestion.
 
     // Holds the sequence number of the last synced write. In a recycled WAL file, a corrupt record looks like the torn
-    // tail that a crash leaves, and RocksDB silently drops everything after either. Durability permits losing only
-    // unacknowledged writes, so the recovered sequence number is checked against this one at startup.
+    // tail that a crash leaves, and RocksDB silently drops everything after either. Only unacknowledged writes may be
+    // lost (Durability), so the recovered sequence number is checked against this one at startup.
     private readonly SafeFileHandle _syncedSequenceFile;
 
     static RocksDbEngine()

@@ -5,8 +5,8 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// P/Invoke declarations for the part of RocksDB's C API (<c>rocksdb/c.h</c>) that <see cref="RocksDbEngine"/> uses.
-/// The package's managed binding is not used because it generates code for the whole API at run time, which costs every
-/// process seconds of CPU at startup and about 50 MB of memory.
+/// The managed binding in the RocksDB NuGet package is not used because it generates code for the whole API at run
+/// time, which costs every process seconds of CPU at startup and about 50 MB of memory.
 /// </summary>
 internal static unsafe partial class RocksDbNative
 {

@@ -26,10 +26,10 @@ internal sealed class RowCache(KeyChangeTracker changes)
     }
 
     /// <summary>Caches a row that was read from the engine, unless it is too large.</summary>
-    /// <param name="since">
+    /// <param name="sequence">
     /// The <see cref="KeyChangeTracker.Sequence"/> from before the reader checked the unapplied entries.
     /// </param>
-    public void Add(ReadOnlySpan<byte> key, in ReadResult found, long since)
+    public void Add(ReadOnlySpan<byte> key, in ReadResult found, long sequence)
     {
         if (found.Value is not { } value || key.Length + value.Length > MaxRowBytes)
         {
@@ -43,7 +43,7 @@ internal sealed class RowCache(KeyChangeTracker changes)
             ?? FindSlot(firstSlot, hash: 0)
             ?? firstSlot + (Interlocked.Increment(ref _evictionCount) & (Ways - 1));
         _hashes[slot] = hash;
-        Volatile.Write(ref _rows[slot], new CachedRow(key.ToArray(), found, since));
+        Volatile.Write(ref _rows[slot], new CachedRow(key.ToArray(), found, sequence));
     }
 
     private static int GetFirstSlot(int hash) => hash % (SlotCount / Ways) * Ways;

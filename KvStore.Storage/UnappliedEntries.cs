@@ -126,8 +126,8 @@ internal sealed class UnappliedEntries(long appliedIndex)
     }
 
     /// <summary>
-    /// Returns the unapplied element rows in a range, including deletions. Thread-safe. Callers must open the state
-    /// machine after this call, so that it contains any row that is applied and removed concurrently.
+    /// Returns the unapplied element rows in a range, including deletions. Thread-safe. Callers must open their view
+    /// of the state machine after this call, so that the view contains any row that is applied concurrently.
     /// </summary>
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>
     public IEnumerable<StateRow> Scan(in RowRange range, bool includeHidden)

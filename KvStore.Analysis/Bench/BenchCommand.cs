@@ -76,7 +76,7 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         _ => [new(cluster.Name, cluster, cluster.Nodes[0], HttpProtocol.CreateEtcdRead())],
     };
 
-    // Redis needs WAIT to get a write quorum. KvStore does not, but is also measured with it, for the same requests.
+    // Redis needs WAIT to get a write quorum. KvStore does not, but is also measured with WAIT for comparison.
     private static BenchTarget[] CreateWriteTargets(LocalCluster cluster, int valueBytes)
     {
         var setAndWait = RedisProtocol.CreateWrite(cluster.WriteQuorum, valueBytes);

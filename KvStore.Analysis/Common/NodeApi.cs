@@ -39,7 +39,7 @@ internal static class NodeApi
         }
     }
 
-    // HttpClient throws the last two for a URL that is relative or has an unsupported scheme.
+    // HttpClient throws InvalidOperationException for a relative URL, and NotSupportedException for an unknown scheme.
     private static bool IsRequestFailure(Exception e) =>
         e is HttpRequestException or SocketException or JsonException
             or InvalidOperationException or NotSupportedException;

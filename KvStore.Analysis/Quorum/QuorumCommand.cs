@@ -94,9 +94,9 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
             results.Skip(1), (previous, next) => Math.Round(next.Latency.Mean - previous.Latency.Mean));
         return $"""
             The leader sends each write to all {followers} followers at once, and each delays it by a random lag.
-            The leader responds on the W-th acknowledgment, so a write takes as long as the W-th fastest follower.
+            The leader responds on the W-th acknowledgement, so a write takes as long as the W-th fastest follower.
             The mean latency was {first.Latency.Mean:0} ms with W=1, and {last.Latency.Mean:0} ms with W={followers}.
-            In theory, each additional acknowledgment adds (max − min) / (n + 1) = {expectedIncreaseMs:0} ms.
+            In theory, each additional acknowledgement adds (max − min) / (n + 1) = {expectedIncreaseMs:0} ms.
             The measured increases were {string.Join(", ", measuredIncreasesMs)} ms.
             A small quorum only defers the wait: until the replicas converge, a read from a follower can be stale.
             Convergence took {first.ConvergenceMs:0} ms with W=1, and {last.ConvergenceMs:0} ms with W={followers}.

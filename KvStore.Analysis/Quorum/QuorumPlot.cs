@@ -11,6 +11,7 @@ internal static class QuorumPlot
     private const int MinTickSpacingPx = 70;
     private const int LabelFontSize = 18;
     private const int MarkerSizePx = 13;
+    private const string FontName = "DejaVu Sans";
 
     // The half-width of a 95% confidence interval, in standard errors.
     private const double ZScore95 = 1.96;
@@ -33,6 +34,7 @@ internal static class QuorumPlot
         plot.Axes.Left.TickGenerator = new NumericAutomatic { MinimumTickSpacing = MinTickSpacingPx };
         plot.Axes.Bottom.TickLabelStyle.FontSize = LabelFontSize;
         plot.Axes.Left.TickLabelStyle.FontSize = LabelFontSize;
+        plot.Font.Set(FontName);
         plot.Title($"Write latency by write quorum\n{subtitle}", size: 22);
         plot.XLabel("Write quorum (followers that must acknowledge a write)", size: 20);
         plot.YLabel("Write latency (ms)", size: 20);
@@ -80,6 +82,7 @@ internal static class QuorumPlot
         foreach (var (quorum, mean) in quorums.Zip(means))
         {
             var label = plot.Add.Text($"{mean:0} ms", quorum, mean);
+            label.LabelFontName = FontName;
             label.LabelFontColor = MeanColor;
             label.LabelFontSize = 19;
             label.LabelBold = true;

@@ -53,13 +53,13 @@ internal sealed class ClusterStatusBuilder
 
         // For a moment, followers still name a leader that has crashed or stepped down.
         var hasLeader = nodes.Exists(node => node.Id == leaderId && node.Role == NodeStatus.LeaderRole);
-        var newest = (leader ?? _responses.MaxBy(response => response.Info.Term)!).Info;
+        var settingsSource = (leader ?? _responses.MaxBy(response => response.Info.Term)!).Info;
         return new ClusterStatus(
             Healthy: hasLeader && nodes.TrueForAll(node => node.Problem is null),
             Leader: hasLeader ? leaderId : null,
-            newest.PreferredLeader,
+            settingsSource.PreferredLeader,
             Term: _responses.Max(response => response.Info.Term),
-            newest.WriteQuorum,
+            settingsSource.WriteQuorum,
             ClusterId,
             nodes);
     }
@@ -75,7 +75,11 @@ internal sealed class ClusterStatusBuilder
             return node;
         }
 
-        node = node with { LagEntries = progress.LagEntries, LagSeconds = progress.LagSeconds };
+        // A new leader counts its whole log as lag until a follower has reported its position.
+        if (progress.MatchIndex > 0)
+        {
+            node = node with { LagEntries = progress.LagEntries, LagSeconds = progress.LagSeconds };
+        }
 
         // Only the leader knows that a follower is paused, catching up or partitioned from it.
         return progress.State == NodeStatus.HealthyState

@@ -35,6 +35,6 @@ internal sealed record NodeStatus(
     /// <summary>A follower is connected to the node, but neither the node nor the leader responded.</summary>
     public const string ConnectedState = "connected";
 
-    /// <summary>The leader has no contact with the node. Without a report from the leader, no other node has.</summary>
+    /// <summary>The leader cannot reach the node or, if the leader did not respond, no other node can.</summary>
     public const string UnreachableState = "unreachable";
 }

@@ -41,8 +41,8 @@ internal sealed class ConnectionOptions
 
     public ClusterClient CreateClient(ParseResult parseResult, CliContext context)
     {
-        var addresses = parseResult.GetValue(_nodes) is { Length: > 0 } given
-            ? given
+        var addresses = parseResult.GetValue(_nodes) is { Length: > 0 } specified
+            ? specified
             : context.GetNodeAddresses() ?? GetLocalAddresses();
         var timeout = parseResult.GetValue(_timeout) ?? context.DefaultTimeout;
         return new ClusterClient(addresses, context.GetCertificates(), timeout);

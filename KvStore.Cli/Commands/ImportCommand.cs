@@ -99,7 +99,10 @@ internal sealed class ImportCommand : CliCommand
         {
             var cause = Unwrap(e);
             var reason = cause is EndOfStreamException ? "The source's data ended unexpectedly" : cause.Message;
-            throw new CliException($"{reason.TrimEnd('.')}. It is safe to run the import again.", e);
+            var advice = cause is RdbException
+                ? "The source must be intact, and from a Redis or Valkey version that this tool supports."
+                : "It is safe to run the import again.";
+            throw new CliException($"{reason.TrimEnd('.')}. {advice}", e);
         }
 
         if (parseResult.GetValue(_json))

@@ -25,8 +25,9 @@ internal sealed class ImportTarget(RedisEndpoint endpoint)
         }
     }
 
-    /// <summary>Connects to the leader, or to a node itself if that node names no leader.</summary>
-    /// <exception cref="IOException">No known node leads to a connection.</exception>
+    /// <summary>Asks the known nodes in turn for the leader, and connects to it.</summary>
+    /// <remarks>If a node reports no leader, as a plain Redis server does, this connects to that node.</remarks>
+    /// <exception cref="IOException">Every known node, or the leader that it reports, is unreachable.</exception>
     public RespClient ConnectToLeader()
     {
         IOException? lastError = null;

@@ -34,7 +34,7 @@ internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context,
     }
 
     /// <summary>Imports one database and the function libraries of a running server.</summary>
-    /// <param name="stopStreaming">Ends the second phase. If it is already canceled, that phase is skipped.</param>
+    /// <param name="stopStreaming">Stops waiting for more writes and starts verification when canceled.</param>
     /// <exception cref="IOException">The source or the target is unavailable, or denies access.</exception>
     /// <exception cref="RdbException">The source's RDB format is too new.</exception>
     public ImportReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)

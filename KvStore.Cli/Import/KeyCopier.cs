@@ -7,7 +7,7 @@ namespace KvStore.Cli.Import;
 /// <param name="reportProgress">Called from any thread with the size of each finished batch.</param>
 internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress, CancellationToken cancellationToken)
 {
-    private const int ConnectionCount = 3; // A leader does not execute more large writes concurrently.
+    private const int ConnectionCount = 3; // The leader executes at most three large writes concurrently.
     private const int MaxBatchKeys = 1_500; // With larger batches, the leader spends half its time in the GC.
     private const int MaxBatchBytes = 1 << 20;
     private const int MaxRepairAttempts = 10;
@@ -79,7 +79,7 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
         foreach (var key in keys)
         {
             batch.Add(key);
-            bytes += key.Payload?.Length ?? MaxBatchBytes; // A key without a payload is too large to have one.
+            bytes += key.Payload?.Length ?? MaxBatchBytes; // The payload is null if the key is very large.
             if (batch.Count == MaxBatchKeys || bytes >= MaxBatchBytes)
             {
                 yield return batch;

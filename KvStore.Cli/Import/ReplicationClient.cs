@@ -17,7 +17,7 @@ internal sealed class ReplicationClient : IDisposable
 
     private static readonly TimeSpan CatchUpPollInterval = TimeSpan.FromMilliseconds(50);
 
-    // Redis disconnects a replica that stops sending acknowledgments.
+    // Redis disconnects a replica that stops sending acknowledgements.
     private static readonly TimeSpan AckInterval = TimeSpan.FromSeconds(1);
 
     private readonly RespClient _client;

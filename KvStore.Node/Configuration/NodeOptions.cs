@@ -71,7 +71,7 @@ internal sealed record NodeOptions : ReplicaOptions
             Addresses = nodes,
             PublicUrl = settings.GetHttpUrl("PUBLIC_URL"),
             WriteQuorum =
-                GetInteger("WRITE_QUORUM", 1, followers, defaultQuorum, "how many followers must confirm a write"),
+                GetInteger("WRITE_QUORUM", 1, followers, defaultQuorum, "how many followers must acknowledge a write"),
             MinDelayMs = GetInteger("MIN_DELAY_MS", 0, MaxDurationMs, 0, "the shortest simulated lag"),
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(

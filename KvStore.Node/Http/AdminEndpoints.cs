@@ -59,7 +59,7 @@ internal static class AdminEndpoints
 
         await loop.InvokeAsync(replica => replica.Raft.SetReplicationPaused(follower, isPaused));
         var status = isPaused ? "paused" : "resumed";
-        logger.ReplicationPaused(follower, status);
+        logger.ReplicationPauseChanged(follower, status);
         return JsonResponse.Create(new AdminInfo(status, follower));
     }
 

@@ -20,8 +20,8 @@ internal static class ClusterSecret
     };
 
     /// <summary>
-    /// Restricts an endpoint to requests that present the secret. If no secret is configured, the endpoint admits every
-    /// caller without ACL restrictions instead.
+    /// Restricts an endpoint to requests that present the secret. If no secret is configured, the endpoint admits
+    /// only callers whose ACL user is unrestricted.
     /// </summary>
     public static RouteHandlerBuilder RequireClusterSecret(this RouteHandlerBuilder endpoint) => endpoint
         .AddEndpointFilter((context, next) =>

@@ -7,7 +7,7 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// Serves the requests that scan the whole store. Each response is streamed from one consistent view without copying
-/// the store into memory, and only a few run at a time (Bounded Resources).
+/// the store into memory, and only a few run at a time (the Bounded Resources invariant).
 /// </summary>
 internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : IDisposable
 {

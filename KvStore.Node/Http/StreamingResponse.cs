@@ -6,7 +6,7 @@ internal static class StreamingResponse
     /// <summary>The number of buffered bytes above which a streaming response is flushed.</summary>
     public const int FlushThresholdBytes = 32 << 10;
 
-    /// <summary>How long a client may stop reading before it loses its connection, and with it a stream slot.</summary>
+    /// <summary>How long a client may stop reading before its connection is aborted.</summary>
     public static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>Flushes the response, and aborts the connection if that exceeds <see cref="StallTimeout"/>.</summary>

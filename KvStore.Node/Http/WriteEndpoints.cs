@@ -16,7 +16,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
 
     public const int MaxIdempotencyKeyLength = 255;
 
-    // The response echoes the value. Below this size it is cheap enough to send from the replication loop's thread.
+    // The response echoes the value. For a value below this size, the replication loop sends the response itself.
     private const int ShortValueBytes = 1_000;
 
     public static void Map(IEndpointRouteBuilder app)
@@ -123,7 +123,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         LogPosition sessionPosition,
         long startedAt)
     {
-        var position = new LogPosition(result.Term, result.Version);
+        var position = new LogPosition(result.Term, result.Index);
         var token = CreateToken(sessionPosition, position);
         var headers = context.Response.Headers;
         headers[SessionToken.HeaderName] = token;
@@ -141,7 +141,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
             options.FollowerCount,
             result.WriteQuorum,
             LatencySeconds: Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
-            result.Version,
+            result.Index,
             result.Term,
             result.IsCommitted,
             token));
@@ -152,7 +152,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         switch (result)
         {
             case WriteResult.Unknown unknown:
-                var position = new LogPosition(unknown.Term, unknown.Version);
+                var position = new LogPosition(unknown.Term, unknown.Index);
                 return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
 
             case WriteResult.Rejected rejected:

@@ -5,7 +5,7 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// The error responses to writes. Their <c>outcome</c> tells the client whether the write may still take effect
-/// (Accurate Outcomes).
+/// (the Accurate Outcomes guarantee in docs/architecture.md).
 /// </summary>
 internal static class WriteProblems
 {
@@ -32,13 +32,13 @@ internal static class WriteProblems
             : "The write is not committed.";
         var detail = $"{summary} Got {result.ReplicatedTo}/{result.WriteQuorum} confirmations. {result.Reason} "
             + "The write may or may not take effect; "
-            + $"GET /writes/{result.Version}?term={result.Term} reports its outcome.";
+            + $"GET /writes/{result.Index}?term={result.Term} reports its outcome.";
         return new ApiProblem(StatusCodes.Status503ServiceUnavailable, detail)
         {
             Outcome = UnknownOutcome,
             ReplicatedTo = result.ReplicatedTo,
             WriteQuorum = result.WriteQuorum,
-            Version = result.Version,
+            Version = result.Index,
             Term = result.Term,
             Token = token,
         };

@@ -57,7 +57,7 @@ internal static class WriteReportEndpoints
                 + $"Version {index} now belongs to term {raft.Terms.TermAt(index)}.");
         }
 
-        if (replica.ReadWrite(index) is { } write)
+        if (replica.FindWrite(index) is { } write)
         {
             // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
             var key = ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key ?? ByteString.Empty;

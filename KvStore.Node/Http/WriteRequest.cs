@@ -150,7 +150,8 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
     private static KeyWrite ReadBatchItem(JsonBodyReader item, HashSet<ByteString> seenKeys)
     {
-        // An invalid "delete" field (null) is read like a delete, which avoids a misleading error about the value.
+        // ReadBoolean returns null for an invalid field. That case is parsed as a delete, which avoids a misleading
+        // second error about the missing value.
         var isDelete = item.Has("delete") ? item.ReadBoolean("delete") : false;
         if (isDelete == true && (item.Has("value") || item.Has("value_base64") || item.Has("ttl_seconds")))
         {

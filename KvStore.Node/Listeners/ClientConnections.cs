@@ -126,7 +126,7 @@ internal sealed class ClientConnections
     /// After a leadership transfer at shutdown, waits up to 2 s for writes to stop arriving. A client whose connection
     /// is closed during a request cannot tell that nothing was written, so a redirect is better.
     /// </summary>
-    public async Task WaitForWritersToLeaveAsync()
+    public async Task WaitForWritesToStopAsync()
     {
         _hasRecentRedirect = true;
         _isShuttingDown = true;

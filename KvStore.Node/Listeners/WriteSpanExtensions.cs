@@ -11,7 +11,7 @@ internal static class WriteSpanExtensions
         span.SetTag("kvstore.outcome", result.Outcome);
         if (result is WriteResult.Logged logged)
         {
-            span.SetTag("kvstore.version", logged.Version);
+            span.SetTag("kvstore.version", logged.Index);
             span.SetTag("kvstore.write_quorum", logged.WriteQuorum);
             span.SetTag("kvstore.replicated_to", logged.ReplicatedTo);
         }

@@ -40,7 +40,7 @@ internal sealed class PeerConnection(
 
     public void Send(Message message)
     {
-        if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped (Bounded Resources).
+        if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
         {
             MessageCodec.Write(message, _pending);
         }

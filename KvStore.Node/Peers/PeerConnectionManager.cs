@@ -53,7 +53,7 @@ internal sealed partial class PeerConnectionManager(
 
     private Task _connecting = Task.CompletedTask;
     private Task _disconnecting = Task.CompletedTask;
-    private long _isolatedUntil; // A timestamp.
+    private long _isolatedUntil; // The TimeProvider timestamp at which the simulated partition ends.
 
     /// <inheritdoc cref="ReplicationLoop.Poller"/>
     public Poller? Poller => loop.Poller;
@@ -135,7 +135,7 @@ internal sealed partial class PeerConnectionManager(
     {
         if (await loop.ResignLeadershipAsync(LeadershipTransferTimeout))
         {
-            await clients.WaitForWritersToLeaveAsync();
+            await clients.WaitForWritesToStopAsync();
         }
 
         // Both start here rather than in StopAsync, because the server stops only once all connections are closed.

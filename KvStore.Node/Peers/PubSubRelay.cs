@@ -7,8 +7,8 @@ namespace KvStore.Node.Peers;
 
 /// <summary>Relays pub/sub messages to and from all other nodes, over the connections that Raft uses.</summary>
 /// <remarks>
-/// The messages are not logged and do not involve the leader. Delivery is at most once: when a buffer is full they are
-/// dropped, so that they cannot hold up replication (Bounded Resources).
+/// The messages bypass the Raft log and the leader. Delivery is at most once: when a buffer is full they are
+/// dropped, so that they cannot hold up replication (the Bounded Resources invariant).
 /// </remarks>
 internal sealed class PubSubRelay(ReplicationLoop loop)
 {

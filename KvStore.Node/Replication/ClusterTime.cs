@@ -2,7 +2,8 @@ namespace KvStore.Node.Replication;
 
 /// <summary>
 /// A thread-safe view of cluster time, the clock against which keys expire. It is this node's monotonic clock plus an
-/// offset that the Raft core maintains, so a jump of the wall clock does not affect it (Rule 15).
+/// offset that the Raft core maintains, so a jump of the wall clock does not affect it (Rule 15 in
+/// docs/replication.md).
 /// </summary>
 internal sealed class ClusterTime(TimeProvider time)
 {

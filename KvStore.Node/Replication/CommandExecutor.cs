@@ -14,8 +14,8 @@ namespace KvStore.Node.Replication;
 /// <para>Execution starts on the cheapest thread, and starts over on the next one when it exceeds a limit:</para>
 /// <list type="number">
 /// <item>
-/// <see cref="ExecutionThread.Inline"/>: cached data only, and at most <see cref="MaxShortSteps"/> steps. Most commands
-/// finish here without a thread switch.
+/// <see cref="ExecutionThread.Inline"/>: cached data only, and at most <see cref="MaxSharedThreadSteps"/> steps. Most
+/// commands finish here without a thread switch.
 /// </item>
 /// <item><see cref="ExecutionThread.ThreadPool"/>: disk reads are allowed, with the same step budget.</item>
 /// <item>
@@ -40,13 +40,13 @@ internal sealed class CommandExecutor(
     /// <summary>
     /// The budget, in <see cref="Transaction.Steps"/>, of a command on a shared thread: a few milliseconds of work.
     /// </summary>
-    public const int MaxShortSteps = 5_000;
+    public const int MaxSharedThreadSteps = 5_000;
 
     /// <summary>The reason given to a client whose command ended as <see cref="ExecutionOutcome.Failed"/>.</summary>
     public const string FailureReason = "The command failed unexpectedly; see the leader's log for details.";
 
-    // A command that fit the short budget once can need more steps the second time, and exceeding this one rejects it.
-    private const int MaxReexecutionSteps = 10 * MaxShortSteps;
+    // Re-execution can need more steps than the first attempt. A command that exceeds this budget is rejected.
+    private const int MaxReexecutionSteps = 10 * MaxSharedThreadSteps;
 
     private int _offloadedCount;
 
@@ -61,7 +61,7 @@ internal sealed class CommandExecutor(
         txn.IsCacheOnly = thread == ExecutionThread.Inline;
         txn.StepBudget = thread switch
         {
-            ExecutionThread.Inline or ExecutionThread.ThreadPool => MaxShortSteps,
+            ExecutionThread.Inline or ExecutionThread.ThreadPool => MaxSharedThreadSteps,
             ExecutionThread.Loop => MaxReexecutionSteps,
             _ => long.MaxValue,
         };

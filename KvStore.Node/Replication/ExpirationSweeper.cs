@@ -16,7 +16,8 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
 
     /// <summary>Runs one sweep. It reads the disk, and can run on any thread but not concurrently.</summary>
     /// <param name="isLeader">
-    /// Whether this node is the leader according to its published status. Only the loop can access the Raft core.
+    /// Whether this node is the leader according to its published status. The sweep cannot ask the Raft core, which
+    /// only the replication loop may access.
     /// </param>
     /// <returns>Whether more expired keys might remain, so that the next sweep should follow soon.</returns>
     public bool Sweep(bool isLeader)

@@ -110,7 +110,7 @@ internal sealed class GroupCommit
 
         if (writes < _target.Writes)
         {
-            // Some writers have left. The next plan counts those that still have a write in flight again.
+            // Some writers have left. PlanBatch raises the estimate again if more writes are in flight.
             _estimatedWriters = writes;
         }
 

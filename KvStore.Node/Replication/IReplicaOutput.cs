@@ -17,7 +17,7 @@ internal interface IReplicaOutput
     /// Returns the configuration error that keeps a peer from connecting, as a message for the operator; null if none
     /// is known.
     /// </summary>
-    string? GetRefusal(string peer);
+    string? GetHandshakeError(string peer);
 
     /// <summary>Executes a batch of completions on a thread where it does not stall replication.</summary>
     void DispatchCompletions(CompletionBatch completions);

@@ -31,7 +31,7 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
         }
     }
 
-    public string? GetRefusal(string peer) =>
+    public string? GetHandshakeError(string peer) =>
         Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
     public void DispatchCompletions(CompletionBatch completions)

@@ -12,7 +12,7 @@ internal sealed partial class LoopThread : IDisposable
 {
     private const int StallWarningSeconds = 3;
     private const int MaxIterationSeconds = 10;
-    private const int Idle = int.MinValue;
+    private const int Idle = int.MinValue; // Between iterations. Watchdog ticks cannot raise it to a threshold.
 
     // A wait that overruns its timeout by this much means that the process or the machine was paused.
     private static readonly TimeSpan ProcessPauseThreshold = TimeSpan.FromSeconds(1);

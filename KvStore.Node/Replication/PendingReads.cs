@@ -1,6 +1,8 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>The reads that wait for a consistency condition (Rule 14). Used only on the replication loop.</summary>
+/// <summary>
+/// The reads that wait for a consistency condition (Rule 14 in docs/replication.md). Used only on the replication loop.
+/// </summary>
 /// <param name="timeout">How long a session read or a linearizable read waits.</param>
 internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
 {

@@ -1,6 +1,8 @@
 namespace KvStore.Node.Replication;
 
-/// <summary>Tracks logged writes and completes each one when its outcome is known (Rule 10).</summary>
+/// <summary>
+/// Tracks logged writes and completes each one when its outcome is known (Rule 10 in docs/replication.md).
+/// </summary>
 /// <remarks>
 /// A write succeeds when it is committed and W followers have acknowledged it. While the leader cannot commit, its own
 /// fsync and W acknowledgements are enough unless the write <see cref="PendingCommand.RequiresCommit"/>, and the result
@@ -72,7 +74,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
             CompleteWhere(HasSucceeded, unknownReason: null);
         }
 
-        if (_byIndex.Count > 0 && raft.IsIsolated)
+        if (_byIndex.Count > 0 && raft.HasLostQuorum)
         {
             // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
             var activeFollowers = raft.Peers.Count(raft.IsActive);

@@ -23,7 +23,7 @@ internal sealed class Proposer(
     // The number of executions after which a long-running command that keeps failing validation is rejected.
     private const int MaxExecutions = 20;
 
-    // How old the clock value that a command used can be at validation. A TTL can be too short by this much.
+    // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
     private const int ClockToleranceMs = 10;
     private const int LongRunningClockToleranceMs = 1_000;
 
@@ -38,7 +38,7 @@ internal sealed class Proposer(
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
 
-    // Rule 12: the uncommitted part of the log is bounded.
+    // Rule 12 in docs/replication.md: the uncommitted part of the log is bounded.
     private bool IsLogFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
         || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
@@ -48,7 +48,7 @@ internal sealed class Proposer(
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
     {
-        if (commands.Blocked.Count > 0 && (raft.Role != Role.Leader || raft.IsIsolated || _isStopping))
+        if (commands.Blocked.Count > 0 && (raft.Role != Role.Leader || raft.HasLostQuorum || _isStopping))
         {
             commands.UnblockAll();
         }
@@ -93,9 +93,9 @@ internal sealed class Proposer(
                     TrackDuplicate(command, duplicate.Index);
                     break;
                 case Verdict.Block:
-                    commands.Blocked.Add(command); // No write can come between validation and this, so none is missed.
+                    commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
                     break;
-                case Verdict.ReexecuteOnWorker when !BugInjection.IsActive(InjectedBug.ExpensiveCommandNotReexecuted):
+                case Verdict.ReexecuteOnWorker when !BugInjection.IsActive(InjectedBug.LongRunningCommandNotReexecuted):
                     _ = executor.ExecuteOnWorkerAsync(command);
                     break;
                 case Verdict.Respond response:
@@ -150,7 +150,7 @@ internal sealed class Proposer(
                 : new Verdict.Respond(new WriteResult.IdempotencyConflict(), ReadIndex: original.Index);
         }
 
-        if (command.RequiresCommit && raft.IsIsolated)
+        if (command.RequiresCommit && raft.HasLostQuorum)
         {
             return Reject(PendingWrites.DescribeLostQuorum(raft));
         }

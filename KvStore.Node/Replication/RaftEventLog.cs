@@ -120,7 +120,8 @@ internal static partial class RaftEventLog
     private static partial void FormatUpgraded(ILogger logger, int format);
 
     [LoggerMessage(1044, LogLevel.Information,
-        "Applying WRITE_QUORUM and the simulated lag from the environment; the write quorum is {WriteQuorum}.")]
+        "Recorded the startup settings (write quorum {WriteQuorum} and the simulated lag). "
+        + "They replace the cluster's settings if they have changed since this node last led.")]
     private static partial void StartupSettingsChanged(ILogger logger, int writeQuorum);
 
     [LoggerMessage(1045, LogLevel.Information,

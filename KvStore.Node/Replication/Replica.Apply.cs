@@ -6,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// </content>
 internal sealed partial class Replica
 {
-    // Towards the apply threshold, this many bytes of row blocks count as one entry.
+    // This many bytes of packed rows (see RowBlock) count as one entry towards _applyThreshold.
     private const int BlockBytesPerEntry = 8 << 10;
 
     private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(500);

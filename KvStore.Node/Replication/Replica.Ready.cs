@@ -2,7 +2,7 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
-/// <content>Carries out a <see cref="Ready"/>: log changes, messages, the fsync, and outgoing snapshots.</content>
+/// <content>Processes a <see cref="Ready"/>: log changes, messages, the fsync, and outgoing snapshots.</content>
 internal sealed partial class Replica
 {
     private readonly Dictionary<string, SnapshotSender> _snapshotSenders = []; // By peer ID.
@@ -30,7 +30,7 @@ internal sealed partial class Replica
 
         foreach (var change in ready.LogChanges)
         {
-            ChangeLog(change);
+            ProcessLogChange(change);
         }
 
         if (ready.FirstIndex is { } firstIndex)
@@ -73,7 +73,7 @@ internal sealed partial class Replica
         }
     }
 
-    private void ChangeLog(LogChange change)
+    private void ProcessLogChange(LogChange change)
     {
         switch (change)
         {

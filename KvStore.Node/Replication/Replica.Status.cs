@@ -58,7 +58,7 @@ internal sealed partial class Replica
         var hasLeadershipChanged = published.Term != _raft.Term
             || published.LeaderId != _raft.ActiveLeaderId
             || published.Role != RoleNames[(int)_raft.Role]
-            || published.HasLostQuorum != _raft.IsIsolated;
+            || published.HasLostQuorum != _raft.HasLostQuorum;
         var now = Now;
         var dueAt = _statusPublishedAt + StatusInterval;
         if (hasLeadershipChanged || now >= dueAt)
@@ -86,7 +86,7 @@ internal sealed partial class Replica
         return new ReplicaStatus(
             NodeId: _options.NodeId,
             Role: RoleNames[(int)_raft.Role],
-            HasLostQuorum: _raft.IsIsolated,
+            HasLostQuorum: _raft.HasLostQuorum,
             LeaderId: _raft.ActiveLeaderId,
             Term: _raft.Term,
             LeaderSince: _raft.ActiveLeaderId is null ? null : _leaderSince,
@@ -110,7 +110,7 @@ internal sealed partial class Replica
             return null;
         }
 
-        var refusals = _raft.Peers.Select(peer => _output.GetRefusal(peer.Id)).OfType<string>().ToList();
+        var refusals = _raft.Peers.Select(peer => _output.GetHandshakeError(peer.Id)).OfType<string>().ToList();
         return refusals.Count > 0 ? string.Join(' ', refusals) : null;
     }
 
@@ -126,7 +126,7 @@ internal sealed partial class Replica
 
     private string? DescribeLeaderProblem()
     {
-        if (_raft.IsIsolated)
+        if (_raft.HasLostQuorum)
         {
             return PendingWrites.DescribeLostQuorum(_raft);
         }

@@ -5,7 +5,7 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The body of the replication loop. Each iteration feeds commands and messages to <see cref="RaftNode"/>, carries out
+/// The body of the replication loop. Each iteration feeds commands and messages to <see cref="RaftNode"/>, processes
 /// the resulting <see cref="Ready"/> against the store and the network, and completes the requests that are done.
 /// </summary>
 /// <remarks>
@@ -43,12 +43,12 @@ internal sealed partial class Replica
         _time = time;
         _random = random;
         _log = log;
-        if (store.Saved.Configs is [.., var latest])
+        if (store.HardState.Configs is [.., var latest])
         {
             ThrowIfMembersDiffer(latest.Config);
         }
 
-        _raft = new RaftNode(options, store.StoreId, store.Saved, store.Bounds, random);
+        _raft = new RaftNode(options, store.StoreId, store.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
         _spans = new FollowerSpans(time);
         Statistics = new WriteStatistics([.. options.Nodes.Where(node => node != options.NodeId)], time);
@@ -155,7 +155,7 @@ internal sealed partial class Replica
     /// </summary>
     /// <param name="after">The latest position that the client's session has seen.</param>
     /// <param name="read">The position that the read depends on. It must have been validated in this iteration.</param>
-    public void ConfirmLatest(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
+    public void ConfirmLinearizableRead(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
     {
         switch (_reads.CheckLeaderAccess(after))
         {
@@ -181,7 +181,7 @@ internal sealed partial class Replica
         _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
 
     /// <summary>
-    /// Prepares to read the next log entries from an index on, limited to the prefix that is committed and visible.
+    /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.
     /// </summary>
     /// <returns>
     /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
@@ -204,10 +204,10 @@ internal sealed partial class Replica
     }
 
     /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
-    /// <param name="isPrefix">
+    /// <param name="prefixOnly">
     /// Whether the view stops before the first entry that is not visible, so that it reflects a prefix of the log.
     /// </param>
-    public StateView OpenView(bool isPrefix) => _store.OpenView(_raft.VisibleIndex, isPrefix, _clock.NowMs);
+    public StateView OpenView(bool prefixOnly) => _store.OpenView(_raft.VisibleIndex, prefixOnly, _clock.NowMs);
 
     /// <summary>
     /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
@@ -221,7 +221,7 @@ internal sealed partial class Replica
     public StateView OpenAppliedView() => _store.OpenAppliedView();
 
     /// <summary>Reads the write at a log index; null for a missing, compacted or configuration entry.</summary>
-    public Entry? ReadWrite(long index) =>
+    public Entry? FindWrite(long index) =>
         index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;
 
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>

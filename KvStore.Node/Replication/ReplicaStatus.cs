@@ -6,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <param name="Role"><c>follower</c>, <c>candidate</c> or <c>leader</c>.</param>
 /// <param name="HasLostQuorum">
-/// Whether this node is the leader but reaches too few followers to rule out that another has been elected.
+/// Whether this node is the leader but cannot reach a commit quorum, so another leader may have been elected.
 /// </param>
 /// <param name="LeaderId">The leader that this node is in contact with, or its own ID; null if there is none.</param>
 /// <param name="LeaderSince">When this node learned of the current leader.</param>

@@ -3,7 +3,7 @@ using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 
-/// <content>Local, session and linearizable reads (Rule 14).</content>
+/// <content>Local, session and linearizable reads (Rule 14 in docs/replication.md).</content>
 internal sealed partial class ReplicationLoop
 {
     private const int MaxReadRetries = 10;
@@ -16,16 +16,16 @@ internal sealed partial class ReplicationLoop
     /// </remarks>
     /// <param name="read">The handler. It can be called several times.</param>
     /// <param name="after">The session's position, which must be visible first; null without a session.</param>
-    /// <param name="isLatest">
+    /// <param name="isLinearizable">
     /// Whether the read is linearizable: it reads the log tail, and then waits until what it read is committed and a
     /// read-index round has confirmed that this node is still the leader.
     /// </param>
     /// <param name="tryInline">False if the caller has already tried the read inline and exceeded the limits.</param>
     /// <exception cref="OffloadRequiredException">The keys kept changing during every attempt.</exception>
     public async Task<(ReadOutcome Outcome, T? Result)> ReadAsync<T>(
-        Func<Transaction, T> read, LogPosition? after = null, bool isLatest = false, bool tryInline = true)
+        Func<Transaction, T> read, LogPosition? after = null, bool isLinearizable = false, bool tryInline = true)
     {
-        var txn = new Transaction(isLatest ? _store.LogTail : Visible);
+        var txn = new Transaction(isLinearizable ? _store.LogTail : Visible);
         T? result = default;
         for (var attempt = tryInline ? 0 : 1; ; attempt++)
         {
@@ -47,9 +47,9 @@ internal sealed partial class ReplicationLoop
                     await _output.RunOnWorkerAsync(Execute, isLongRunning: thread == ExecutionThread.Dedicated);
                 }
 
-                if (isLatest)
+                if (isLinearizable)
                 {
-                    return await RunOnLoopAsync<(ReadOutcome, T?)>(ConfirmLatest);
+                    return await RunOnLoopAsync<(ReadOutcome, T?)>(ConfirmRead);
                 }
 
                 if (after is null && ValidateRead(txn))
@@ -71,10 +71,11 @@ internal sealed partial class ReplicationLoop
             result = read(txn);
         }
 
-        void ConfirmLatest(Replica replica, Action<Func<(ReadOutcome, T?)>> complete)
+        void ConfirmRead(Replica replica, Action<Func<(ReadOutcome, T?)>> complete)
         {
             ReexecuteIfStale();
-            replica.ConfirmLatest(after ?? default, txn.ReadPosition, outcome => complete(() => (outcome, result)));
+            replica.ConfirmLinearizableRead(
+                after ?? default, txn.ReadPosition, outcome => complete(() => (outcome, result)));
         }
 
         // Runs on the loop. The inline limits apply, so that a read never makes the loop wait for the disk.

@@ -16,21 +16,21 @@ internal abstract record WriteResult
     };
 
     /// <summary>The write was appended to the leader's log.</summary>
-    /// <param name="Version">The entry's log index, which the HTTP API calls its version.</param>
+    /// <param name="Index">The entry's log index, which the HTTP API calls its version.</param>
     /// <param name="ReplicatedTo">The number of followers that had acknowledged the entry.</param>
-    internal abstract record Logged(long Version, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
+    internal abstract record Logged(long Index, long Term, int ReplicatedTo, int WriteQuorum) : WriteResult;
 
     /// <summary>The write quorum has acknowledged the write.</summary>
     /// <param name="IsCommitted">Whether the write is committed, so that it survives any failover.</param>
     /// <param name="IsDuplicate">Whether the request was a retry of an entry with the same idempotency key.</param>
     /// <param name="Lag">The simulated lag that the write had to wait for.</param>
     internal sealed record Success(
-        long Version, long Term, int ReplicatedTo, int WriteQuorum, bool IsCommitted, bool IsDuplicate, TimeSpan Lag)
-        : Logged(Version, Term, ReplicatedTo, WriteQuorum);
+        long Index, long Term, int ReplicatedTo, int WriteQuorum, bool IsCommitted, bool IsDuplicate, TimeSpan Lag)
+        : Logged(Index, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>The write was logged but not confirmed. It might take effect or be lost.</summary>
-    internal sealed record Unknown(long Version, long Term, int ReplicatedTo, int WriteQuorum, string Reason)
-        : Logged(Version, Term, ReplicatedTo, WriteQuorum);
+    internal sealed record Unknown(long Index, long Term, int ReplicatedTo, int WriteQuorum, string Reason)
+        : Logged(Index, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>The command was refused, and can safely be retried.</summary>
     internal sealed record Rejected(string Reason) : WriteResult;

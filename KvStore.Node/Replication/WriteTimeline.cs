@@ -7,9 +7,9 @@ namespace KvStore.Node.Replication;
 /// <c>GET /writes/{version}</c>. A timestamp is 0 until its stage is reached.
 /// </summary>
 /// <remarks>
-/// A sampled write also gets spans, as children of its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>, and
-/// one <c>replicate followerN</c> per follower, which is the parent of that follower's own spans. Instances are used
-/// only on the replication loop, which reuses them for later writes.
+/// A sampled write also gets spans, as children of its request: <c>wait for 3 of 5 followers</c>, <c>commit</c>
+/// (the leader's own fsync, not the Raft commit), and one <c>replicate followerN</c> per follower, which is the parent
+/// of that follower's own spans. Instances are used only on the replication loop, which reuses them for later writes.
 /// </remarks>
 internal sealed class WriteTimeline(string[] followers)
 {

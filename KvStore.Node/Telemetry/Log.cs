@@ -44,7 +44,7 @@ internal static partial class Log
     public static partial void PeerProtocolError(this ILogger logger, string peerId, string reason);
 
     [LoggerMessage(302, LogLevel.Warning, "Replication to {FollowerId} was {Change} by the operator")]
-    public static partial void ReplicationPaused(this ILogger logger, string followerId, string change);
+    public static partial void ReplicationPauseChanged(this ILogger logger, string followerId, string change);
 
     [LoggerMessage(
         303, LogLevel.Warning, "{NodeId} is isolated from the other nodes for {Seconds} s at the operator's request")]

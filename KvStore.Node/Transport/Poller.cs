@@ -15,7 +15,7 @@ internal sealed unsafe class Poller
     // The values of _state.
     private const int Awake = 0;
     private const int Asleep = 1;
-    private const int WakePending = 2; // The thread might have checked for work already, so it must not sleep next.
+    private const int WakePending = 2; // Wake was called, so the next Wait must not sleep.
 
     private readonly int _epoll = ThrowIfError(Linux.CreateEpoll());
     private readonly int _eventFd = ThrowIfError(Linux.CreateEventFd());

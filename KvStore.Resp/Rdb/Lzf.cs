@@ -3,7 +3,7 @@ namespace KvStore.Resp.Rdb;
 /// <summary>A decompressor for Marc Lehmann's LZF, which Redis uses for long strings.</summary>
 internal static class Lzf
 {
-    // A lower control byte starts a literal run, and is the run's length minus one.
+    // A control byte below this value starts a literal run, and is the run's length minus one.
     private const int MinBackReference = 32;
 
     /// <param name="length">The expected size of the output.</param>

@@ -1,7 +1,7 @@
 namespace KvStore.Resp.Rdb;
 
 /// <summary>One element of an <see cref="RdbValue"/>.</summary>
-/// <param name="Name">The list element, set member or hash field, or the content of a string.</param>
+/// <param name="Name">The list element, set or sorted set member, hash field, or content of a string.</param>
 /// <param name="Value">The value of a hash field.</param>
 /// <param name="Score">The score of a sorted set member.</param>
 /// <param name="ExpiresAtMs">The expiry of a hash field in Unix milliseconds, or 0 if it has no TTL.</param>

@@ -17,7 +17,10 @@ internal sealed record RdbKey(
     public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs)
     {
         var value = ReadIfSupported(() => RdbPayload.Read(payload, long.MaxValue));
-        return new RdbKey(name, payload.Length <= MaxPayloadBytes ? payload : null, value, expiresAtMs);
+
+        // The cast matters: without it, null converts to an empty ReadOnlyMemory<byte>.
+        var restorable = payload.Length <= MaxPayloadBytes ? (ReadOnlyMemory<byte>?)payload : null;
+        return new RdbKey(name, restorable, value, expiresAtMs);
     }
 
     /// <summary>Reads a key's name and value from an RDB file.</summary>
@@ -28,8 +31,8 @@ internal sealed record RdbKey(
         var name = input.ReadString();
         input.BeginCapture();
         var value = ReadIfSupported(() => RdbValue.Read(type, input));
-        ReadOnlyMemory<byte>? payload = input.EndCapture(MaxPayloadBytes) is { } captured
-            ? RdbPayload.Wrap(type, captured.Span, version).AsMemory()
+        var payload = input.EndCapture(MaxPayloadBytes) is { } captured
+            ? (ReadOnlyMemory<byte>?)RdbPayload.Wrap(type, captured.Span, version)
             : null;
         return new RdbKey(name, payload, value, expiresAtMs);
     }

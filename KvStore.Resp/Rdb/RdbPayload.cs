@@ -233,7 +233,7 @@ internal static class RdbPayload
                 pack.Add(item.Span);
             }
 
-            pack.Add(entry.FieldsAndValues.Count + 4); // The entry's listpack elements, for backward traversal.
+            pack.Add(entry.FieldsAndValues.Count + 4); // The entry's element count, for backward traversal.
         }
 
         WriteString(output, masterId.ToBytes());
@@ -245,7 +245,7 @@ internal static class RdbPayload
         WriteString(output, group.Name.Span);
         WriteStreamId(output, StreamId.Read(group.State.LastDeliveredId.Span));
 
-        // This encoding cannot represent released entries, which have no owner, so they go to the first consumer.
+        // Entries released by XNACK have no owner. This encoding requires one, so they go to the first consumer.
         var owners = group.Consumers.ConvertAll(consumer => UnsafeByteOperations.UnsafeWrap(consumer.Name));
         var defaultOwner = owners.FirstOrDefault(ByteString.Empty);
         var pendingByOwner = group.PendingEntries.ToLookup(

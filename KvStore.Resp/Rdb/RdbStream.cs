@@ -135,7 +135,7 @@ internal sealed record RdbStream(
 
         if (version >= 5)
         {
-            // The IDs of released entries. They are already in the pending entries list, without an owner.
+            // The IDs of entries released by XNACK. They are already in the pending entries list, without an owner.
             for (var releasedCount = input.ReadLength(); releasedCount > 0; releasedCount--)
             {
                 ReadRawId(input);

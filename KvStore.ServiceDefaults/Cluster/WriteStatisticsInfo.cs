@@ -19,11 +19,11 @@ public sealed record WriteStatisticsInfo(
     IReadOnlyList<SlowWriteInfo> Slowest);
 
 /// <summary>The latest write that reached its quorum.</summary>
-/// <param name="ConfirmedBy">The acknowledgments received before the leader responded, in order of arrival.</param>
+/// <param name="ConfirmedBy">The acknowledgements received before the leader responded, in order of arrival.</param>
 public sealed record LastWriteInfo(
     long Version, int WriteQuorum, double LatencySeconds, IReadOnlyList<ConfirmationInfo> ConfirmedBy);
 
-/// <summary>A follower's acknowledgment of a write.</summary>
+/// <summary>A follower's acknowledgement of a write.</summary>
 /// <param name="Seconds">The time since the write arrived at the leader.</param>
 public sealed record ConfirmationInfo(string Follower, double Seconds);
 

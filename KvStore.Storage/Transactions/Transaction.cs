@@ -18,7 +18,9 @@ namespace KvStore.Storage.Transactions;
 /// and <see cref="IsCacheOnly"/>.
 /// </para>
 /// </remarks>
-/// <param name="isSingleKey">Whether it only reads one key, so that reads of strings need no validation.</param>
+/// <param name="isSingleKey">
+/// Whether the transaction reads only one key. A string is read atomically, so that read then needs no validation.
+/// </param>
 internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
 {
     /// <summary>The limit on <see cref="WrittenBytes"/>. It keeps an entry below the 64 MiB message limit.</summary>
@@ -226,7 +228,7 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
 
     /// <summary>Reads a range of a collection's element rows, including own writes and expired elements.</summary>
     /// <param name="key">
-    /// The collection's key. It is rewritten with every element, so validating it also validates the range.
+    /// The collection's key. Every write to an element also writes this key, so validating the key validates the range.
     /// </param>
     public IEnumerable<StateRow> Scan(ReadOnlySpan<byte> key, RowRange range)
     {
@@ -301,7 +303,7 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
     /// Sets a key to a value read from another key, with its type and TTL. A collection's elements now belong to
     /// <paramref name="key"/>, so the caller must remove the source with <see cref="DeleteRow"/> or pass a copy.
     /// </summary>
-    public void Move(ReadOnlyMemory<byte> key, in ReadResult value)
+    public void PutExisting(ReadOnlyMemory<byte> key, in ReadResult value)
     {
         DeleteElements(key.Span);
         PutRow(key, value.Value!.Value, value.Type, value.ExpiresAtMs);
@@ -336,7 +338,7 @@ internal sealed class Transaction(IKeySource source, bool isSingleKey = false)
         var write = FindWrite(key);
         if (write is null && !source.Changes.HasCollections)
         {
-            // A store that holds only strings is spared a read for every write.
+            // In a store that holds only strings, no key can have elements, so the read is skipped.
             _assumesNoCollections = true;
             return;
         }

@@ -3,7 +3,7 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A Redis list in a transaction. Each element is a row named by a 64-bit position. Pushes leave a gap between
+/// A Redis list in a transaction. Each element is a row keyed by a 64-bit position. Pushes leave a gap between
 /// positions, so that <c>LINSERT</c> rarely has to move other elements.
 /// </summary>
 /// <remarks>

@@ -12,7 +12,7 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
     private const byte SlotTag = 1;
     private const int MaxSampledByLookup = 100_000; // For a larger sample, one full scan is faster.
 
-    /// <summary>The prefix of the element rows that are named by a member.</summary>
+    /// <summary>The prefix of the element rows that are keyed by a member.</summary>
     public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { MemberTag };
 
     /// <summary>The underlying rows and metadata.</summary>

@@ -3,15 +3,16 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A Redis sorted set in a transaction. Each member has two element rows. The member row is named by the member and
-/// holds its score. The score row is empty and named by the score and the member, so these rows sort by score.
+/// A Redis sorted set in a transaction. Each member has two element rows. The member row is keyed by the member and
+/// holds its score. The score row is empty and keyed by the score and the member, so these rows sort by score.
 /// </summary>
 internal sealed class RedisSortedSet : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte ScoreTag = 1;
 
-    // The bounds in the metadata are truncated, because the metadata is rewritten on every change.
+    // The metadata stores a lower and an upper bound of the live score rows, so that scans can skip tombstones. The
+    // bounds are truncated to this length, because the metadata is rewritten on every change.
     private const int MaxBoundBytes = 64;
 
     private bool _isLowerBoundStale;
@@ -165,11 +166,11 @@ internal sealed class RedisSortedSet : IScoredSet
     private static byte[] GetScoreElement(ReadOnlySpan<byte> member, double score) =>
         [.. ScoreBound(score, isAfter: false), .. member];
 
-    // Returns a short name that sorts at or before the score row.
+    // Returns a short bound that sorts at or before the score row.
     private static ByteString ToLowerBound(ReadOnlySpan<byte> element) =>
         ByteString.CopyFrom(element[..Math.Min(element.Length, MaxBoundBytes)]);
 
-    // Returns a short name that sorts after the score row.
+    // Returns a short bound that sorts after the score row.
     private static ByteString ToUpperBound(ReadOnlySpan<byte> element) => ByteString.CopyFrom(
         element.Length <= MaxBoundBytes ? [.. element, 0] : ElementRow.GetUpperBound(element[..MaxBoundBytes]));
 

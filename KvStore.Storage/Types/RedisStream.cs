@@ -3,7 +3,7 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Storage.Types;
 
 /// <summary>
-/// A Redis stream in a transaction. Each entry is an element row named by its ID. The rows of
+/// A Redis stream in a transaction. Each entry is an element row keyed by its ID. The rows of
 /// <see cref="ConsumerGroup"/> and <see cref="IdempotentProducers"/> share the collection under other tag bytes.
 /// </summary>
 internal sealed class RedisStream(StoredCollection collection)

@@ -56,7 +56,7 @@ internal sealed class StoredCollection(
 
     /// <summary>Copies a collection's elements to a new ID. A string is returned unchanged.</summary>
     /// <param name="value">The current value of <paramref name="key"/>.</param>
-    /// <returns>The value of the copy, to be stored with <see cref="Transaction.Move"/>.</returns>
+    /// <returns>The value of the copy, to be stored with <see cref="Transaction.PutExisting"/>.</returns>
     public static ReadResult Copy(Transaction txn, ReadOnlyMemory<byte> key, ReadResult value)
     {
         if (value.Type == DataType.String)

@@ -63,7 +63,7 @@ public sealed class ClusterPageTests : IAsyncLifetime
         await Expect(page.GetByRole(AriaRole.Row).Filter(new() { HasText = "follower2" })).ToContainTextAsync("stale");
         await Expect(page.GetByText("3 of 5 followers acknowledged the write")).ToBeVisibleAsync();
         await Expect(page.Locator(".timeline .quorum span")).ToHaveCountAsync(1);
-        await Expect(page.Locator(".acknowledgment:has-text('3rd')")).ToHaveCountAsync(1);
+        await Expect(page.Locator(".acknowledgement:has-text('3rd')")).ToHaveCountAsync(1);
         await Expect(page.Locator(".latencies .track .expected")).ToHaveCountAsync(5);
         await Expect(page.GetByText("View the trace in the Aspire dashboard"))
             .ToHaveAttributeAsync("href", new Regex("^http://aspire.example/traces/detail/[0-9a-f]{32}$"));

@@ -46,12 +46,8 @@ internal static class KnownDifferences
     // The IDs that XADD derives from the current time.
     private static readonly Regex GeneratedStreamIds = new("\\b1[0-9]{12}-[0-9]+");
 
-    // The fields of XINFO STREAM that describe IDMP and XNACK.
-    private static readonly HashSet<string> UnsupportedStreamFields =
-        [
-            "idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates",
-            "nacked-count"
-        ];
+    // The counters of XINFO STREAM that KvStore does not maintain.
+    private static readonly HashSet<string> UnsupportedStreamFields = ["iids-added", "iids-duplicates", "nacked-count"];
 
     private static readonly HashSet<string> TtlCommands = ["TTL", "PTTL", "HTTL", "HPTTL"];
 

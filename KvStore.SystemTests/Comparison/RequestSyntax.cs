@@ -24,8 +24,8 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
 
     private static readonly string[] Strings =
     [
-        "a", "b", "c", "d", "1", "2", "3", "10", "-5", "0.5", "1.25e2", "inf", "", "x y", "é", "foobar", "\u0001\u0002",
-        "9223372036854775807",
+        "a", "b", "c", "d", "1", "2", "3", "10", "-5", "0.5", "1.25e2", "inf", "", "x y", "é", "foobar",
+        "\u0001\u0002", "9223372036854775807",
         "A rather long text, as it does not fit into the compact form that a server has for short ones.",
     ];
 

@@ -46,7 +46,7 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
             }
 
             var command = step.Groups["command"].Value;
-            var expected = step.Groups["shown"].Value.Trim();
+            var expected = step.Groups["output"].Value.Trim();
             var result = await ChildProcess.RunAsync(
                 "bash", ["-c", RunCommandScript, "bash", command], Cluster.Deadline, folder: folder.Path);
             Output.WriteLine($"$ {command}\n{result.Output}{result.Error}");
@@ -68,6 +68,6 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
 
     // Matches a command with its output, or an instruction to press Start in the dashboard.
     [GeneratedRegex(
-        @"^\$ (?<command>.+)\n(?<shown>((?!\$ |```).*\n)*)|\*\*Start\*\* on `(?<start>\w+)`", RegexOptions.Multiline)]
+        @"^\$ (?<command>.+)\n(?<output>((?!\$ |```).*\n)*)|\*\*Start\*\* on `(?<start>\w+)`", RegexOptions.Multiline)]
     private static partial Regex Step();
 }

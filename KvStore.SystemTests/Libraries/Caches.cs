@@ -57,7 +57,7 @@ internal static class Caches
                 await Eventually.SucceedsAsync(() => shared.RemoveAsync("another"));
                 Assert.Equal("first", await GetAsync("third"));
                 await Eventually.SucceedsAsync(() =>
-                    observer.GetRequiredService<HybridCache>().RemoveAsync("made by").AsTask());
+                    observer.GetRequiredService<HybridCache>().RemoveAsync("hybrid key").AsTask());
                 Assert.Equal("fourth", await GetAsync("fourth"));
             }
         };
@@ -67,9 +67,9 @@ internal static class Caches
         {
             await using var server = StartServer();
             var value = await server.GetRequiredService<HybridCache>()
-                .GetOrCreateAsync("made by", _ => ValueTask.FromResult(name));
+                .GetOrCreateAsync("hybrid key", _ => ValueTask.FromResult(name));
             await Eventually.IsTrueAsync(
-                "the value to be shared", async () => await shared.GetAsync("made by") is not null);
+                "the value to be shared", async () => await shared.GetAsync("hybrid key") is not null);
             return value;
         }
 

@@ -87,7 +87,7 @@ internal static class WebApplications
         // The library updates tags fire-and-forget. In a failover a page can lose its tag and then stay cached until it
         // expires, so each attempt uses a new page.
         Task AssertEvictionAsync() =>
-            Eventually.IsTrueAsync("a page that both servers cache, and then a new one", async () =>
+            Eventually.IsTrueAsync("a cached page to be rendered again after its eviction", async () =>
             {
                 var page = Guid.NewGuid();
                 if (await ReadIfSharedAsync(page) is not { } before)
@@ -149,8 +149,13 @@ internal static class WebApplications
         {
             var text = $"{Guid.NewGuid()}";
             var received = new TaskCompletionSource();
-            using var subscription =
-                receiver.On<string>("said", said => (said == text ? received : new()).TrySetResult());
+            using var subscription = receiver.On<string>("said", message =>
+            {
+                if (message == text)
+                {
+                    received.TrySetResult();
+                }
+            });
             await Eventually.IsTrueAsync("a message", async () =>
             {
                 await sender.InvokeAsync("Say", text);

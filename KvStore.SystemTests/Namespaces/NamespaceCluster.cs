@@ -128,7 +128,7 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         var running = _nodes.Where(member => member.IsRunning).Select(member => member.Name).ToList();
         var stable = await Eventually.WaitForAsync(
             () => Task.WhenAll(running.Select(GetReplicationAsync)),
-            reports => ReplicationResponse.ShowStableLeader(reports, requireCaughtUp),
+            reports => ReplicationResponse.HasStableLeader(reports, requireCaughtUp),
             reports => string.Join(
                 "; ", reports.Select(node => $"{node?.Role} of {node?.Leader} in term {node?.Term}: {node?.Problem}")),
             $"a stable leader among {string.Join(' ', running)}");

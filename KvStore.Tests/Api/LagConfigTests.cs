@@ -4,17 +4,12 @@ using System.Net.Http.Json;
 namespace KvStore.Tests.Api;
 
 /// <summary><c>/config/lag</c>, which needs the cluster secret to change the simulated lag.</summary>
-[Collection(SecuredCluster.Name)]
-public sealed class LagConfigTests(SecuredCluster fixture) : IAsyncLifetime
+public sealed class LagConfigTests(LagConfigTests.Fixture fixture) : IClassFixture<LagConfigTests.Fixture>
 {
-    private const string Secret = SecuredCluster.Secret;
+    private const string Secret = "test cluster secret";
     private const int MaxLagMs = TestNode.WriteTimeoutMs - 1;
 
     private readonly HttpClient _client = fixture.Cluster.Client;
-
-    public Task InitializeAsync() => fixture.ResetAsync();
-
-    public Task DisposeAsync() => Task.CompletedTask;
 
     [Fact]
     public async Task The_lag_can_be_read_without_the_secret()
@@ -105,5 +100,18 @@ public sealed class LagConfigTests(SecuredCluster fixture) : IAsyncLifetime
     {
         var lag = await _client.GetJsonAsync("/config/lag");
         return (lag.GetInt64("min_delay_ms"), lag.GetInt64("max_delay_ms"));
+    }
+
+    /// <summary>
+    /// A cluster for these tests alone. Entries that are appended under a long lag stay invisible on followers even
+    /// after the lag is lowered, which would stall any other test that waits for a follower.
+    /// </summary>
+    public sealed class Fixture : IAsyncLifetime
+    {
+        public TestCluster Cluster { get; } = new() { Size = 2, Secret = Secret };
+
+        public Task InitializeAsync() => Cluster.InitializeAsync();
+
+        public Task DisposeAsync() => Cluster.DisposeAsync();
     }
 }

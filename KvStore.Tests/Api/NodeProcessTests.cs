@@ -114,9 +114,16 @@ public sealed partial class NodeProcessTests
         var stream = client.GetStream();
         var draining = stream.CopyToAsync(Stream.Null, CancellationToken.None);
         var batch = Enumerable.Repeat(request, 3_000).SelectMany(bytes => bytes).ToArray();
-        while (!stop.IsCancellationRequested)
+        try
         {
-            await stream.WriteAsync(batch, CancellationToken.None);
+            while (true)
+            {
+                await stream.WriteAsync(batch, stop);
+            }
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // The round is over.
         }
 
         client.Close(); // Waiting for all outstanding responses would take many seconds.

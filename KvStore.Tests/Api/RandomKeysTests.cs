@@ -10,8 +10,8 @@ public sealed class RandomKeysTests(TestCluster cluster)
     // Characters that are special in URLs, JSON or Unicode, and the hexadecimal digits that form escapes with '%'.
     private const string Alphabet = "ab/%.?#+& \"\\{}:;=*2FfEe5\u0001\n\u007F\u00A0é\u0301\u2028\uFEFF\uFFFF日";
 
-    /// <summary>One fixed and one varying seed. To replay a failure, add the seed from its message.</summary>
-    public static TheoryData<int> Seeds => [20260101, Environment.TickCount];
+    /// <summary>The seeds are fixed, so that every run performs the same operations.</summary>
+    public static TheoryData<int> Seeds => [20260101, 20260102];
 
     [Theory]
     [MemberData(nameof(Seeds))]

@@ -1,8 +1,8 @@
 namespace KvStore.Tests.Api;
 
 /// <summary>
-/// A cluster with a cluster secret, shared by the tests that change settings or pause followers. Each of them calls
-/// <see cref="ResetAsync"/> before it runs.
+/// A cluster with a cluster secret, shared by the tests that change the write quorum or pause followers. Each of
+/// them calls <see cref="ResetAsync"/> before it runs.
 /// </summary>
 [CollectionDefinition(Name)]
 public sealed class SecuredCluster : ICollectionFixture<SecuredCluster>, IAsyncLifetime
@@ -18,10 +18,6 @@ public sealed class SecuredCluster : ICollectionFixture<SecuredCluster>, IAsyncL
 
     public Task DisposeAsync() => Cluster.DisposeAsync();
 
-    /// <summary>Restores the initial settings: a write quorum of 3 and no simulated lag.</summary>
-    public async Task ResetAsync()
-    {
-        (await Cluster.PostAdminAsync("/config/lag", new { min_delay_ms = 0, max_delay_ms = 0 })).AssertOk();
-        (await Cluster.PostAdminAsync("/config/quorum", new { quorum = 3 })).AssertOk();
-    }
+    /// <summary>Restores the initial write quorum of 3.</summary>
+    public async Task ResetAsync() => (await Cluster.PostAdminAsync("/config/quorum", new { quorum = 3 })).AssertOk();
 }

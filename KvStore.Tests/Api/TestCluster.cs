@@ -19,7 +19,10 @@ public sealed class TestCluster : IAsyncLifetime
     private readonly ConcurrentDictionary<string, int> _redisPorts = [];
     private readonly ConcurrentDictionary<string, TestNode> _running = [];
 
-    /// <summary>The number of nodes. Two suffice unless a test is about quorums, and three allow a failover.</summary>
+    /// <summary>
+    /// The number of nodes. Two suffice for most tests. Those of commits and failovers need at least three, because the
+    /// leader of two nodes commits without its follower.
+    /// </summary>
     public int Size { get; init; } = 6;
 
     /// <summary>The <c>CLUSTER_SECRET</c> of every node; empty for none.</summary>

@@ -42,7 +42,8 @@ public sealed class TlsTests : IDisposable
         await using var cluster = await TestCluster.StartAsync(CreateCluster(size: 2));
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
 
-        Assert.StartsWith("-ERR This port requires TLS", await client.ExecuteAsync("GET city"), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "-ERR This port requires TLS", await client.ExecuteAsync("GET city"), StringComparison.Ordinal);
         Assert.Null(await client.ReadReplyAsync());
     }
 

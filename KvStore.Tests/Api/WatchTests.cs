@@ -76,14 +76,14 @@ public sealed class WatchTests(TestCluster cluster)
     [Fact]
     public async Task A_watch_omits_uncommitted_writes_and_ends_when_the_node_shuts_down()
     {
-        await using var pair = await TestCluster.StartAsync(new TestCluster { Size = 2 });
-        using var watcher = await Watcher.StartAsync(pair.Leader, "/watch");
-        await pair.StopNodeAsync("follower1");
-        var write = await pair.Client.PutKeyAsync("uncommitted", "v");
+        await using var minority = await TestCluster.StartAsync(new TestCluster { Size = 3 });
+        using var watcher = await Watcher.StartAsync(minority.Leader, "/watch");
+        await Task.WhenAll(minority.StopNodeAsync("follower1"), minority.StopNodeAsync("follower2"));
+        var write = await minority.Client.PutKeyAsync("uncommitted", "v");
         Assert.Equal("unknown", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
-        Assert.Equal("v", await pair.Client.GetValueAsync("uncommitted"));
+        Assert.Equal("v", await minority.Client.GetValueAsync("uncommitted"));
 
-        pair.Leader.BeginShutdown();
+        minority.Leader.BeginShutdown();
 
         await watcher.AssertEndOfStreamAsync();
     }

@@ -17,7 +17,7 @@ internal sealed class SilentServer : IDisposable
     public string Address => $"{_listener.LocalEndpoint}";
 
     public Task WaitForConnectionAsync() =>
-        Eventually.IsTrueAsync("a client connects", () => Task.FromResult(_listener.Pending()));
+        Eventually.IsTrueAsync("a client to connect", () => Task.FromResult(_listener.Pending()));
 
     public void Dispose() => _listener.Dispose();
 }

@@ -52,8 +52,11 @@ public sealed class StatusCommandTests
         degraded.AssertExitCode(3);
         Assert.Contains("The cluster is degraded", degraded.Output, StringComparison.Ordinal);
 
-        // The first address is now down too. The last node cannot win an election alone.
+        // The first address goes down too. The last node restarts, because the leader may have transferred leadership
+        // to it while shutting down, and it cannot win an election alone.
         await cluster.StopNodeAsync("leader");
+        await cluster.StopNodeAsync("follower1");
+        await cluster.StartNodeAsync("follower1");
         var leaderless = await WaitForAsync(
             ["status", "--json", .. addresses],
             environment: [],

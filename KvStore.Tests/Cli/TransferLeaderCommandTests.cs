@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using KvStore.Tests.Api;
 using KvStore.Tests.Storage;
 
@@ -35,7 +36,11 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
     public async Task A_stopped_node_is_refused_and_is_not_chosen_by_default()
     {
         await _cluster.StopNodeAsync("follower2");
-        await WaitForStatusAsync("unreachable");
+        await Eventually.WaitForAsync(
+            () => KvStoreCli.RunAsync("status", "--node", Address),
+            result => Regex.IsMatch(result.Output, "\nfollower2 .* unreachable "),
+            result => $"{result}",
+            "follower2 to be reported as unreachable");
 
         (await TransferAsync("follower2")).AssertError(1, "follower2 is unreachable");
         var replication = (await _cluster.Client.FetchAsync("/replication")).Json;
@@ -65,19 +70,15 @@ public sealed class TransferLeaderCommandTests : IAsyncLifetime
     {
         (await TransferAsync("follower9")).AssertError(1, "Its nodes are: leader, follower1, follower2.");
 
+        // A node that starts alone cannot win an election.
         await _cluster.StopNodeAsync("follower2");
+        await _cluster.StopNodeAsync("follower1");
         await _cluster.StopNodeAsync("leader");
-        await WaitForStatusAsync("has no leader");
+        await _cluster.StartNodeAsync("follower1");
 
         (await TransferAsync("follower1")).AssertError(1, "The cluster has no leader");
     }
 
     private Task<CliResult> TransferAsync(params string[] args) =>
         KvStoreCli.RunAsync(["transfer-leader", "--node", Address, .. args], new() { ["CLUSTER_SECRET"] = Secret });
-
-    private Task<CliResult> WaitForStatusAsync(string text) => Eventually.WaitForAsync(
-        () => KvStoreCli.RunAsync("status", "--node", Address),
-        result => result.Output.Contains(text, StringComparison.Ordinal),
-        result => $"{result}",
-        $"a status that contains '{text}'");
 }

@@ -40,7 +40,7 @@ public sealed class NodeOptionsTests
 
         Assert.Contains("NODE_ID is 'follower9', but must be a name in NODES: leader, follower1, follower2.", failures);
         Assert.Contains(
-            "WRITE_QUORUM is '3', but must be a number from 1 to 2: how many followers must confirm a write.",
+            "WRITE_QUORUM is '3', but must be a number from 1 to 2: how many followers must acknowledge a write.",
             failures);
         Assert.Equal(
             ["MIN_DELAY_MS", "NODE_ID", "PUBLIC_URL", "WRITE_QUORUM", "WRITE_TIMEOUT_MS"],

@@ -91,7 +91,7 @@ public sealed partial class Cluster
     {
         var reports = await Eventually.WaitForAsync(
             () => Task.WhenAll(Nodes.Select(GetReplicationAsync)),
-            reports => ReplicationResponse.ShowStableLeader(reports, requireCaughtUp),
+            reports => ReplicationResponse.HasStableLeader(reports, requireCaughtUp),
             reports => string.Join("; ", reports.Select(node => $"{node} {string.Join(", ", node.Followers ?? [])}")),
             "a leader with five healthy followers");
         Leader = reports[0].Leader!;

@@ -7,10 +7,10 @@ internal enum LinkFault
     BlackHole,
 
     /// <summary>Bytes from the client are held back; bytes from the server pass.</summary>
-    LostRequests,
+    HeldRequests,
 
     /// <summary>Bytes from the server are held back; bytes from the client pass.</summary>
-    LostResponses,
+    HeldResponses,
 
     /// <summary>Every existing connection is reset, and so is every new one.</summary>
     Reset,

@@ -44,7 +44,7 @@ internal sealed record ReplicationResponse(
     /// <summary>Returns whether the nodes agree on a leader, and that leader reports all the others healthy.</summary>
     /// <param name="reports">One response per running node; null for a node that did not respond.</param>
     /// <param name="requireCaughtUp">Whether the followers must also have no lag.</param>
-    public static bool ShowStableLeader(IReadOnlyList<ReplicationResponse?> reports, bool requireCaughtUp)
+    public static bool HasStableLeader(IReadOnlyList<ReplicationResponse?> reports, bool requireCaughtUp)
     {
         return reports.All(report => report?.Leader is not null && report.Leader == reports[0]?.Leader)
             && reports.Count(report => report?.Followers?.Count(IsReady) == reports.Count - 1) == 1;

@@ -43,8 +43,8 @@ internal sealed class TcpLink : IAsyncDisposable
         lock (_lock)
         {
             _isReset = fault == LinkFault.Reset;
-            Set(_requests, isOpen: fault is LinkFault.LostResponses or LinkFault.Reset);
-            Set(_responses, isOpen: fault is LinkFault.LostRequests or LinkFault.Reset);
+            Set(_requests, isOpen: fault is LinkFault.HeldResponses or LinkFault.Reset);
+            Set(_responses, isOpen: fault is LinkFault.HeldRequests or LinkFault.Reset);
             broken = _isReset ? [.. _connections.Keys] : [];
         }
 

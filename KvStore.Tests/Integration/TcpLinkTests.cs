@@ -45,10 +45,10 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task Lost_requests_arrive_when_the_link_is_healed_and_responses_pass_meanwhile()
+    public async Task Held_requests_arrive_when_the_link_is_healed_and_responses_pass_meanwhile()
     {
         var (client, server) = await ConnectAsync();
-        Link.Break(LinkFault.LostRequests);
+        Link.Break(LinkFault.HeldRequests);
         await SendAsync(client, "request");
         var request = ReceiveAsync(server);
 
@@ -61,10 +61,10 @@ public sealed class TcpLinkTests : IAsyncLifetime, IDisposable
     }
 
     [Fact]
-    public async Task Lost_responses_arrive_when_the_link_is_healed_and_requests_pass_meanwhile()
+    public async Task Held_responses_arrive_when_the_link_is_healed_and_requests_pass_meanwhile()
     {
         var (client, server) = await ConnectAsync();
-        Link.Break(LinkFault.LostResponses);
+        Link.Break(LinkFault.HeldResponses);
         await SendAsync(server, "response");
         var response = ReceiveAsync(client);
 

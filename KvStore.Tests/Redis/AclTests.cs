@@ -8,7 +8,7 @@ namespace KvStore.Tests.Redis;
 [Collection(FlushableCluster.Name)]
 public sealed class AclTests(FlushableCluster cluster)
 {
-    /// <summary>The scripts, in the format of <see cref="ReplyTable"/>.</summary>
+    /// <summary>The subject and the text of each <see cref="ReplyTable"/>.</summary>
     public static TheoryData<string, string> ReplyTables { get; } = new()
     {
         {
@@ -125,7 +125,7 @@ public sealed class AclTests(FlushableCluster cluster)
 
     [Theory]
     [MemberData(nameof(ReplyTables))]
-    public async Task A_command_has_the_reply_of_Redis(string subject, string table) =>
+    public async Task Replies_match_those_of_Redis(string subject, string table) =>
         await ReplyTable.AssertRepliesAsync(cluster.GetRedisPort("leader"), subject, table);
 
     [Fact]
@@ -298,14 +298,14 @@ public sealed class AclTests(FlushableCluster cluster)
     }
 
     private static Task WaitForBlockedClientAsync(RedisClient admin) => Eventually.IsTrueAsync(
-        "the client is blocked",
+        "the client to block",
         async () => (await admin.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
 
     private async Task<RedisClient> LogInAsync(string node, string user)
     {
         var client = await RedisClient.ConnectAsync(cluster.GetRedisPort(node));
         await Eventually.IsTrueAsync(
-            $"{node} knows {user}", async () => await client.ExecuteAsync($"AUTH {user} pw") == "+OK");
+            $"{node} to know {user}", async () => await client.ExecuteAsync($"AUTH {user} pw") == "+OK");
         return client;
     }
 }

@@ -81,5 +81,5 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
     private async Task WaitForBlockedClientsAsync(int count) => await Eventually.IsTrueAsync(
         $"blocked_clients is {count}",
         async () => (await _writer.ExecuteAsync("INFO clients"))
-            .Contains($"blocked_readers:{count}\r", StringComparison.Ordinal));
+            .Contains($"blocked_clients:{count}\r", StringComparison.Ordinal));
 }

@@ -66,9 +66,9 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         var builder = Host.CreateApplicationBuilder();
         builder.Configuration["ConnectionStrings:kvstore"] = await Cluster.GetRedisConnectionStringAsync();
         builder.AddRedisClient("kvstore");
-        using var project = builder.Build();
+        using var host = builder.Build();
 
-        var health = await project.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
+        var health = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
 
         Assert.True(health.Status == HealthStatus.Healthy,
             string.Join(", ", health.Entries.Select(entry => $"{entry.Key}: {entry.Value.Exception}")));

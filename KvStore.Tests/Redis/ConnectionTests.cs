@@ -214,7 +214,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
 
         Assert.StartsWith(
-            "-ERR the reply would have more than 67108864 bytes",
+            "-ERR the reply would exceed 67108864 bytes",
             await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"),
             StringComparison.Ordinal);
         foreach (var command in (string[])["MULTI", "SET b 1", .. Enumerable.Repeat("GET a", Reads)])
@@ -223,7 +223,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.StartsWith(
-            "-ERR the reply would have more than 67108864 bytes",
+            "-ERR the reply would exceed 67108864 bytes",
             await client.ExecuteAsync("EXEC"),
             StringComparison.Ordinal);
 

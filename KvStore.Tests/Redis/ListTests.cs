@@ -130,7 +130,7 @@ public sealed class ListTests
 
         foreach (var command in (string[][])[["LPOP", "l", "65"], ["LMPOP", "1", "l", "LEFT", "COUNT", "65"]])
         {
-            Assert.StartsWith("-ERR the reply would have more than", store.Run(command), StringComparison.Ordinal);
+            Assert.StartsWith("-ERR the reply would exceed", store.Run(command), StringComparison.Ordinal);
         }
 
         Assert.Equal(":65", store.Run("LLEN", "l"));

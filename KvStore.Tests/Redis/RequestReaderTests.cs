@@ -8,6 +8,7 @@ namespace KvStore.Tests.Redis;
 /// <summary>Tests request handling with malformed, random and arbitrarily fragmented input.</summary>
 public sealed class RequestReaderTests
 {
+    private const int Seed = 1;
     private const int Rounds = 20_000;
 
     private static readonly string[] Words =
@@ -42,8 +43,7 @@ public sealed class RequestReaderTests
     [Fact]
     public void Fragmentation_does_not_change_how_input_is_parsed()
     {
-        var seed = Random.Shared.Next();
-        var random = new Random(seed);
+        var random = new Random(Seed);
         for (var round = 0; round < Rounds; round++)
         {
             var sent = Enumerable.Range(0, random.Next(1, 4)).SelectMany(_ => RandomRequest(random)).ToArray();
@@ -61,7 +61,7 @@ public sealed class RequestReaderTests
             var actual = Read(sent, splits);
             Assert.True(
                 expected.SequenceEqual(actual),
-                $"Seed {seed}, round {round}: {Convert.ToHexString(sent)} split at {string.Join(", ", splits)} was "
+                $"Round {round}: {Convert.ToHexString(sent)} split at {string.Join(", ", splits)} was "
                     + $"parsed as {string.Join(" / ", actual)} instead of {string.Join(" / ", expected)}.");
         }
     }
@@ -70,10 +70,9 @@ public sealed class RequestReaderTests
     public void No_command_throws_on_random_arguments()
     {
         // Invalid arguments must produce an error reply, never an unhandled exception.
-        var seed = Random.Shared.Next();
-        var random = new Random(seed);
+        var random = new Random(Seed);
         var commands = BuiltInCommands.Table.All.OfType<DataCommand>().ToList();
-        using var harness = new CommandHarness(seed);
+        using var harness = new CommandHarness(Seed);
         for (var round = 0; round < Rounds; round++)
         {
             var arguments = RandomWords(random, maxCount: 6);
@@ -85,7 +84,7 @@ public sealed class RequestReaderTests
             }
             catch (Exception e)
             {
-                Assert.Fail($"Seed {seed}, round {round}: {string.Join(' ', words)}: {e}");
+                Assert.Fail($"Round {round}: {string.Join(' ', words)}: {e}");
             }
         }
     }

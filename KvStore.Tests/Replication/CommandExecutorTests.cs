@@ -27,7 +27,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Steps += CommandExecutor.MaxShortSteps,
+            Execute = txn => txn.Steps += CommandExecutor.MaxSharedThreadSteps,
         });
 
         Assert.Empty(_output.Workers);
@@ -39,7 +39,7 @@ public sealed class CommandExecutorTests : IDisposable
     {
         var command = new PendingCommand([], arrivedAt: 1)
         {
-            Execute = txn => txn.Steps += CommandExecutor.MaxShortSteps + 1,
+            Execute = txn => txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1,
         };
 
         await _executor.SubmitAsync(command);
@@ -70,7 +70,7 @@ public sealed class CommandExecutorTests : IDisposable
         var command = new PendingCommand([], arrivedAt: 1) { Execute = txn => txn.Steps += steps };
         await _executor.SubmitAsync(command);
 
-        steps = budgets * CommandExecutor.MaxShortSteps;
+        steps = budgets * CommandExecutor.MaxSharedThreadSteps;
         var outcome = _executor.Reexecute(command);
 
         Assert.Equal(completes ? ExecutionOutcome.Completed : ExecutionOutcome.NeedsOffload, outcome);
@@ -96,7 +96,7 @@ public sealed class CommandExecutorTests : IDisposable
 
         public void Flush() => throw new NotSupportedException();
 
-        public string? GetRefusal(string peer) => throw new NotSupportedException();
+        public string? GetHandshakeError(string peer) => throw new NotSupportedException();
 
         public void DispatchCompletions(CompletionBatch completions) => throw new NotSupportedException();
     }

@@ -30,7 +30,7 @@ public sealed class ReplicationLoopReadTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task An_uncached_key_is_read_on_the_thread_pool_and_a_cached_key_inline(bool isLatest)
+    public async Task An_uncached_key_is_read_on_the_thread_pool_and_a_cached_key_inline(bool isLinearizable)
     {
         using (var store = NodeStore.Open(_folder.Path, nodeId: null))
         {
@@ -48,8 +48,8 @@ public sealed class ReplicationLoopReadTests : IDisposable
         using var threads = new SocketThreads(isEnabled: false);
         using var loop = OpenLoop(threads);
 
-        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(loop, isLatest));
-        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(loop, isLatest));
+        Assert.Equal([ExecutionThread.ThreadPool], await ReadKeyAsync(loop, isLinearizable));
+        Assert.Equal([ExecutionThread.Inline], await ReadKeyAsync(loop, isLinearizable));
     }
 
     [Fact]
@@ -80,16 +80,16 @@ public sealed class ReplicationLoopReadTests : IDisposable
     }
 
     /// <summary>Reads the test key, and returns the threads on which the handler ran to completion.</summary>
-    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReplicationLoop loop, bool isLatest)
+    private static async Task<List<ExecutionThread>> ReadKeyAsync(ReplicationLoop loop, bool isLinearizable)
     {
         using var isCallingThread = new ThreadLocal<bool> { Value = true };
         var threads = new List<ExecutionThread>();
-        var reading = loop.ReadAsync(Read, isLatest: isLatest);
+        var reading = loop.ReadAsync(Read, isLinearizable: isLinearizable);
         isCallingThread.Value = false; // After the await, the thread pool can reuse this thread for the read.
         var (outcome, value) = await reading;
 
         // The node's only peer is not running, so the node never becomes the leader.
-        Assert.Equal(isLatest ? ReadOutcome.NotLeader : ReadOutcome.Ready, outcome);
+        Assert.Equal(isLinearizable ? ReadOutcome.NotLeader : ReadOutcome.Ready, outcome);
         Assert.Equal("value", value);
         return threads;
 

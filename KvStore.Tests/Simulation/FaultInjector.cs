@@ -105,7 +105,7 @@ internal sealed class FaultInjector(World world)
     // A committed entry may be on as few as three disks, so at most two may be wiped before they are voters again.
     private void WipeAndRestart(Machine machine)
     {
-        if (world.Machines.Count(other => other != machine && other.HasNewDisk) < 2)
+        if (world.Machines.Count(other => other != machine && other.IsAwaitingPromotion) < 2)
         {
             machine.Wipe();
             ScheduleRepair(machine.Start);

@@ -38,7 +38,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.RespondsBeforeFsync] = CrashLeaderDuringWrite,
         [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
         [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,
-        [InjectedBug.ExpensiveCommandNotReexecuted] = RunConflictingExpensiveCommands,
+        [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,
     };
 
     public static TheoryData<InjectedBug> Bugs =>
@@ -244,7 +244,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.Partition(LeaderWithOneFollower);
         cluster.Wait(10);
         cluster.Write(cluster.Leader);
-        cluster.ReadLatest("leader");
+        cluster.ReadLinearizable("leader");
     }
 
     private static void WriteAloneAfterBursts(Scenario cluster)
@@ -255,7 +255,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.AssertAllWritesComplete();
     }
 
-    private static void RunConflictingExpensiveCommands(Scenario cluster)
+    private static void RunConflictingLongRunningCommands(Scenario cluster)
     {
         cluster.IncrementConcurrently("leader", clients: 30, isExpensive: true);
         cluster.AssertAllWritesComplete();

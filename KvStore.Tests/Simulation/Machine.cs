@@ -37,8 +37,8 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     /// <summary>The number of times that the process has been started.</summary>
     public int Incarnation { get; private set; }
 
-    /// <summary>Whether the disk is new or wiped, and has not durably become a voter yet.</summary>
-    public bool HasNewDisk { get; set; } = true;
+    /// <summary>Whether the store is new or wiped, and its promotion to voter is not durable yet.</summary>
+    public bool IsAwaitingPromotion { get; set; } = true;
 
     /// <summary>The latest format that the installed release can read.</summary>
     public int Format { get; set; } = FormatVersions.Latest;
@@ -117,12 +117,14 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     public void Wipe()
     {
         Crash();
-        var others = world.Machines.Where(other => other != this && other.HasNewDisk).Select(other => other.Name);
-        world.Trace($"{Name} is wiped; other machines with new disks: [{string.Join(", ", others)}]");
+        var others = world.Machines
+            .Where(other => other != this && other.IsAwaitingPromotion)
+            .Select(other => other.Name);
+        world.Trace($"{Name} is wiped; others awaiting promotion: [{string.Join(", ", others)}]");
         world.Count("wipe");
         world.Oracle.OnWiped(this);
         Disk = new MemoryDisk();
-        HasNewDisk = true;
+        IsAwaitingPromotion = true;
     }
 
     /// <summary>Suspends the replication loop. Incoming messages are queued in the meantime.</summary>
@@ -163,7 +165,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     /// <inheritdoc />
     public Task RunOnWorkerAsync(Action work, bool isLongRunning)
     {
-        world.Count(isLongRunning ? "expensive command" : "disk read");
+        world.Count(isLongRunning ? "long-running command" : "disk read");
         var incarnation = Incarnation;
         var completion = new TaskCompletionSource();
         world.Time.Schedule(world.PickDuration(world.MaxBackgroundWorkMs), () =>
@@ -182,7 +184,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     public void Wake() => WakeAt(world.Time.Now);
 
     /// <inheritdoc />
-    public string? GetRefusal(string peer) => null;
+    public string? GetHandshakeError(string peer) => null;
 
     /// <inheritdoc />
     public void Flush()
@@ -220,10 +222,10 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
 
         if (eventId.Name == nameof(RaftEvent.ClusterBootstrapped))
         {
-            // If the first node is wiped right after a bootstrap, it bootstraps again, and no disk is a voter in the
-            // new cluster until it has joined that one.
+            // If the first node is wiped right after a bootstrap, it bootstraps again, and no store is a voter in the
+            // new cluster until it has joined that cluster.
             world.ClusterId = Replica!.Raft.ClusterId;
-            world.Machines.ForEach(machine => machine.HasNewDisk = true);
+            world.Machines.ForEach(machine => machine.IsAwaitingPromotion = true);
         }
 
         if (world.IsTracing)
@@ -304,9 +306,9 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
             var raft = replica.Raft;
-            if (HasNewDisk && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId)
+            if (IsAwaitingPromotion && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId)
             {
-                HasNewDisk = false;
+                IsAwaitingPromotion = false;
             }
 
             _busyUntil = world.Time.Now + ElapsedSyncTime;

@@ -38,7 +38,7 @@ internal sealed partial class Oracle
     /// <summary>Checks that a <i>latest</i> read is linearizable, using the log as the order of writes.</summary>
     /// <param name="knowledge">What clients had observed when the read started.</param>
     /// <param name="readAtMs">The cluster time of the read.</param>
-    public void OnLatestRead(
+    public void OnLinearizableRead(
         ClientKnowledge knowledge, string key, long readAtMs, ReadOutcome outcome, ReadResult read) =>
         _pendingResponseChecks.Enqueue(() =>
         {
@@ -78,7 +78,7 @@ internal sealed partial class Oracle
         }
     }
 
-    private static LogPosition GetPosition(WriteResult.Success success) => new(success.Term, success.Version);
+    private static LogPosition GetPosition(WriteResult.Success success) => new(success.Term, success.Index);
 
     // Checks an entry when it first reaches any disk.
     private void CheckNewEntry(Machine machine, DurableEntry durable)
@@ -197,7 +197,7 @@ internal sealed partial class Oracle
     {
         if (!success.IsCommitted)
         {
-            if (command.MustCommit)
+            if (command.RequiresCommit)
             {
                 Fail($"Accurate Outcomes: {success} for a command that requires a commit.");
             }

@@ -5,7 +5,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>
 /// Tests availability under partial network partitions. Up to isomorphism there are 156 connectivity graphs of six
 /// nodes, and in 137 of them some node reaches a majority. Each of those is tested with the preferred leader in every
-/// distinct position. A normal run tests a random third of the cases; KVSTORE_ALL_PARTITIONS=1 tests all.
+/// distinct position. A normal run tests every third case; KVSTORE_ALL_PARTITIONS=1 tests all.
 /// </summary>
 public sealed class PartitionTests(ITestOutputHelper output)
 {
@@ -27,8 +27,7 @@ public sealed class PartitionTests(ITestOutputHelper output)
         Assert.Equal(500, cases.Count);
 
         var stride = Environment.GetEnvironmentVariable("KVSTORE_ALL_PARTITIONS") == "1" ? 1 : 3;
-        var offset = Random.Shared.Next(stride);
-        var selected = Enumerable.Range(0, cases.Count).Where(number => number % stride == offset).ToList();
+        var selected = Enumerable.Range(0, cases.Count).Where(number => number % stride == 0).ToList();
         var longestOutageSeconds = 0.0;
         var failures = new List<string>();
         SeedRunner.Run(selected, RunCase, Environment.ProcessorCount);

@@ -41,7 +41,7 @@ internal sealed class Scenario
         {
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));
             using var view = store.OpenAppliedView();
-            var terms = LogTerms.From(store.Saved.Terms);
+            var terms = LogTerms.From(store.HardState.Terms);
             World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, terms, view.Rows());
             World.Machines[0].Disk = restored;
         }
@@ -153,7 +153,7 @@ internal sealed class Scenario
         {
             foreach (var machine in World.Machines.Where(machine => machine.IsRunning))
             {
-                var command = CreateCommand(DefaultKey, KeyOperation.Put) with { MustCommit = true };
+                var command = CreateCommand(DefaultKey, KeyOperation.Put) with { RequiresCommit = true };
                 Submit(machine.Name, command, result => hasSucceeded |= result is WriteResult.Success);
             }
 
@@ -183,17 +183,17 @@ internal sealed class Scenario
     public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => World.Leader!.ChangeSettings(change);
 
     /// <summary>Sends a linearizable read to a node, and waits for 1 s.</summary>
-    public void ReadLatest(string from)
+    public void ReadLinearizable(string from)
     {
         var knowledge = World.Oracle.CaptureClientKnowledge(DefaultKey);
         var machine = World.GetMachine(from);
         machine.Post(replica =>
         {
             var read = machine.Store!.LogTail.Read(Encoding.UTF8.GetBytes(DefaultKey));
-            replica.ConfirmLatest(
+            replica.ConfirmLinearizableRead(
                 default,
                 read.Position,
-                outcome => World.Oracle.OnLatestRead(knowledge, DefaultKey, replica.NowMs, outcome, read));
+                outcome => World.Oracle.OnLinearizableRead(knowledge, DefaultKey, replica.NowMs, outcome, read));
         });
         Wait(1);
     }

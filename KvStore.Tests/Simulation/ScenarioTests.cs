@@ -61,7 +61,7 @@ public sealed class ScenarioTests
         cluster.Write("leader", count: 5);
         cluster.Crash("follower1");
         follower.Disk = staleCopy;
-        follower.HasNewDisk = true;
+        follower.IsAwaitingPromotion = true;
         cluster.Start("follower1");
         cluster.Wait(10);
 
@@ -217,7 +217,7 @@ public sealed class ScenarioTests
             var command = new SimulatedCommand(id, [("key", KeyOperation.Put)]);
             cluster.Submit("leader", command, result =>
             {
-                var entry = store.ReadEntry(((WriteResult.Success)result).Version)!;
+                var entry = store.ReadEntry(((WriteResult.Success)result).Index)!;
                 backdatedByMs.Add(command.ExecutedAtMs - entry.TimeMs);
             });
             cluster.Wait(0.001);
@@ -386,7 +386,7 @@ public sealed class ScenarioTests
         Assert.Null(oldLeader.ContainsEntry(committed));
         Assert.False(newLeader.ContainsEntry(lost));
         Assert.True(newLeader.ContainsEntry(committed));
-        Assert.True(oldLeader.IsIsolated);
+        Assert.True(oldLeader.HasLostQuorum);
 
         cluster.Heal();
         cluster.Wait(3);

@@ -29,10 +29,10 @@ internal sealed class SimulatedClient(World world, int clientId)
         switch (world.Random.Next(6))
         {
             case 0:
-                Read(PickKey(), isLatest: true);
+                Read(PickKey(), isLinearizable: true);
                 break;
             case 1:
-                Read(PickKey(), isLatest: false);
+                Read(PickKey(), isLinearizable: false);
                 break;
             default:
                 Write(CreateRandomCommand(), attempt: 1);
@@ -50,7 +50,7 @@ internal sealed class SimulatedClient(World world, int clientId)
             Operations: [.. keys.Select(key => (key, world.Pick(AllOperations)))],
             TtlMs: world.Pick(0, 0, 0, 50, 2_000, 15_000),
             IsIdempotent: world.OneIn(4),
-            MustCommit: world.OneIn(3),
+            RequiresCommit: world.OneIn(3),
             IsExpensive: world.OneIn(8));
     }
 
@@ -94,8 +94,8 @@ internal sealed class SimulatedClient(World world, int clientId)
     {
         _sessionToken = result switch
         {
-            WriteResult.Success success => _sessionToken.Max(new LogPosition(success.Term, success.Version)),
-            WriteResult.Unknown unknown => _sessionToken.Max(new LogPosition(unknown.Term, unknown.Version)),
+            WriteResult.Success success => _sessionToken.Max(new LogPosition(success.Term, success.Index)),
+            WriteResult.Unknown unknown => _sessionToken.Max(new LogPosition(unknown.Term, unknown.Index)),
             WriteResult.Unchanged unchanged => _sessionToken.Max(unchanged.At),
             WriteResult.SessionLost => default,
             _ => _sessionToken,
@@ -119,23 +119,23 @@ internal sealed class SimulatedClient(World world, int clientId)
         }
     }
 
-    private void Read(string key, bool isLatest)
+    private void Read(string key, bool isLinearizable)
     {
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
         var keyBytes = Encoding.UTF8.GetBytes(key);
         var token = _sessionToken;
-        var machine = isLatest ? PickLeader() : world.PickMachine();
+        var machine = isLinearizable ? PickLeader() : world.PickMachine();
         var isFinished = false;
         world.Time.Schedule(RequestTimeout, Finish);
-        machine.Post(isLatest ? ReadLatest : ReadInSession);
+        machine.Post(isLinearizable ? ReadLinearizable : ReadInSession);
 
-        void ReadLatest(Replica replica)
+        void ReadLinearizable(Replica replica)
         {
             var readAtMs = replica.NowMs;
             var read = machine.Store!.LogTail.Read(keyBytes).AsOf(readAtMs);
-            replica.ConfirmLatest(token, read.Position, outcome =>
+            replica.ConfirmLinearizableRead(token, read.Position, outcome =>
             {
-                world.Oracle.OnLatestRead(knowledge, key, readAtMs, outcome, read);
+                world.Oracle.OnLinearizableRead(knowledge, key, readAtMs, outcome, read);
                 OnResponse(outcome, token.Max(read.Position));
             });
         }
@@ -173,7 +173,7 @@ internal sealed class SimulatedClient(World world, int clientId)
                 case ReadOutcome.SessionLost:
                     _sessionToken = default;
                     break;
-                case ReadOutcome.NotLeader when isLatest:
+                case ReadOutcome.NotLeader when isLinearizable:
                     _leaderId = null;
                     break;
             }

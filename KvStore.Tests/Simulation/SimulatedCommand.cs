@@ -10,14 +10,14 @@ namespace KvStore.Tests.Simulation;
 /// <param name="Operations">The operations, each on a different key.</param>
 /// <param name="TtlMs">The TTL of the written keys; 0 for none.</param>
 /// <param name="IsIdempotent">Whether the write has an idempotency key, so that the client may retry it.</param>
-/// <param name="MustCommit">Whether only a committed write counts as a success.</param>
+/// <param name="RequiresCommit">Whether only a committed write counts as a success.</param>
 /// <param name="IsExpensive">Whether the command is too expensive to execute on the replication loop.</param>
 internal sealed record SimulatedCommand(
     ulong Id,
     IReadOnlyList<(string Key, KeyOperation Operation)> Operations,
     long TtlMs = 0,
     bool IsIdempotent = false,
-    bool MustCommit = false,
+    bool RequiresCommit = false,
     bool IsExpensive = false)
 {
     /// <summary>What the last execution read, by key; null before the first execution.</summary>
@@ -30,7 +30,7 @@ internal sealed record SimulatedCommand(
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
     /// <summary>Creates the same write without the recorded results.</summary>
-    public SimulatedCommand CreateRetry() => new(Id, Operations, TtlMs, IsIdempotent, MustCommit, IsExpensive);
+    public SimulatedCommand CreateRetry() => new(Id, Operations, TtlMs, IsIdempotent, RequiresCommit, IsExpensive);
 
     public PendingCommand ToPendingCommand(LogPosition sessionToken = default) =>
         new(Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
@@ -39,7 +39,7 @@ internal sealed record SimulatedCommand(
             SessionPosition = sessionToken,
             IdempotencyKey = IsIdempotent ? $"{Id}" : null,
             Fingerprint = Id,
-            RequiresCommit = MustCommit,
+            RequiresCommit = RequiresCommit,
         };
 
     private static string? GetText(ReadResult read) =>
@@ -52,7 +52,7 @@ internal sealed record SimulatedCommand(
         ExecutedAtMs = txn.NowMs;
         if (IsExpensive)
         {
-            txn.Steps += CommandExecutor.MaxShortSteps + 1;
+            txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
         }
 
         foreach (var (key, operation) in Operations)

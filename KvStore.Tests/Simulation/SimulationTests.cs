@@ -6,10 +6,10 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Deterministic simulation of six nodes under random faults. See docs/replication.md.</summary>
 public sealed class SimulationTests(ITestOutputHelper output)
 {
-    private const int MinSeeds = 150;
+    private const int SeedsPerRound = 150;
     private const int MaxSeeds = 3_000; // The rarest required event occurs in about one seed out of 100.
 
-    // A run proves nothing about an event that never occurred, so seeds are added until each of these has.
+    // A run proves nothing about an event that never occurred, so rounds are added until each of these has.
     private static readonly string[] RequiredEvents =
     [
         $"write {nameof(WriteResult.Success)}",
@@ -26,7 +26,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "expired key read",
         "expired key deleted",
         "settings changed",
-        "expensive command",
+        "long-running command",
         "crash",
         "crash during fsync",
         "wipe",
@@ -55,33 +55,24 @@ public sealed class SimulationTests(ITestOutputHelper output)
     public void A_node_that_pauses_right_after_its_start_ignores_the_time_in_queued_messages() =>
         Assert.Null(Simulation.Run(864010904).Failure);
 
+    // The seeds are fixed, so that a rare schedule cannot fail an unrelated change. .ci/nightly explores new seeds.
     [Fact]
-    public void All_guarantees_hold_for_random_seeds()
+    public void All_guarantees_hold_for_a_fixed_range_of_seeds()
     {
-        if (!int.TryParse(Environment.GetEnvironmentVariable("KVSTORE_SIMULATION_SEED"), out var firstSeed))
-        {
-            firstSeed = Random.Shared.Next(1 << 30);
-        }
-
-        output.WriteLine($"First seed: {firstSeed}.");
         var counts = new SimulationCounts();
         var failures = new List<string>();
-        var seeds = Enumerable.Range(firstSeed, MaxSeeds).TakeWhile((_, startedCount) => !IsDone(startedCount));
-
-        SeedRunner.Run(seeds, RunSeed, Environment.ProcessorCount);
-
-        output.WriteLine($"{counts}");
-        Assert.True(failures.Count == 0, string.Join(Environment.NewLine, failures.Take(10)));
-        Assert.All(RequiredEvents, name => Assert.True(counts.Get(name) > 0, $"No '{name}' in {MaxSeeds} seeds."));
-
-        bool IsDone(int startedCount)
+        foreach (var seeds in Enumerable.Range(1, MaxSeeds).Chunk(SeedsPerRound))
         {
-            lock (counts)
+            SeedRunner.Run(seeds, RunSeed, Environment.ProcessorCount);
+            Assert.True(failures.Count == 0, string.Join(Environment.NewLine, failures.Take(10)));
+            if (RequiredEvents.All(name => counts.Get(name) > 0))
             {
-                return failures.Count > 0
-                    || (startedCount >= MinSeeds && RequiredEvents.All(name => counts.Get(name) > 0));
+                break;
             }
         }
+
+        output.WriteLine($"{counts}");
+        Assert.All(RequiredEvents, name => Assert.True(counts.Get(name) > 0, $"No '{name}' in {MaxSeeds} seeds."));
 
         void RunSeed(int seed)
         {

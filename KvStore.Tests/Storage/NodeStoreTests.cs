@@ -34,7 +34,7 @@ public sealed class NodeStoreTests : IDisposable
         Assert.Equal(
             (storeId, 3L, 1L, 6L),
             (reopened.StoreId, reopened.AppliedIndex, reopened.Bounds.FirstIndex, reopened.LastIndex));
-        Assert.Equal((7, "follower2"), (reopened.Saved.Term, reopened.Saved.VotedFor));
+        Assert.Equal((7, "follower2"), (reopened.HardState.Term, reopened.HardState.VotedFor));
         Assert.Equal(["k0=v6@6", "k1=v4@4", "k2=v5@5"], DescribeState(reopened));
         Assert.Equal(("v4", 4), Read(reopened, "k1"));
         Assert.Equal(6, reopened.Idempotency.Find("id6")!.Index);
@@ -60,8 +60,8 @@ public sealed class NodeStoreTests : IDisposable
         for (var i = 0; i < saved.Length; i++)
         {
             using var store = Open();
-            Assert.Equal(saved[i], store.Saved.Terms);
-            store.Commit(store.Saved with { Terms = saved[Math.Min(i + 1, saved.Length - 1)] });
+            Assert.Equal(saved[i], store.HardState.Terms);
+            store.Commit(store.HardState with { Terms = saved[Math.Min(i + 1, saved.Length - 1)] });
         }
     }
 
@@ -281,8 +281,8 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Equal((9L, 9L, 10L), (copy.AppliedIndex, copy.LastIndex, copy.Bounds.FirstIndex));
         Assert.Equal(DescribeState(store), DescribeState(copy));
-        Assert.Equal((1, "", 5), (copy.Saved.Term, copy.Saved.ClusterId, copy.Saved.ClusterTimeMs));
-        Assert.Equal([new TermStart(1, 1)], copy.Saved.Terms);
+        Assert.Equal((1, "", 5), (copy.HardState.Term, copy.HardState.ClusterId, copy.HardState.ClusterTimeMs));
+        Assert.Equal([new TermStart(1, 1)], copy.HardState.Terms);
         Assert.Equal(9, copy.Idempotency.Find("id9")!.Index);
         Assert.NotEqual(store.StoreId, copy.StoreId);
     }

@@ -10,7 +10,7 @@ public sealed class RowCacheTests
         var cache = new RowCache(new KeyChangeTracker());
         var keys = Enumerable.Range(0, 5_000).Select(number => Encoding.UTF8.GetBytes($"key{number}")).ToList();
 
-        keys.ForEach(key => cache.Add(key, new ReadResult(key, default), since: 0));
+        keys.ForEach(key => cache.Add(key, new ReadResult(key, default), sequence: 0));
 
         var hits = keys.Count(key => cache.TryRead(key, out var found) && found.Value!.Value.Span.SequenceEqual(key));
         Assert.Equal(keys.Count, hits);

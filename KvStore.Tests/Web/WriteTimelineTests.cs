@@ -7,7 +7,7 @@ namespace KvStore.Tests.Web;
 public sealed class WriteTimelineTests
 {
     [Fact]
-    public void The_quorum_is_reached_at_the_second_fastest_acknowledgment()
+    public void The_quorum_is_reached_at_the_second_fastest_acknowledgement()
     {
         var write = CreateWrite(
             new("a", LagSeconds: 0.9, StoredAfterSeconds: 0.02, ConfirmedAfterSeconds: null),

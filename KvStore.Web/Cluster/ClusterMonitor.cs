@@ -7,7 +7,7 @@ internal sealed class ClusterMonitor(IReadOnlyList<NodeView> nodes, NodeClient c
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
 
-    // Applies while no page is open.
+    // Replaces PollInterval while no browser has the page open.
     private static readonly TimeSpan IdlePollInterval = TimeSpan.FromSeconds(2);
 
     private readonly NodeView[] _nodes = [.. nodes];

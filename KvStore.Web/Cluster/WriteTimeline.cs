@@ -22,7 +22,7 @@ public sealed class WriteTimeline
         Summary = Summarize(write.WriteQuorum, followers.Count);
     }
 
-    /// <summary>The follower whose acknowledgment completed the quorum, or null if the quorum is incomplete.</summary>
+    /// <summary>The follower whose acknowledgement completed the quorum, or null if the quorum is incomplete.</summary>
     public WriteFollowerInfo? QuorumFollower { get; }
 
     /// <summary>The chart's axis.</summary>
@@ -35,7 +35,7 @@ public sealed class WriteTimeline
     public static double GetEndSeconds(WriteFollowerInfo follower) =>
         follower.ConfirmedAfterSeconds ?? (follower.LagSeconds + (follower.StoredAfterSeconds ?? 0));
 
-    /// <summary>Returns the 1-based rank of a follower's acknowledgment, or 0 if it has not arrived.</summary>
+    /// <summary>Returns the 1-based rank of a follower's acknowledgement, or 0 if it has not arrived.</summary>
     public int GetRank(WriteFollowerInfo follower) => _acknowledged.IndexOf(follower) + 1;
 
     private string Summarize(int quorum, int followers)

@@ -11,7 +11,7 @@ namespace KvStore.Node.Redis.Acl;
 /// <param name="id">Assigned at creation, to distinguish the user from a later one with the same name.</param>
 internal sealed class User(string name, ByteString id)
 {
-    /// <summary>The name of the user that a client is when it gives no name.</summary>
+    /// <summary>The user that a client authenticates as when it supplies no user name.</summary>
     public const string DefaultName = "default";
 
     private const int HashLength = 2 * SHA256.HashSizeInBytes;
@@ -29,7 +29,7 @@ internal sealed class User(string name, ByteString id)
     public bool HasNoPassword { get; private set; }
 
     /// <summary>
-    /// Whether the user is enabled and needs no password. If the default user is, new clients are authenticated as it.
+    /// Whether the user is enabled and needs no password. New clients start as the default user if it is passwordless.
     /// </summary>
     public bool IsPasswordless => IsEnabled && HasNoPassword;
 

@@ -63,8 +63,8 @@ internal class DataCommand : ExecutableCommand
     };
 
     /// <summary>
-    /// Runs a handler. If it exceeds a limit on reads, writes or script execution (Bounded Resources), or writes a
-    /// format that some node cannot read, discards its writes and returns an error.
+    /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or writes data in a
+    /// format version that some node cannot read, discards its writes and returns an error.
     /// </summary>
     public static Reply RunWithinLimits(DataHandler handler, Transaction txn, Arguments request)
     {

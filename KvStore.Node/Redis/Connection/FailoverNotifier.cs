@@ -35,7 +35,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
         }
     }
 
-    private static string? GetLeaderId(RaftNode raft) => raft.IsIsolated ? null : raft.ActiveLeaderId;
+    private static string? GetLeaderId(RaftNode raft) => raft.HasLostQuorum ? null : raft.ActiveLeaderId;
 
     // A follower that has merely lost its leader keeps its clients, because they can still read.
     private bool HasLeaderChanged(RaftNode raft)
@@ -49,8 +49,9 @@ internal sealed class FailoverNotifier(RedisListener listener)
         var isLeader = _leaderId == _nodeId;
         var connections = listener.Connections;
 
-        // An application that gets the announcement queries all nodes, and waits for seconds on one that is down. In
-        // that case it finds the new leader sooner if it has to reconnect, so it is not exempt.
+        // An application that subscribes to the announcement normally keeps its connections. It reacts by querying all
+        // nodes, however, and waits for seconds on one that is down. So if the previous leader is down, the new leader
+        // closes those connections too, because reconnecting is faster.
         var isPreviousLeaderUp =
             listener.Loop.Status.Peers.Any(peer => peer.NodeId == previousLeaderId && peer.IsConnected);
         var subscribers = listener.PubSub.GetSubscribers(StackExchangeChannel).ToHashSet();
@@ -70,7 +71,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
 
             if (isLeader)
             {
-                // A client that already knows has started writing here, and would lose writes with its connection.
+                // A client that already knows the new leader may have writes in flight, so it stays connected.
                 connection.RequestCloseUnlessLeaderKnown();
             }
             else

@@ -79,7 +79,7 @@ internal sealed class InfoReport(RedisListener listener)
             }
         }
 
-        // A large count is shared by all clients, so the script that happens to refresh it is not charged in full.
+        // All clients share the cached count, so a script that happens to refresh it is not charged for the full scan.
         txn.Steps = stepsBefore + Math.Min(keyCount, MaxUncachedKeys);
         var averageTtlMs = totalTtlMs / Math.Max(expiringCount, 1);
         var line = keyCount == 0 ? "" : $"db0:keys={keyCount},expires={expiringCount},avg_ttl={averageTtlMs:0}";

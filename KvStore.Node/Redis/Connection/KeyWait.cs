@@ -5,7 +5,7 @@ namespace KvStore.Node.Redis.Connection;
 
 /// <summary>The keys that a <see cref="BlockingCommand"/> waits for, and for how long.</summary>
 /// <param name="Type">
-/// The data type that a key must get to wake the command, or null if any change wakes it, including a deletion.
+/// The data type that a key must hold to wake the command, or null if any change wakes it, including a deletion.
 /// </param>
 internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>> Keys, TimeSpan Timeout)
 {

@@ -23,7 +23,7 @@ internal sealed class MultiState
 
     public int Count => _queued.Count;
 
-    /// <summary>Whether there are so many commands that they must not execute on the replication loop.</summary>
+    /// <summary>Whether there are so many commands that they must execute on a dedicated thread.</summary>
     public bool IsLongRunning => Count > LongRunningThreshold;
 
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>

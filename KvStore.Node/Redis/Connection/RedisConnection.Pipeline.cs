@@ -101,11 +101,11 @@ internal sealed partial class RedisConnection
             var received = await _input.ReadAsync();
             var unread = received.Buffer;
             isLastRead = received.IsCompleted || _isCloseRequested;
-            var checksLeader = _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
+            var shouldCheckLeader = _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
 
             // The read may have completed inline on a socket thread or on the replication loop, which other clients
             // share.
-            var hasWork = isLastRead || checksLeader || !unread.IsEmpty;
+            var hasWork = isLastRead || shouldCheckLeader || !unread.IsEmpty;
             if (SocketThreads.ExceedsInlineLimit(unread.Length) || (hasWork && LoopThread.IsCurrent))
             {
                 await Task.Yield();
@@ -149,7 +149,7 @@ internal sealed partial class RedisConnection
             Calls.Flush();
             listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
             _input.AdvanceTo(unread.Start, unread.End);
-            isLastRead |= _isClosing || (checksLeader && !KnowsNodeIsLeader);
+            isLastRead |= _isClosing || (shouldCheckLeader && !KnowsNodeIsLeader);
         }
 
         await DrainRepliesAsync(drainAll: true);
@@ -196,8 +196,10 @@ internal sealed partial class RedisConnection
     {
         Calls.RecordCall(request);
         Replies.EndCommand();
+
+        // Calls.Current is null for a rejected command, but a rejected CLIENT also keeps the CLIENT CACHING choice.
         if (Tracking?.CachesNextCommand is not null && Multi is null
-            && Calls.Current?.Has(CommandFlags.KeepsCachingChoice) != true)
+            && listener.Commands.Find(request[0].Span)?.Has(CommandFlags.KeepsCachingChoice) != true)
         {
             Tracking.CachesNextCommand = null;
         }

@@ -20,7 +20,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 {
     // Reused for every single-key read that is served inline.
     private readonly Transaction _inlineRead =
-        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandExecutor.MaxShortSteps };
+        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
 
     public RedisListener Listener => listener;
 

@@ -11,8 +11,8 @@ internal static class ReplicationView
     public const string MasterName = "mymaster";
 
     /// <summary>
-    /// Returns this node's status for a reply that reveals its role, and records what the client learns from that
-    /// reply.
+    /// Returns this node's status for a reply that reveals its role, and records on the connection whether the
+    /// client has been told that this node is the leader.
     /// </summary>
     public static ReplicaStatus GetStatusForClient(RedisConnection connection)
     {

@@ -35,7 +35,7 @@ internal sealed class ReplyQueue(
     public bool HasPending => _pending.Count > 0;
 
     /// <summary>
-    /// Whether the connection must stop executing requests. That bounds its memory (Bounded Resources), and keeps later
+    /// Whether the connection must stop executing requests. That bounds its memory, and keeps later
     /// commands from overtaking a long-running one.
     /// </summary>
     public bool IsFull => _pending.Count > 0

@@ -56,7 +56,7 @@ internal sealed class SubmittedCommand
     /// <summary>The memory that the command counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     public long Bytes { get; init; }
 
-    /// <summary>Whether the command executes on a worker thread, where later commands could overtake it.</summary>
+    /// <summary>Whether the command executes on a dedicated thread, where later commands could overtake it.</summary>
     public bool IsLongRunning
     {
         get => _pending.IsLongRunning;
@@ -116,7 +116,7 @@ internal sealed class SubmittedCommand
         listener.Metrics.RecordWrite(result.Outcome, duration, success?.Lag ?? default);
         _span?.SetWriteOutcome(result);
         _span?.Dispose();
-        if (result is WriteResult.Logged { Version: var index } && index > _connection.LastWrite.Index)
+        if (result is WriteResult.Logged { Index: var index } && index > _connection.LastWrite.Index)
         {
             _connection.LastWrite = (index, success?.ReplicatedTo ?? 0);
         }

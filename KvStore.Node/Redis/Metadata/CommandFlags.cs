@@ -15,7 +15,7 @@ internal enum CommandFlags
     /// <summary>The command reads keys and modifies nothing.</summary>
     ReadOnly = 1 << 1,
 
-    /// <summary>Redis rejects the command when it is out of memory. Only reported here.</summary>
+    /// <summary>Redis rejects the command when it is out of memory. KvStore only reports the flag.</summary>
     DenyOom = 1 << 2,
 
     /// <summary>The command is administrative. Implies @admin, @dangerous and <see cref="SkipMonitor"/>.</summary>
@@ -30,10 +30,10 @@ internal enum CommandFlags
     /// <summary>The command may block the client. Its duration is not measured.</summary>
     Blocking = 1 << 6,
 
-    /// <summary>Redis allows the command while it loads its data. Only reported here.</summary>
+    /// <summary>Redis allows the command while it loads its data. KvStore only reports the flag.</summary>
     Loading = 1 << 7,
 
-    /// <summary>Redis allows the command on a replica with stale data. Only reported here.</summary>
+    /// <summary>Redis allows the command on a replica with stale data. KvStore only reports the flag.</summary>
     Stale = 1 << 8,
 
     /// <summary>The command is in @fast rather than @slow.</summary>
@@ -65,6 +65,6 @@ internal enum CommandFlags
     /// <summary>The arguments may contain a password, so <c>MONITOR</c> and the slow log omit the command.</summary>
     SkipMonitor = 1 << 15,
 
-    /// <summary>The command does not use up a preceding <c>CLIENT CACHING</c>, which applies to the next one.</summary>
+    /// <summary>A preceding <c>CLIENT CACHING</c> stays in effect for the command that follows this one.</summary>
     KeepsCachingChoice = 1 << 16,
 }

@@ -54,7 +54,7 @@ internal sealed record KeySpec
     /// <summary>Specifies a single key.</summary>
     public static KeySpec One(KeyAccess access, int index = 1) => Range(index, index, access);
 
-    /// <summary>Specifies a single key at position 1, whose access depends on the options (<c>SET … GET</c>).</summary>
+    /// <summary>Specifies one key at position 1, whose access depends on the options (<c>SET … GET</c>).</summary>
     public static KeySpec One(Func<Arguments, KeyAccess> getAccess) => new() { Last = 1, GetAccess = getAccess };
 
     /// <summary>Specifies consecutive keys.</summary>

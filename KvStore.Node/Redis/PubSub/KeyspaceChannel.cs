@@ -7,7 +7,7 @@ internal static class KeyspaceChannel
     /// Returns whether a channel or pattern explicitly names keyspace notifications. A general pattern such as <c>*</c>
     /// does not, and so does not receive them.
     /// </summary>
-    public static bool IsNamedBy(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
+    public static bool HasKeyspacePrefix(ReadOnlySpan<byte> name) => name.StartsWith("__key"u8);
 
     /// <summary>Returns the channel that carries the events of one key.</summary>
     public static byte[] ForKey(ReadOnlySpan<byte> key) => [.. "__keyspace@0__:"u8, .. key];

@@ -13,7 +13,7 @@ internal static class KeyspaceNotifications
     /// <summary>Publishes notifications until the node stops.</summary>
     public static async Task RunAsync(ReplicationLoop loop, PubSubBroker broker, CancellationToken stopping)
     {
-        var nextIndex = long.MaxValue; // The maximum means to continue with whichever entry comes next.
+        var nextIndex = long.MaxValue; // HasNewEntries replaces this sentinel with the next index to be published.
         while (true)
         {
             var readEntries = await loop.ReadWhenAsync(
@@ -28,7 +28,7 @@ internal static class KeyspaceNotifications
             }
         }
 
-        // Without subscribers the position follows the log, so a later subscriber does not receive old events.
+        // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
         bool HasNewEntries(RaftNode raft)
         {
             var upcomingIndex = raft.ApplicableIndex + 1;

@@ -191,7 +191,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     }
 
     private static bool MatchesPattern(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel) =>
-        Glob.IsMatch(pattern, channel) && (KeyspaceChannel.IsNamedBy(pattern) || !KeyspaceChannel.IsNamedBy(channel));
+        Glob.IsMatch(pattern, channel)
+        && (KeyspaceChannel.HasKeyspacePrefix(pattern) || !KeyspaceChannel.HasKeyspacePrefix(channel));
 
     // The message is serialized once and shared by all subscribers.
     private static int Deliver(
@@ -216,7 +217,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         {
             Interlocked.Add(ref _monitorCount, delta);
         }
-        else if (KeyspaceChannel.IsNamedBy(name.Span))
+        else if (KeyspaceChannel.HasKeyspacePrefix(name.Span))
         {
             Interlocked.Add(ref _keyspaceSubscriptionCount, delta);
         }

@@ -5,7 +5,7 @@ namespace KvStore.Node.Redis.PubSub;
 /// <summary>
 /// One client's subscriptions and undelivered messages. Messages are buffered until the connection writes them between
 /// two replies, so a publisher never waits for a subscriber. A client that falls too far behind is disconnected
-/// (Bounded Resources).
+/// (the Bounded Resources invariant).
 /// </summary>
 /// <param name="wakeConnection">Makes the connection write the buffered messages. Called on the thread pool.</param>
 /// <param name="abortConnection">Disconnects the client. Called on the thread pool.</param>

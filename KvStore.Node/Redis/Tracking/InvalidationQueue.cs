@@ -7,7 +7,7 @@ namespace KvStore.Node.Redis.Tracking;
 /// <param name="wakeConnection">Makes the connection drain the queue. Called on the thread pool.</param>
 internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
 {
-    // Beyond this, the client is told to invalidate its whole cache (Bounded Resources).
+    // Bounds the queue. On overflow, one invalidation of the whole cache replaces the queued keys.
     private const int MaxKeys = 10_000;
 
     private readonly Lock _lock = new();

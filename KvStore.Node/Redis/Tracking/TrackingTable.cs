@@ -103,7 +103,8 @@ internal sealed class TrackingTable
         }
     }
 
-    // Runs on the replication loop. The barrier guarantees that a client missing from the count reads the new value.
+    // Runs on the replication loop. The barrier publishes the entry before _clientCount is read, so a client that is
+    // not counted yet reads the new value and needs no invalidation.
     private void EnqueueVisibleEntry(Entry? entry)
     {
         Interlocked.MemoryBarrier();

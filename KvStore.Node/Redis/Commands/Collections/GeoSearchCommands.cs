@@ -123,7 +123,7 @@ internal static class GeoSearchCommands
         return Execute(txn, set, new Query(CenterPoint: null, request[2], shape, options, destination));
     }
 
-    // The subject starts the error message.
+    // The subject parameter is the command or option that the error message names.
     private static void ValidateDestination(ReadOnlyMemory<byte>? destination, RequestOptions options, string subject)
     {
         if (destination is { } key)

@@ -9,8 +9,8 @@ internal static class RandomSampling
     public const int MaxSamplesWithRepetition = 100_000;
 
     /// <summary>
-    /// Executes <c>COMMAND key [count [keyword]]</c>. A positive count returns distinct elements, and a negative count
-    /// allows repetitions.
+    /// Executes a request with the arguments <c>key [count [WITHVALUES | WITHSCORES]]</c>. A positive count returns
+    /// distinct elements, and a negative count allows repetitions.
     /// </summary>
     /// <param name="withValuesKeyword">The option that adds each element's value to the reply.</param>
     public static Reply Sample(

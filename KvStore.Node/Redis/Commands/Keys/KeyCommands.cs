@@ -77,7 +77,7 @@ internal static class KeyCommands
             return 0;
         }
 
-        txn.Move(destination, StoredCollection.Copy(txn, source, stored));
+        txn.PutExisting(destination, StoredCollection.Copy(txn, source, stored));
         return 1;
     }
 
@@ -98,7 +98,7 @@ internal static class KeyCommands
         // The source is deleted first because the two keys can be equal. Only the key's own row moves: a collection's
         // elements are stored under its ID, not its name.
         txn.DeleteRow(source);
-        txn.Move(destination, stored);
+        txn.PutExisting(destination, stored);
         return true;
     }
 }

@@ -5,9 +5,9 @@ namespace KvStore.Node.Redis.Commands.Keys;
 
 /// <summary>Converts between the numeric cursors of the scan commands and the name at which a scan resumes.</summary>
 /// <remarks>
-/// Scans proceed in name order, but clients expect an integer cursor, so the cursor is a hash of the next name. A
-/// direct-mapped cache translates it back. After a cache miss, for example on another node, the name is found by
-/// hashing every candidate.
+/// A name is a key, a hash field or a set member. Scans proceed in name order, but clients expect an integer cursor, so
+/// the cursor is a hash of the next name. A direct-mapped cache translates it back. After a cache miss, for example on
+/// another node, the name is found by hashing every candidate.
 /// </remarks>
 internal static class ScanCursor
 {

@@ -18,7 +18,7 @@ internal static class FunctionLibraries
     private const byte FunctionTag = 1;
     private const byte CountTag = 2;
 
-    // Holds the number of functions. Every change rewrites this row, so reading it detects conflicts with a scan.
+    // Holds the number of functions. Every change rewrites this row, so a scan reads it to detect concurrent changes.
     private static readonly byte[] CountRowKey = CreateRowKey(CountTag, "");
 
     public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>

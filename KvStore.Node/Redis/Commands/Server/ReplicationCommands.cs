@@ -8,7 +8,7 @@ namespace KvStore.Node.Redis.Commands.Server;
 /// <summary>The commands that report a node's role and wait for replication.</summary>
 internal static class ReplicationCommands
 {
-    // Also applies when the client asks to wait forever.
+    // The upper limit for WAIT and WAITAOF, even if the client asks to wait forever.
     private static readonly TimeSpan MaxWaitTimeout = TimeSpan.FromMinutes(1);
 
     public static ExecutableCommand[] All { get; } =

@@ -12,7 +12,7 @@ namespace KvStore.Node.Redis.Commands.Server;
 /// </summary>
 internal static class SentinelCommands
 {
-    // A Redis server lacks this command, so ACL has no rules for its subcommands, and they are not declared.
+    // The subcommands are not declared, because only Sentinel has this command and Redis's ACL rules cannot name them.
     public static ConnectionCommand[] All { get; } =
     [
         new("sentinel", arity: -2, NoScript | Loading | Stale | Sentinel, AclCategories.Connection, Execute),

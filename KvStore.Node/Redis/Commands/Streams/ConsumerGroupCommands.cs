@@ -210,7 +210,8 @@ internal static class ConsumerGroupCommands
             : stream.Entries(group.LastDeliveredId.Next, StreamId.Max, count: Math.Min(count, MaxDeliveries)).ToList();
         if (entries.Count == 0)
         {
-            // An empty read only registers a new, non-blocking consumer. Polling and waiting append nothing to the log.
+            // To keep polling and blocking out of the log, an empty read writes only to create a consumer, and only
+            // if the request has no BLOCK.
             if (read.BlockMs is null && !group.HasConsumer(read.Consumer))
             {
                 group.TouchConsumer(read.Consumer, nowMs, isActive: false);

@@ -87,14 +87,15 @@ internal sealed class StreamWriteOptions
     private bool HasThreshold => _maxLength is not null || _minId is not null;
 
     /// <summary>
-    /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes whole hundreds, unless it empties the
-    /// stream, so most appends trim nothing.
+    /// Removes the oldest entries beyond the threshold. With <c>~</c> it removes a multiple of
+    /// <see cref="EntriesPerNode"/> entries, unless it empties the stream, so most appends trim nothing.
     /// </summary>
     /// <returns>The number of entries removed.</returns>
     public long Trim(RedisStream stream)
     {
         // With MINID, any entry can be in excess; the ID range below selects them.
-        var excess = _minId > StreamId.Min ? stream.Count : (stream.Count - _maxLength) ?? 0;
+        var excessOverMaxLength = _maxLength is { } maxLength ? stream.Count - maxLength : 0;
+        var excess = _minId > StreamId.Min ? stream.Count : excessOverMaxLength;
         if (excess <= 0)
         {
             return 0;

@@ -1,7 +1,7 @@
 namespace KvStore.ServiceDefaults.Configuration;
 
 /// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
-public static class ClusterSettings
+public static class SettingsReaderExtensions
 {
     private const int MinNodes = 2;
     private const int MaxNodes = 9;

@@ -60,6 +60,7 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
         }
 
         var wrapper = random.GetItems(RandomScripts.CommandWrappers, 1)[0];
-        return ["EVAL", wrapper, "0", .. GenerateRequest(random, Groups[..^1])];
+        var nonScriptingGroups = Groups[..^1];
+        return ["EVAL", wrapper, "0", .. GenerateRequest(random, nonScriptingGroups)];
     }
 }

@@ -46,7 +46,7 @@ public sealed class ReplyTableTests
     [Fact]
     public async Task Every_command_needs_the_same_permissions_as_in_Redis()
     {
-        string[] special =
+        string[] requestsWithKeys =
         [
             "set 1 2 get",
             "bitfield 1 get u8 0",
@@ -76,7 +76,7 @@ public sealed class ReplyTableTests
             .SelectMany(command =>
                 command.Subcommands is []
                     ? [command.Name]
-                    : command.Subcommands.Select(part => $"{command.Name} {part.Name}"));
+                    : command.Subcommands.Select(subcommand => $"{command.Name} {subcommand.Name}"));
         string[] rules =
         [
             "%R~1 &1 +@all", "%W~1 &1 +@all", "~2 &2 +@all",
@@ -90,7 +90,7 @@ public sealed class ReplyTableTests
             var user = new User("ana", ByteString.Empty);
             Assert.All(rule.Split(' '), word => Assert.Null(user.Apply(word, BuiltInCommands.Table)));
             Assert.Equal("+OK", await redis.ExecuteAsync($"ACL SETUSER ana reset {rule}"));
-            foreach (var request in commands.Concat(special))
+            foreach (var request in commands.Concat(requestsWithKeys))
             {
                 var padded = request;
                 var reply = await redis.ExecuteAsync($"ACL DRYRUN ana {request}");

@@ -180,6 +180,7 @@ internal sealed class ServerComparison : IDisposable
         _stream.Flush();
         var replies = steps.ConvertAll(step =>
         {
+            // Skip the replies to MULTI and to each queued command.
             for (var i = 0; RunsInTransaction(step) && i <= step.Length; i++)
             {
                 ServerReply.Read(_stream);

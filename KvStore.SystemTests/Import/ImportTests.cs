@@ -28,7 +28,7 @@ public sealed class ImportTests(FlushableCluster cluster)
 
     [Theory]
     [MemberData(nameof(Servers))]
-    public async Task A_server_is_imported_while_it_takes_writes_and_can_be_exported_again(string program)
+    public async Task A_server_is_imported_while_it_serves_writes_and_can_be_exported_again(string program)
     {
         await using var server = await RedisServer.StartAsync(program, "--repl-diskless-sync-delay", "0");
         await FlushClusterAsync();
@@ -102,7 +102,7 @@ public sealed class ImportTests(FlushableCluster cluster)
 
         var import = KvStoreCli.RunAsync(["import", GetAddress(server.Port), "--to", leader], [], interrupt.Token);
         await Eventually.IsTrueAsync(
-            "the first keys arrive", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
+            "the first keys to arrive", async () => await follower.ExecuteAsync("DBSIZE") != ":0");
         try
         {
             await cluster.Nodes.StopNodeAsync("leader");

@@ -12,7 +12,7 @@ namespace KvStore.SystemTests.Libraries;
 /// <summary>Scenarios for distributed caches.</summary>
 internal static class Caches
 {
-    public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
+    public static async Task<Func<Task>> DistributedCacheAsync(Cluster cluster)
     {
         var connectionString = await cluster.GetRedisConnectionStringAsync();
         var server = new ServiceCollection()

@@ -13,14 +13,14 @@ public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover
     private static readonly Dictionary<string, LibraryScenario> Scenarios = new()
     {
         ["CSRedisCore"] = Clients.CsRedisAsync,
-        ["IDistributedCache"] = Caches.DistributedAsync,
+        ["IDistributedCache"] = Caches.DistributedCacheAsync,
         ["HybridCache"] = Caches.HybridAsync,
         ["FusionCache"] = Caches.FusionAsync,
         ["sessions and DataProtection"] = WebApplications.SessionsAsync,
         ["output caching"] = WebApplications.OutputCacheAsync,
         ["SignalR"] = WebApplications.SignalRAsync,
         ["RedLock.net"] = Locks.RedLockAsync,
-        ["DistributedLock"] = Locks.DistributedAsync,
+        ["DistributedLock"] = Locks.DistributedLockAsync,
         ["RedisRateLimiting"] = RateLimits.FixedWindowAsync,
         ["Hangfire"] = Jobs.HangfireAsync,
         ["Orleans"] = Grains.OrleansAsync,

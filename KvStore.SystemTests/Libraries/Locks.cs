@@ -33,7 +33,7 @@ internal static class Locks
         };
     }
 
-    public static async Task<Func<Task>> DistributedAsync(Cluster cluster)
+    public static async Task<Func<Task>> DistributedLockAsync(Cluster cluster)
     {
         var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
         var mutex = new RedisDistributedLock("gate", redis.GetDatabase());

@@ -55,6 +55,7 @@ internal sealed partial class LinkEmulator : IDisposable
 
         static SafeFileHandle Create(string device)
         {
+            // A struct ifreq: the interface name in the first 16 bytes, followed by the flags.
             var request = new byte[40];
             Encoding.ASCII.GetBytes(device, request);
             BitConverter.TryWriteBytes(request.AsSpan(16), TunWithoutPacketInfo);
@@ -87,13 +88,9 @@ internal sealed partial class LinkEmulator : IDisposable
             _ = Poll(files, files.Length, new TimeSpec(wait.Seconds, (long)(wait.TotalNanoseconds % 1e9)), 0);
             for (var from = 0; from < files.Length; from++)
             {
-                for (var bytes = 1; files[from].ReturnedEvents != 0 && bytes > 0;)
+                if (files[from].ReturnedEvents != 0)
                 {
-                    bytes = (int)Read(_devices[from], buffer, buffer.Length);
-                    if (bytes > DestinationHostOffset && buffer[0] >> 4 == 4)
-                    {
-                        Send(from, buffer[DestinationHostOffset] - 1, buffer[..bytes]);
-                    }
+                    DrainDevice(from, buffer);
                 }
             }
 
@@ -101,6 +98,21 @@ internal sealed partial class LinkEmulator : IDisposable
             {
                 _inFlight.Dequeue();
                 _ = Write(_devices[arrived.To], arrived.Packet, arrived.Packet.Length);
+            }
+        }
+    }
+
+    // Reads every packet that a host has sent, and schedules the IPv4 packets for delivery.
+    private void DrainDevice(int from, byte[] buffer)
+    {
+        int length;
+        while ((length = (int)Read(_devices[from], buffer, buffer.Length)) > 0)
+        {
+            var ipVersion = buffer[0] >> 4;
+            if (ipVersion == 4 && length > DestinationHostOffset)
+            {
+                var to = buffer[DestinationHostOffset] - 1; // Host 0 has the address x.x.x.1.
+                Send(from, to, buffer[..length]);
             }
         }
     }

@@ -114,7 +114,7 @@ public sealed class FailoverTests
     [Fact]
     public async Task After_transferring_leadership_a_stopping_node_redirects_writers_and_closes_their_connections()
     {
-        // The node exits after a quiet period without writes. With a fake clock, that period ends only when told to.
+        // The node exits after a quiet period without writes. The fake clock lets the test end that period.
         var time = new FakeTimeProvider();
         await using var cluster = await TestCluster.StartAsync(new TestCluster
         {

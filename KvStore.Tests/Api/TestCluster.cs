@@ -20,7 +20,7 @@ public sealed class TestCluster : IAsyncLifetime
     private readonly ConcurrentDictionary<string, TestNode> _running = [];
 
     /// <summary>
-    /// The number of nodes. Two suffice for most tests. Those of commits and failovers need at least three, because the
+    /// The number of nodes. Two suffice for most tests. Commit and failover tests need at least three, because the
     /// leader of two nodes commits without its follower.
     /// </summary>
     public int Size { get; init; } = 6;

@@ -21,7 +21,7 @@ internal static class Manifests
         .ToDictionary();
 
     /// <summary>
-    /// Parses a resource as strictly as the API server does, which takes both of the client's parsers. The YAML parser
+    /// Parses a resource as strictly as the API server does, by running both of the client's parsers. The YAML parser
     /// rejects unknown fields but accepts 5 for "5"; the JSON parser does the opposite.
     /// </summary>
     /// <exception cref="Exception">A field is unknown, or its value has the wrong type.</exception>

@@ -83,7 +83,7 @@ public sealed partial class Cluster : IAsyncDisposable
     public async Task ResetAsync()
     {
         await HealAsync();
-        await RestorePreferredLeaderAsync(); // Otherwise it would take leadership back in the middle of the test.
+        await RestorePreferredLeaderAsync(); // Prevents a failback in the middle of the test.
         await SetLagAsync(0, 0);
         await SetQuorumAsync(3);
     }

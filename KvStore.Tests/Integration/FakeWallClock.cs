@@ -15,7 +15,7 @@ internal sealed class FakeWallClock(string path)
         ["FAKETIME_NO_CACHE"] = "1",
         ["FAKETIME_DONT_FAKE_MONOTONIC"] = "1",
 
-        // With this fix enabled, every timed wait in .NET returns immediately, and the process spins.
+        // With libfaketime's monotonic fix, every timed wait in .NET returns at once, and the process spins.
         ["FAKETIME_FORCE_MONOTONIC_FIX"] = "0",
     };
 

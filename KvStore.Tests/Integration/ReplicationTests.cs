@@ -20,8 +20,7 @@ public sealed class ReplicationTests(ClusterFixture fixture, ITestOutputHelper o
     [Theory]
     [InlineData(1)]
     [InlineData(5)]
-    public async Task Concurrent_writes_to_few_keys_reach_their_quorum_and_converge(
-        int quorum)
+    public async Task Concurrent_writes_to_few_keys_reach_their_quorum_and_converge(int quorum)
     {
         const int Writes = 300;
         await Cluster.SetQuorumAsync(quorum);

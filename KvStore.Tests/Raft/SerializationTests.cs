@@ -11,6 +11,10 @@ namespace KvStore.Tests.Raft;
 /// Pins the wire format of every Raft message and the disk format of the hard state. Earlier releases read and write
 /// exactly these bytes, so a change breaks rolling upgrades unless it comes with a new format version.
 /// </summary>
+/// <remarks>
+/// Some JSON names, such as <c>Founding</c> and <c>IsOldCopy</c>, differ from their C# properties, which have been
+/// renamed since the format was released.
+/// </remarks>
 public sealed class SerializationTests
 {
     private const string HeaderJson = """ "ClusterId":"c","Term":7,"StoreId":"s","CommitIndex":5 """;

@@ -16,7 +16,7 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     public Task DisposeAsync()
     {
         _clients.ForEach(client => client.Dispose());
-        return WaitForBlockedCountAsync(0); // Otherwise they could pop the next test's elements.
+        return WaitForBlockedCountAsync(0); // A client that is still blocked could pop the next test's elements.
     }
 
     [Fact]
@@ -195,7 +195,7 @@ public sealed class BlockingCommandTests(FlushableCluster cluster) : IAsyncLifet
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await Eventually.IsTrueAsync(
-            $"{count} clients are blocked",
+            $"{count} blocked clients",
             async () => (await client.ExecuteAsync("INFO clients"))
                 .Contains($"blocked_clients:{count}\r\n", StringComparison.Ordinal));
     }

@@ -79,7 +79,7 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
     }
 
     private async Task WaitForBlockedClientsAsync(int count) => await Eventually.IsTrueAsync(
-        $"blocked_clients is {count}",
+        $"{count} blocked clients",
         async () => (await _writer.ExecuteAsync("INFO clients"))
             .Contains($"blocked_clients:{count}\r", StringComparison.Ordinal));
 }

@@ -31,7 +31,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
         await Eventually.WaitForAsync(
             () => TryAsync(() => database.StringSetAsync("city", "Soroca", when: When.Exists)),
             result => result is "True", result => result, "a write on the new leader");
-        await Eventually.IsTrueAsync("messages are delivered again", async () =>
+        await Eventually.IsTrueAsync("messages to be delivered again", async () =>
         {
             await TryAsync(() => subscriber.PublishAsync(channel, "Soroca"));
             return messages.TryRead(out _);

@@ -49,7 +49,7 @@ public sealed class CommandTableTests
             new(name, arity: 1, CommandFlags.None, AclCategories.Connection, (_, _) => Reply.Ok);
     }
 
-    // Otherwise a rule such as -@hash would miss the command.
+    // An ACL rule such as -@hash would miss a command that lacks its category.
     [Fact]
     public void Every_command_with_keys_is_in_a_category_for_its_data() => AssertNone(
         LeafCommands,

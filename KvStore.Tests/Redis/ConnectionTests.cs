@@ -49,11 +49,10 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         {
             await writer.SendAsync(
                 ((string[])["MULTI", "INCR x", "INCR y", "EXEC"]).SelectMany(RedisClient.Encode).ToArray());
-            Assert.Equal(("+OK", "+QUEUED", "+QUEUED", $"*2 :{i} :{i}"),
-                (await writer.ReadReplyAsync(),
-                    await writer.ReadReplyAsync(),
-                    await writer.ReadReplyAsync(),
-                    await writer.ReadReplyAsync()));
+            foreach (var reply in (string[])["+OK", "+QUEUED", "+QUEUED", $"*2 :{i} :{i}"])
+            {
+                Assert.Equal(reply, await writer.ReadReplyAsync());
+            }
         }
 
         Volatile.Write(ref isDone, true);
@@ -78,11 +77,10 @@ public sealed class ConnectionTests(FlushableCluster cluster)
                 .SelectMany(RedisClient.Encode)
                 .ToArray());
         Assert.StartsWith("-READONLY", await follower.ReadReplyAsync(), StringComparison.Ordinal);
-        Assert.Equal(("$5 Iaşi", "+OK", "+QUEUED", "*1 $5 Iaşi"),
-            (await follower.ReadReplyAsync(),
-                await follower.ReadReplyAsync(),
-                await follower.ReadReplyAsync(),
-                await follower.ReadReplyAsync()));
+        foreach (var reply in (string[])["$5 Iaşi", "+OK", "+QUEUED", "*1 $5 Iaşi"])
+        {
+            Assert.Equal(reply, await follower.ReadReplyAsync());
+        }
     }
 
     [Fact]
@@ -133,14 +131,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         Assert.Equal("-ERR No such master with that name", await client.ExecuteAsync("SENTINEL master other"));
 
         var replicas = await client.ExecuteAsync("SENTINEL replicas mymaster");
-        Assert.Equal(
-            (5, false),
-            (replicas.Split("flags $5 slave").Length - 1,
-                replicas.Contains($" $4 port ${port.Length} {port} ", StringComparison.Ordinal)));
+        Assert.Equal(5, replicas.AsSpan().Count("flags $5 slave"));
+        Assert.DoesNotContain($" $4 port ${port.Length} {port} ", replicas, StringComparison.Ordinal);
+
         var sentinels = await client.ExecuteAsync("SENTINEL sentinels mymaster");
-        Assert.Equal((5, false), (
-            sentinels.Split("flags $8 sentinel").Length - 1,
-            sentinels.Contains($" {cluster.GetRedisPort(node)} ", StringComparison.Ordinal)));
+        Assert.Equal(5, sentinels.AsSpan().Count("flags $8 sentinel"));
+        Assert.DoesNotContain($" {cluster.GetRedisPort(node)} ", sentinels, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -33,7 +33,7 @@ public sealed class LeaderlessNodes : IAsyncLifetime
         using var subscriber = await RedisClient.ConnectAsync(Ports[1]);
         await subscriber.ExecuteAsync("SUBSCRIBE start");
         var firstMessage = subscriber.ReadReplyAsync();
-        await Eventually.IsTrueAsync("the nodes relay messages", async () =>
+        await Eventually.IsTrueAsync("the nodes to relay messages", async () =>
         {
             await publisher.ExecuteAsync("PUBLISH start 1");
             return firstMessage.IsCompleted;

@@ -87,13 +87,13 @@ public sealed class OutcomeTests
         using var blocked = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await blocked.SendAsync(RedisClient.Encode("BLPOP l 0"));
         await Eventually.IsTrueAsync(
-            "the client is blocked",
+            "the client to block",
             async () =>
                 (await leader.ExecuteAsync("INFO clients")).Contains("blocked_clients:1", StringComparison.Ordinal));
         var lastIndex = await cluster.GetLastIndexAsync();
         await leader.SendAsync(RedisClient.Encode("INCR a"));
         await Eventually.IsTrueAsync(
-            "the write is in the log", async () => await cluster.GetLastIndexAsync() > lastIndex);
+            "the write to be in the log", async () => await cluster.GetLastIndexAsync() > lastIndex);
         await cluster.StopNodeAsync("leader");
 
         Assert.Equal(":2", await leader.ReadReplyAsync());
@@ -113,8 +113,8 @@ public sealed class OutcomeTests
         Assert.Null(await next.ReadReplyAsync());
     }
 
-    // Otherwise StackExchange.Redis knows two masters, is connected to neither, and sends every other write to the dead
-    // one.
+    // If the new leader closed these connections, StackExchange.Redis would know two masters, be connected to neither,
+    // and send half of its writes to the dead one.
     [Fact]
     public async Task A_new_leader_keeps_the_connections_that_already_know_its_role()
     {
@@ -122,12 +122,12 @@ public sealed class OutcomeTests
         var leader = cluster.Leader;
         var informedCount = 0;
 
-        // A client learns the new role before the node closes its connections only if it wins a race, so this takes
-        // rounds.
+        // A client learns the new role before the node closes its connections only if it wins a race, so the test
+        // repeats the leadership transfer until some client does.
         for (var round = 0; informedCount == 0; round++)
         {
             var next = cluster.Followers[round % 2];
-            await Eventually.IsTrueAsync("the follower knows the leader", async () =>
+            await Eventually.IsTrueAsync("the follower to know the leader", async () =>
             {
                 var status = (await next.Client.FetchAsync("/replication")).Json;
                 return status.HasProperty("leader") && status.GetString("leader") == leader.Id;

@@ -29,7 +29,7 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
 
         subscribers.ForEach(subscriber => subscriber.Dispose());
         await Eventually.IsTrueAsync(
-            "the subscribers are removed", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
+            "the subscribers to be removed", async () => await publisher.ExecuteAsync("PUBLISH news 1") == ":0");
     }
 
     [Fact]

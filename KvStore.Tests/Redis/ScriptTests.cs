@@ -75,7 +75,7 @@ public sealed class ScriptTests
         { "local t = {'9', '10'} table.sort(t) return t", "*2 $2 10 $1 9" },
         { "return cjson.encode({['1'] = 'x'})", "$9 {\"1\":\"x\"}" },
 
-        // Building a string from many pieces is charged in linear time, so it stays within the limit.
+        // The cost of building a string is linear in its pieces, so this script stays within the time limit.
         {
             "local t = {} for i = 1, 20000 do t[i] = ('x'):rep(20) end "
                 + "return {#table.concat(t), #cjson.encode(t), #cmsgpack.pack(t)}",

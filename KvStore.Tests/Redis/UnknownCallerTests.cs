@@ -26,9 +26,9 @@ public sealed class UnknownCallerTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_script_without_a_known_caller_cannot_call_commands(bool hasForeignCaller)
+    public void A_script_without_a_known_caller_cannot_call_commands(bool hasNonRedisCaller)
     {
-        var txn = BeginTransaction(hasForeignCaller ? new ForeignCaller() : null);
+        var txn = BeginTransaction(hasNonRedisCaller ? new NonRedisCaller() : null);
 
         Assert.StartsWith(Denial, Execute(txn, WritingScript).ToText(), StringComparison.Ordinal);
         Assert.Null(txn.Read("secret"u8).Value);
@@ -70,7 +70,7 @@ public sealed class UnknownCallerTests : IDisposable
     }
 
     // A caller that carries no permissions.
-    private sealed class ForeignCaller : ICommandCaller
+    private sealed class NonRedisCaller : ICommandCaller
     {
         public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
     }

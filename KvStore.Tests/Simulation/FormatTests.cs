@@ -2,7 +2,7 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Tests clusters whose nodes support different format versions (Rule 16).</summary>
+/// <summary>Tests clusters whose nodes support different format versions (Rule 16 in docs/replication.md).</summary>
 public sealed class FormatTests
 {
     [Fact]

@@ -94,8 +94,18 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
             }
         }
 
-        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) =>
-            Rows(from.ToArray(), int.MaxValue).SkipWhile(row => visit(row.Key, row.Value)).Skip(1).FirstOrDefault().Key;
+        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+        {
+            for (var i = rows.LowerBound(from); i < rows.Count; i++)
+            {
+                if (!visit(rows[i].Key, rows[i].Value))
+                {
+                    return i + 1 < rows.Count ? rows[i + 1].Key : null;
+                }
+            }
+
+            return null;
+        }
 
         public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
         {

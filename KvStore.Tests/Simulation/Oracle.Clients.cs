@@ -68,7 +68,7 @@ internal sealed partial class Oracle
         return newToken;
     }
 
-    /// <summary>Checks that an entry that a session was told is lost is not committed, now or later.</summary>
+    /// <summary>Checks that an entry reported to a session as lost is not committed, now or later.</summary>
     public void OnSessionLost(LogPosition token)
     {
         _reportedLost.Add(token);

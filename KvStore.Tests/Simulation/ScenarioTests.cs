@@ -150,7 +150,7 @@ public sealed class ScenarioTests
         Assert.DoesNotContain(cluster.Leader, unresponsive.Append("leader"));
     }
 
-    // A jump would make every lock with a TTL expire early by the same amount.
+    // A jump of the cluster time would make every lock with a TTL expire early by the same amount.
     [Fact]
     public void The_cluster_time_does_not_jump_ahead_when_pre_votes_are_delayed()
     {
@@ -175,7 +175,7 @@ public sealed class ScenarioTests
     }
 
     [Fact]
-    public void A_late_duplicate_of_a_probe_response_is_not_taken_for_a_stale_store()
+    public void A_late_duplicate_of_a_probe_response_is_not_mistaken_for_a_stale_store()
     {
         var cluster = new Scenario();
         Message? probeResponse = null;
@@ -278,7 +278,7 @@ public sealed class ScenarioTests
         cluster.DropEntriesAbove(cluster.LastIndexOf(cluster.Leader));
         cluster.Start("leader");
         cluster.Wait(8);
-        Assert.Equal("leader", cluster.Leader); // Its first entry has the new settings, but reaches no follower.
+        Assert.Equal("leader", cluster.Leader); // The first entry of its term, with the new settings, is dropped.
         cluster.Crash("leader");
         cluster.Heal();
         cluster.Wait(10);
@@ -331,7 +331,7 @@ public sealed class ScenarioTests
     {
         var cluster = new Scenario();
         cluster.Write("leader", count: 3);
-        cluster.Wait(2); // Until the writes are applied.
+        cluster.Wait(2); // Lets the state machine apply the writes.
         var leader = cluster.World.GetMachine("leader");
         var readsBefore = leader.Disk.ReadCount;
         var command = new SimulatedCommand(
@@ -369,7 +369,7 @@ public sealed class ScenarioTests
     }
 
     [Fact]
-    public void A_deposed_leader_does_not_report_an_entry_as_lost_until_it_knows()
+    public void A_deposed_leader_does_not_report_an_entry_as_lost_until_it_rejoins()
     {
         // The majority commits different entries at the indexes of the isolated leader's writes.
         var cluster = new Scenario();

@@ -131,7 +131,8 @@ internal sealed class SimulatedNetwork(World world)
         world.Time.Schedule(delay, () => Deliver(sender, receiver, message, isDuplicate: false));
         if (world.Random.NextDouble() < DuplicationRate)
         {
-            // Real connections are never this slow. Only the cluster time relies on that, so it is adjusted here.
+            // The cluster clock assumes that no message is delayed this long, which holds for real connections. The
+            // duplicate's cluster time is therefore advanced by the extra delay.
             var extraDelayMs = world.Random.Next(15_000);
             var duplicate = message is AppendEntries entries
                 ? entries with { ClusterTimeMs = entries.ClusterTimeMs + extraDelayMs }

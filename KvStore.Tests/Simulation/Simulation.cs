@@ -57,7 +57,9 @@ internal static class Simulation
         }
     }
 
-    /// <summary>Checks Convergence: runs until all nodes follow the preferred leader and have equal state.</summary>
+    /// <summary>
+    /// Checks the Convergence guarantee: runs until all nodes follow the preferred leader and have equal state.
+    /// </summary>
     public static void AssertConvergence(World world)
     {
         var deadline = world.Time.Now + ConvergenceTimeout;
@@ -141,7 +143,7 @@ internal static class Simulation
         world.Machines.ForEach(machine => machine.Post(replica => ResumeReplication(replica.Raft)));
         AssertConvergence(world);
 
-        // Restart all nodes, to check that the state is durable.
+        // Upgrading restarts all nodes, which checks that the state is durable.
         world.Machines.ForEach(machine => machine.Upgrade());
         AssertConvergence(world);
         if (world.Counts.Get(nameof(RaftEvent.StaleStoreDetected)) > 0)

@@ -54,7 +54,7 @@ internal sealed class SortedRows
     /// </summary>
     public void DeleteBefore(ReadOnlySpan<byte> end)
     {
-        var start = Count % 2;
+        var start = Count % 2; // The first row survives if the row count is odd.
         _rows.RemoveRange(start, Math.Max(0, LowerBound(end) - start));
     }
 

@@ -21,7 +21,7 @@ public sealed class PeerConnectionTests
         Assert.Equal([[1]], stream.Writes);
 
         stream.CompleteWrite();
-        await Eventually.IsTrueAsync("the second write has started", () => Task.FromResult(stream.Writes.Count == 2));
+        await Eventually.IsTrueAsync("the second write to start", () => Task.FromResult(stream.Writes.Count == 2));
         Assert.Equal([[1], [2]], stream.Writes);
     }
 

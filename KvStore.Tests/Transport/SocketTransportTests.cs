@@ -124,7 +124,7 @@ public sealed class SocketTransportTests : IAsyncLifetime, IDisposable, IMemoryP
 
         await Assert.ThrowsAsync<ConnectionResetException>(async () => await read);
         await Eventually.IsTrueAsync(
-            "the connection is closed", () => Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
+            "the connection to close", () => Task.FromResult(_connection.ConnectionClosed.IsCancellationRequested));
     }
 
     private async Task EchoAsync(Random random)

@@ -5,7 +5,7 @@ namespace KvStore.SystemTests.Libraries;
 
 /// <summary>Runs popular Redis libraries for Python, PHP, Ruby and Node.js across a failover.</summary>
 [Collection(IntegrationTests.Name)]
-public sealed class ForeignLibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
+public sealed class NonDotNetLibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
 {
     private static readonly string[] Files =
@@ -17,7 +17,7 @@ public sealed class ForeignLibraryTests(ClusterFixture fixture, SharedFailover f
     ];
 
     private static readonly Dictionary<string, LibraryScenario> Scenarios =
-        Files.ToDictionary(file => file, file => (LibraryScenario)(cluster => ForeignProgram.RunAsync(file, cluster)));
+        Files.ToDictionary(file => file, file => (LibraryScenario)(cluster => ExternalScript.RunAsync(file, cluster)));
 
     public static TheoryData<string> Programs => [.. Files];
 

@@ -6,7 +6,7 @@ namespace KvStore.SystemTests.Libraries;
 /// Runs a script from this folder as a <see cref="LibraryScenario"/>. The script prints <c>ready</c> after its first
 /// half, waits for its standard input to close, runs its second half, and exits with 0 on success.
 /// </summary>
-internal static class ForeignProgram
+internal static class ExternalScript
 {
     private static readonly TimeSpan OutputTimeout = TimeSpan.FromMinutes(2);
 

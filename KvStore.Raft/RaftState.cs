@@ -211,8 +211,8 @@ public abstract class RaftState(
     public bool IsVisible(long index) => Visibility.Entries.Contains(index);
 
     /// <summary>
-    /// Counts the followers on which an entry is persisted and visible. A follower uses the figures in the leader's
-    /// last message, and returns 0 for an uncommitted entry.
+    /// Counts the followers on which an entry is persisted and visible. A follower uses the visible indexes in the
+    /// leader's last message, and returns 0 for an uncommitted entry.
     /// </summary>
     public int CountAcknowledgements(long index)
     {
@@ -229,7 +229,7 @@ public abstract class RaftState(
     {
         if (CanReadFormat(peer))
         {
-            _sendRequests.Add(new SendRequest.Complete(peer.Id, WithHeader(message)));
+            _sendRequests.Add(new SendRequest.WithoutPayload(peer.Id, WithHeader(message)));
         }
     }
 

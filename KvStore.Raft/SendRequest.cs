@@ -8,7 +8,7 @@ namespace KvStore.Raft;
 public abstract record SendRequest(string To)
 {
     /// <summary>Sends a message that needs no payload.</summary>
-    public sealed record Complete(string To, Message Message) : SendRequest(To);
+    public sealed record WithoutPayload(string To, Message Message) : SendRequest(To);
 
     /// <summary>Sends the log entries from the template's first index to its last index.</summary>
     /// <param name="Template">The message without its payload.</param>

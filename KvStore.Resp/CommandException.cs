@@ -31,8 +31,8 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
         }
     }
 
-    /// <summary>Throws unless <see cref="Limits.IsValidKey"/> accepts the name.</summary>
-    public static void ThrowIfInvalidKey(ReadOnlySpan<byte> name) => ThrowIf(!Limits.IsValidKey(name), InvalidKey);
+    /// <summary>Throws unless <see cref="Limits.IsValidKey"/> accepts the key.</summary>
+    public static void ThrowIfInvalidKey(ReadOnlySpan<byte> key) => ThrowIf(!Limits.IsValidKey(key), InvalidKey);
 
     /// <summary>Throws Redis's "wrong number of arguments" error for a request if a condition is true.</summary>
     public static void ThrowIfWrongArity(bool condition, Arguments request)

@@ -13,6 +13,6 @@ internal static class Limits
     /// Returns whether a key is non-empty UTF-8 without U+0000 and within the size limit. The storage layout relies on
     /// this: internal rows start with bytes that no valid key starts with.
     /// </summary>
-    public static bool IsValidKey(ReadOnlySpan<byte> name) =>
-        name.Length is > 0 and <= MaxKeyBytes && !name.Contains((byte)0) && Utf8.IsValid(name);
+    public static bool IsValidKey(ReadOnlySpan<byte> key) =>
+        key.Length is > 0 and <= MaxKeyBytes && !key.Contains((byte)0) && Utf8.IsValid(key);
 }

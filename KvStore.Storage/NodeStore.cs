@@ -39,7 +39,7 @@ internal sealed partial class NodeStore : IDisposable
 
         HardState = LoadHardState();
         AppliedIndex = ReadMetaIndex(AppliedIndexKey);
-        DurableIndex = AppliedIndex;
+        DurableAppliedIndex = AppliedIndex;
         var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
         _generation = CreateGeneration(AppliedIndex, family);
         DetectExpiryRowsAndCollections();
@@ -83,7 +83,7 @@ internal sealed partial class NodeStore : IDisposable
     public long AppliedIndex { get; private set; }
 
     /// <summary>The applied index as of the last fsync. The log must not be compacted beyond it.</summary>
-    public long DurableIndex { get; private set; }
+    public long DurableAppliedIndex { get; private set; }
 
     /// <summary>The index of the last entry in the log.</summary>
     public long LastIndex => Unapplied.LastIndex;
@@ -174,15 +174,15 @@ internal sealed partial class NodeStore : IDisposable
     }
 
     /// <summary>Makes all appends, truncations and snapshots since the last call durable, with one fsync.</summary>
-    /// <param name="saved">The new hard state, or null if it is unchanged.</param>
+    /// <param name="hardState">The new hard state, or null if it is unchanged.</param>
     /// <param name="sync">False only to inject a bug in the simulation.</param>
     /// <returns>False if there was nothing to write.</returns>
     /// <exception cref="StorageException">The state of the disk is unknown. The process must exit.</exception>
-    public bool Commit(HardState? saved, bool sync = true)
+    public bool Commit(HardState? hardState, bool sync = true)
     {
-        if (saved is not null)
+        if (hardState is not null)
         {
-            SaveHardState(saved);
+            SaveHardState(hardState);
         }
 
         if (_pendingBatch is null)
@@ -191,7 +191,7 @@ internal sealed partial class NodeStore : IDisposable
         }
 
         _engine.Commit(_pendingBatch, sync);
-        DurableIndex = AppliedIndex;
+        DurableAppliedIndex = AppliedIndex;
         _pendingBatch.Dispose();
         _pendingBatch = null;
         if (_incomingGeneration is not null)

@@ -16,7 +16,8 @@ internal sealed class UnappliedEntries(long appliedIndex)
     private long _firstIndex = appliedIndex + 1; // The log index of _byIndex[0].
     private long _visibleCount; // How many entries have ever been made visible.
 
-    // The entries with packed rows, in log order. Their keys are in neither _latestByKey nor _elements.
+    // The entries whose writes are packed into a RowBlock ("blocks" below), in log order. Their keys are in neither
+    // _latestByKey nor _elements.
     private volatile Version[] _blocks = [];
 
     /// <summary>The last index that the state machine contains. Thread-safe.</summary>

@@ -22,7 +22,7 @@ internal sealed class Caller
         _restrictedUser = restrictedUser;
     }
 
-    /// <summary>Whether the caller lacks any permission.</summary>
+    /// <summary>Whether the caller lacks at least one permission.</summary>
     public bool IsRestricted => _restrictedUser is not null;
 
     /// <summary>

@@ -52,7 +52,7 @@ internal sealed partial class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime, _store.DurableIndex);
+        _raft.Advance(fsyncTime, _store.DurableAppliedIndex);
         foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
         {
             CloseSnapshot(peer.Id);
@@ -160,8 +160,8 @@ internal sealed partial class Replica
     {
         switch (request)
         {
-            case SendRequest.Complete complete:
-                _output.Send(complete.To, complete.Message);
+            case SendRequest.WithoutPayload plain:
+                _output.Send(plain.To, plain.Message);
                 break;
             case SendRequest.Entries entries:
                 SendEntries(entries);

@@ -137,8 +137,8 @@ internal sealed class StoredCollection(
     }
 
     /// <summary>
-    /// Removes all elements of a stored collection by switching to a new ID, so the size of the log entry does not
-    /// depend on how many there were.
+    /// Removes all elements of a stored collection by switching to a new ID, so the log entry stays small however
+    /// many elements there were.
     /// </summary>
     public void Clear()
     {

@@ -32,19 +32,19 @@ internal static class RandomScripts
     ];
 
     private const string DescribeTemplate = """
-        local function show(value)
+        local function describe(value)
             if type(value) == 'number' then return string.format('%.17g', value) end
             if type(value) == 'string' then return '"' .. value .. '"' end
             if value == cjson.null then return 'null' end
             if type(value) ~= 'table' then return type(value) == 'boolean' and tostring(value) or type(value) end
             local parts = {}
-            for key, part in pairs(value) do parts[#parts + 1] = show(key) .. '=' .. show(part) end
+            for key, item in pairs(value) do parts[#parts + 1] = describe(key) .. '=' .. describe(item) end
             table.sort(parts)
             return '{' .. table.concat(parts, ' ') .. '}'
         end
         local results = {pcall(function() return EXPRESSION end)}
         if not results[1] then return {err = 'ERR ' .. tostring(results[2])} end
-        return show(results)
+        return describe(results)
         """;
 
     private static readonly string[] Values =

@@ -19,7 +19,7 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
     private readonly PrivateNetwork _network = new(Cluster.Nodes.Count);
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-machines-");
+    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("kvstore-namespaces-");
     private readonly HttpClient _client = new(new SocketsHttpHandler { UseProxy = false });
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly List<(TimeSpan At, string Line)> _log = [];
@@ -59,7 +59,7 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
         ITestOutputHelper? output, int quorum, params (string Node, TimeSpan Offset)[] clocks) =>
         StartAsync(output, quorum, NamespaceNode.ThisBuild, clocks);
 
-    /// <summary>Starts a cluster from a published node, and waits until the preferred leader leads.</summary>
+    /// <summary>Starts a cluster of the build in a directory, and waits until the preferred leader leads.</summary>
     public static async Task<NamespaceCluster> StartAsync(
         ITestOutputHelper? output, int quorum, string programDirectory, params (string Node, TimeSpan Offset)[] clocks)
     {
@@ -217,7 +217,9 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
     public Task WaitForConvergenceAsync() => Eventually.WaitForAsync(
         () => Task.WhenAll(
             _nodes.Select(member => _client.GetStringAsync(new Uri(member.Url, "/replication/digest")))),
-        digests => digests.Distinct().Count() == 1, digests => string.Join(", ", digests), "equal digests");
+        digests => digests.Distinct().Count() == 1,
+        digests => string.Join(", ", digests),
+        "equal digests");
 
     /// <summary>Returns a node's replication status, or null if it does not respond.</summary>
     public Task<ReplicationResponse?> GetReplicationAsync(string node) =>

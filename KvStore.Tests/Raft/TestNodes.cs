@@ -47,13 +47,13 @@ internal static class TestNodes
             .Concat(ready.MessagesAfterSync)
             .ToList();
         var logChanges = ready.LogChanges.ToList();
-        node.Advance(syncTime: TimeSpan.Zero, durableIndex: 1);
+        node.Advance(syncTime: TimeSpan.Zero, durableAppliedIndex: 1);
         return (sent, logChanges);
     }
 
     private static Message CreateMessage(SendRequest request) => request switch
     {
-        SendRequest.Complete complete => complete.Message,
+        SendRequest.WithoutPayload plain => plain.Message,
         SendRequest.Entries entries => entries.CreateMessage(payload: "", payloadBytes: 0),
         _ => throw new NotSupportedException("These nodes have no state machine to take a snapshot of."),
     };

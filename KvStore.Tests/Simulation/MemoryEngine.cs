@@ -29,6 +29,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     /// <inheritdoc />
     public void Commit(IStorageBatch batch, bool sync)
     {
+        // RocksDB ingests a sorted batch as SST files, which are always synced.
         if (sync || ((Batch)batch).IsSorted)
         {
             disk.ApplyAndSync(((Batch)batch).Changes);

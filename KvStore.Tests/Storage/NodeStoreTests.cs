@@ -55,13 +55,13 @@ public sealed class NodeStoreTests : IDisposable
             engine.Commit(batch, sync: true);
         }
 
-        TermStart[][] saved =
+        TermStart[][] termLists =
             [[new(1, 1), new(2, 5)], [new(1, 1), new(3, 4), new(4, 6)], [new(1, 1), new(5, 4)], [new(1, 1)]];
-        for (var i = 0; i < saved.Length; i++)
+        for (var i = 0; i < termLists.Length; i++)
         {
             using var store = Open();
-            Assert.Equal(saved[i], store.HardState.Terms);
-            store.Commit(store.HardState with { Terms = saved[Math.Min(i + 1, saved.Length - 1)] });
+            Assert.Equal(termLists[i], store.HardState.Terms);
+            store.Commit(store.HardState with { Terms = termLists[Math.Min(i + 1, termLists.Length - 1)] });
         }
     }
 
@@ -227,9 +227,9 @@ public sealed class NodeStoreTests : IDisposable
             }
 
             store.Apply(90, maxEntries: 100);
-            Assert.Equal(0, store.DurableIndex); // The apply is not synced yet, so recovery still needs the log.
+            Assert.Equal(0, store.DurableAppliedIndex); // The apply is not synced, so recovery still needs the log.
             store.Commit(new HardState());
-            Assert.Equal(90, store.DurableIndex);
+            Assert.Equal(90, store.DurableAppliedIndex);
             store.Compact(91);
         }
 

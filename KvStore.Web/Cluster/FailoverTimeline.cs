@@ -107,7 +107,7 @@ public sealed class FailoverTimeline
             leader,
             $"The followers lose contact with `{leader.Name}`",
             $"Its heartbeats no longer reach {string.Join(", ", leaderless)}. {reachability} "
-            + "After an election timeout of 1.5 to 2.5 s, a follower starts a pre-vote.");
+            + "After an election timeout (1.5 to 2.5 s if the connection has closed), a follower starts a pre-vote.");
     }
 
     private void DetectElection(ClusterView view, NodeView leader)
@@ -179,8 +179,8 @@ public sealed class FailoverTimeline
         }
 
         _divergentEntries = status.LastIndex - _lastCommonIndex;
-        var details = $"Only `{leader.Name}` can commit: an entry must be stored on half of the nodes, and "
-            + $"`{deposed.Name}` cannot reach any.";
+        var details = $"Only `{leader.Name}` can commit: an entry must be stored on at least half of the nodes, and "
+            + $"`{deposed.Name}` cannot reach that many.";
         if (_divergentEntries is { } count)
         {
             details += $" It has accepted {DisplayFormat.WriteCount(count)} that `{leader.Name}` does not have.";

@@ -107,7 +107,7 @@ internal class DataCommand : ExecutableCommand
                 new SubmittedCommand(connection, Name, IsWrite, key, Handler, copy) { Bytes = EstimateBytes(copy) });
         }
 
-        if (!NamesMultipleKeys(request) && connection.TryReadInline(Handler, request, out var reply))
+        if (!HasMultipleKeys(request) && connection.TryReadInline(Handler, request, out var reply))
         {
             connection.Replies.Add(reply);
             return ValueTask.CompletedTask;
@@ -135,7 +135,7 @@ internal class DataCommand : ExecutableCommand
 
     // A single-key read gets here only after its inline attempt has failed, so it does not try that again.
     private Task<Reply> ReadConsistentAsync(RedisConnection connection, Arguments request) =>
-        connection.ReadConsistentAsync(Handler, request, tryInline: NamesMultipleKeys(request));
+        connection.ReadConsistentAsync(Handler, request, tryInline: HasMultipleKeys(request));
 
-    private bool NamesMultipleKeys(Arguments request) => CanAccessMultipleKeys && request.Count > 2;
+    private bool HasMultipleKeys(Arguments request) => CanAccessMultipleKeys && request.Count > 2;
 }

@@ -11,7 +11,7 @@ namespace KvStore.Node.Redis.Connection;
 /// </summary>
 internal interface IRedisCaller : ICommandCaller
 {
-    /// <summary>The commands that the client can name.</summary>
+    /// <summary>The command table in which the client's nested commands are looked up.</summary>
     CommandTable Commands { get; }
 
     /// <summary>Whether the client has read access to every key.</summary>

@@ -197,9 +197,10 @@ internal sealed partial class RedisConnection
         Calls.RecordCall(request);
         Replies.EndCommand();
 
-        // Calls.Current is null for a rejected command, but a rejected CLIENT also keeps the CLIENT CACHING choice.
+        // The CLIENT CACHING flag applies to one command or transaction. The command is looked up again because
+        // Calls.Current is null for a rejected command, and a rejected CLIENT also keeps the flag.
         if (Tracking?.CachesNextCommand is not null && Multi is null
-            && listener.Commands.Find(request[0].Span)?.Has(CommandFlags.KeepsCachingChoice) != true)
+            && listener.Commands.Find(request[0].Span)?.Has(CommandFlags.KeepsCachingFlag) != true)
         {
             Tracking.CachesNextCommand = null;
         }

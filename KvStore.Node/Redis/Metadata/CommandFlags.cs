@@ -66,5 +66,5 @@ internal enum CommandFlags
     SkipMonitor = 1 << 15,
 
     /// <summary>A preceding <c>CLIENT CACHING</c> stays in effect for the command that follows this one.</summary>
-    KeepsCachingChoice = 1 << 16,
+    KeepsCachingFlag = 1 << 16,
 }

@@ -28,7 +28,7 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
     public bool IsNoLoop { get; set; }
 
     /// <summary>
-    /// The <c>CLIENT CACHING</c> choice for the next command or transaction, or null if there is none.
+    /// The <c>CLIENT CACHING</c> flag for the next command or transaction, or null if there is none.
     /// </summary>
     public bool? CachesNextCommand { get; set; }
 

@@ -21,7 +21,7 @@ internal static class ClientCommands
 
     public static ConnectionCommand[] All { get; } =
     [
-        new("client", arity: -2, NoScript | Loading | Stale | KeepsCachingChoice, AclCategories.Connection,
+        new("client", arity: -2, NoScript | Loading | Stale | KeepsCachingFlag, AclCategories.Connection,
         [
             new("caching", arity: 3, AclCategories.None, "CACHING YES|NO", TrackingCommands.Caching),
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),

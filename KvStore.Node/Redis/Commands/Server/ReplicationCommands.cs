@@ -61,7 +61,7 @@ internal static class ReplicationCommands
     }
 
     // A completed write is on the leader's disk, and a follower acknowledges only what is on its own disk. So the local
-    // count is always 1, and the rest is the same as WAIT.
+    // count is always 1, and WAIT computes the replica count from the arguments that follow numlocal.
     private static async Task<Reply> WaitAofAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(

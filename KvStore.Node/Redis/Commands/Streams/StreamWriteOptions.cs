@@ -122,7 +122,8 @@ internal sealed class StreamWriteOptions
             }
         }
 
-        // Under DELREF and ACKED Redis examines entries one by one, so it stops at a node boundary only for the limit.
+        // With DELREF or ACKED, Redis examines entries one by one, so an approximate trim stops at a node boundary only
+        // when it reaches LIMIT.
         var isCappedByLimit = limit < Math.Min(stream.Count, excess + EntriesPerNode - 1);
         var trimsWholeNodes = _isApproximate && (_policy == StreamDeletePolicy.KeepReferences || isCappedByLimit);
         if (trimsWholeNodes && removed.Count < stream.Count)

@@ -23,10 +23,11 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     private const string RegistryKey = "context";
 
     private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
-    private TimeSpan _cpuTimeAtLastCharge = ThreadCpuTime.Now;
+    private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
+    private long _estimatedSteps; // Charged since _chargedCpuTime was read.
 
-    /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished.</summary>
-    public List<Publication> Publications { get; } = [];
+    /// <summary>Messages from <c>PUBLISH</c>, which are delivered after the script has finished; or null.</summary>
+    public List<Publication>? Publications { get; private set; }
 
     /// <summary>The script's own globals, which fall back to <see cref="BaseLibrary.Globals"/>.</summary>
     public required LuaTable Globals { get; init; }
@@ -46,7 +47,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>The generator seeded by <c>math.randomseed</c>, or null if the script has not called it.</summary>
     public Random? Random { get; set; }
 
-    public CjsonOptions CjsonOptions { get; } = new();
+    public CjsonOptions CjsonOptions => field ??= new();
 
     /// <summary>Returns the context of the script that is running in a Lua state.</summary>
     public static ScriptContext From(LuaState state) => state.Registry[RegistryKey].Read<ScriptContext>();
@@ -62,10 +63,17 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <exception cref="OffloadRequiredException">The script has exceeded this thread's step budget.</exception>
     public void Charge(long steps)
     {
+        txn.Steps += steps;
+        _estimatedSteps += steps;
         var cpuTime = ThreadCpuTime.Now;
-        var measuredSteps = (long)(cpuTime - _cpuTimeAtLastCharge).TotalMicroseconds / CpuMicrosecondsPerStep;
-        txn.Steps += Math.Max(steps, measuredSteps);
-        _cpuTimeAtLastCharge = cpuTime;
+        if (cpuTime != _chargedCpuTime)
+        {
+            var measuredSteps = (long)(cpuTime - _chargedCpuTime).TotalMicroseconds / CpuMicrosecondsPerStep;
+            txn.Steps += Math.Max(measuredSteps - _estimatedSteps, 0);
+            _chargedCpuTime = cpuTime;
+            _estimatedSteps = 0;
+        }
+
         if (txn.Steps > MaxSteps)
         {
             throw new ScriptLimitException(
@@ -88,11 +96,13 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             var reply = executor(txn, request, IsReadOnly);
             if (reply.Publications is { } publications)
             {
+                Publications ??= [];
                 Publications.AddRange(publications);
                 reply = 0; // PUBLISH returns the number of receivers, and delivery has not happened yet.
             }
 
-            if (txn.WrittenBytes > Transaction.MaxWrittenBytes || txn.Writes.Count + Publications.Count > MaxWrites)
+            var writeCount = txn.Writes.Count + (Publications?.Count ?? 0);
+            if (txn.WrittenBytes > Transaction.MaxWrittenBytes || writeCount > MaxWrites)
             {
                 throw new ScriptLimitException(
                     $"ERR script exceeded the write limit of {MaxWrites} rows or {Transaction.MaxWrittenBytes} bytes. "

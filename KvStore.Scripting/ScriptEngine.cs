@@ -121,8 +121,16 @@ internal sealed class ScriptEngine
         return call.Return();
     }
 
-    private static LuaTable ToLuaArray(Arguments request, int start, int count) => LuaFactory.CreateArray(
-        Enumerable.Range(start, count).Select(i => (LuaValue)Encoding.Latin1.GetString(request[i].Span)));
+    private static LuaTable ToLuaArray(Arguments request, int start, int count)
+    {
+        var array = new LuaTable(count, 0);
+        for (var i = 0; i < count; i++)
+        {
+            array[i + 1] = Encoding.Latin1.GetString(request[start + i].Span);
+        }
+
+        return array;
+    }
 
     private static LuaTable CreateGlobals(params ReadOnlySpan<(string Name, LuaTable Value)> variables)
     {

@@ -10,20 +10,40 @@ internal static unsafe partial class ThreadCpuTime
 {
     private const int ClockThreadCpuTimeId = 3; // CLOCK_THREAD_CPUTIME_ID in Linux's <time.h>.
 
-    /// <summary>The time since an arbitrary origin. Only values read on the same thread are comparable.</summary>
+    // Reading this clock is a system call, which costs as much as a short script. Reading Stopwatch is not.
+    private static readonly TimeSpan Resolution = TimeSpan.FromMicroseconds(500);
+
+    [ThreadStatic]
+    private static (TimeSpan CpuTime, long Timestamp) _lastSample;
+
+    /// <summary>
+    /// The time since an arbitrary origin, up to half a millisecond out of date. Only values read on the same thread
+    /// are comparable.
+    /// </summary>
     public static TimeSpan Now
     {
         get
         {
-            var timespec = stackalloc nint[2]; // Seconds and nanoseconds.
-            if (!OperatingSystem.IsLinux() || clock_gettime(ClockThreadCpuTimeId, timespec) != 0)
+            var timestamp = Stopwatch.GetTimestamp();
+            if (Stopwatch.GetElapsedTime(_lastSample.Timestamp, timestamp) >= Resolution)
             {
-                return Stopwatch.GetElapsedTime(0);
+                _lastSample = (ReadClock(), timestamp);
             }
 
-            var ticks = (timespec[0] * TimeSpan.TicksPerSecond) + (timespec[1] / TimeSpan.NanosecondsPerTick);
-            return TimeSpan.FromTicks(ticks);
+            return _lastSample.CpuTime;
         }
+    }
+
+    private static TimeSpan ReadClock()
+    {
+        var timespec = stackalloc nint[2]; // Seconds and nanoseconds.
+        if (!OperatingSystem.IsLinux() || clock_gettime(ClockThreadCpuTimeId, timespec) != 0)
+        {
+            return Stopwatch.GetElapsedTime(0);
+        }
+
+        var ticks = (timespec[0] * TimeSpan.TicksPerSecond) + (timespec[1] / TimeSpan.NanosecondsPerTick);
+        return TimeSpan.FromTicks(ticks);
     }
 
     [LibraryImport("libc")]

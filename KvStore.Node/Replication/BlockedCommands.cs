@@ -32,7 +32,7 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
     {
         _lastSequence++;
         command.BlockSequence = _lastSequence;
-        command.ExecutionCount = 0;
+        command.ConflictCount = 0;
         foreach (var key in command.BlockingKeys!)
         {
             ref var blocked = ref CollectionsMarshal.GetValueRefOrAddDefault(_byKey, key, out _);

@@ -24,8 +24,12 @@ namespace KvStore.Node.Replication;
 /// </item>
 /// </list>
 /// <para>
-/// A long-running command is re-executed on a dedicated thread and queued again. Every other command is re-executed on
-/// the <see cref="ExecutionThread.Loop"/>, where no other write can interleave, so one re-execution is enough.
+/// A command whose first key is contended (see <see cref="ContendedKeys"/>) is <i>deferred</i>: it is queued without
+/// being executed, and the loop executes it with the inline limits. Writes to a hot key therefore execute only once.
+/// </para>
+/// <para>
+/// A long-running command is re-executed on a dedicated thread. Every other command is re-executed on the
+/// <see cref="ExecutionThread.Loop"/>, where no other write can interleave, so one re-execution is enough.
 /// </para>
 /// <para>
 /// A transaction interrupts a handler that exceeds a limit by throwing <see cref="OffloadRequiredException"/>.
@@ -33,7 +37,7 @@ namespace KvStore.Node.Replication;
 /// </para>
 /// </remarks>
 /// <param name="logTail">The view that handlers read. It includes entries that are not committed yet.</param>
-/// <param name="queue">Receives each command once it has been executed.</param>
+/// <param name="queue">Receives each command once it has been executed or deferred.</param>
 internal sealed class CommandExecutor(
     IKeySource logTail, CommandQueue queue, ClusterTime clock, IReplicaOutput output, ILogger log)
 {
@@ -45,10 +49,18 @@ internal sealed class CommandExecutor(
     /// <summary>The reason given to a client whose command ended as <see cref="ExecutionOutcome.Failed"/>.</summary>
     public const string FailureReason = "The command failed unexpectedly; see the leader's log for details.";
 
-    // Re-execution can need more steps than the first attempt. A command that exceeds this budget is rejected.
+    // Re-execution can need more steps than the first attempt. A command that exceeds this budget is long-running.
     private const int MaxReexecutionSteps = 10 * MaxSharedThreadSteps;
 
     private int _offloadedCount;
+    private long _writeExecutions;
+    private long _writeReexecutions;
+
+    /// <summary>The number of times that the handler of a write command has run to completion. Thread-safe.</summary>
+    public long WriteExecutions => Volatile.Read(ref _writeExecutions);
+
+    /// <summary>How many <see cref="WriteExecutions"/> repeated one that failed validation. Thread-safe.</summary>
+    public long WriteReexecutions => Volatile.Read(ref _writeReexecutions);
 
     /// <summary>The number of commands that are running on a worker thread or waiting for one. Thread-safe.</summary>
     public int OffloadedCount => Volatile.Read(ref _offloadedCount);
@@ -56,8 +68,8 @@ internal sealed class CommandExecutor(
     /// <summary>Sets the step budget and the disk access that a transaction is allowed on a kind of thread.</summary>
     public static void ApplyLimits(Transaction txn, ExecutionThread thread)
     {
-        // Re-execution on the loop is allowed to read the disk but almost never does: the keys that changed are in
-        // memory, the others are in the read set, and a handler rarely reads different keys the second time.
+        // Re-execution on the loop is allowed to read the disk but almost never does: the first execution has brought
+        // its keys into the cache, and a handler rarely reads different keys the second time.
         txn.IsCacheOnly = thread == ExecutionThread.Inline;
         txn.StepBudget = thread switch
         {
@@ -68,8 +80,8 @@ internal sealed class CommandExecutor(
     }
 
     /// <summary>
-    /// Executes a command and queues it for the replication loop. <see cref="PendingCommand.Completion"/> delivers the
-    /// result. Thread-safe.
+    /// Executes or defers a command, and queues it for the replication loop. <see cref="PendingCommand.Completion"/>
+    /// delivers the result. Thread-safe.
     /// </summary>
     /// <returns>
     /// A task that completes when the client's next command can be submitted without overtaking this one. The exception
@@ -79,68 +91,86 @@ internal sealed class CommandExecutor(
     public Task SubmitAsync(PendingCommand command)
     {
         queue.OnSubmitted();
+        var isContended = queue.ContendedKeys.Add(command);
         if (command.IsLongRunning)
         {
-            return ExecuteOnWorkerAsync(command);
+            return ExecuteOnWorkerAsync(command, EnqueueOrReject);
         }
 
-        var outcome = ExecuteAndEnqueue(command, ExecutionThread.Inline);
-        return outcome == ExecutionOutcome.NeedsOffload ? ExecuteOnWorkerAsync(command) : Task.CompletedTask;
+        // A settings change has no handler.
+        var shouldExecute = command.Execute is not null && !isContended;
+        if (shouldExecute && Execute(command, ExecutionThread.Inline) == ExecutionOutcome.NeedsOffload)
+        {
+            return ExecuteOnWorkerAsync(command, EnqueueOrReject);
+        }
+
+        EnqueueOrReject(command);
+        return Task.CompletedTask;
     }
 
     /// <summary>
-    /// Executes a submitted command from scratch and queues it: on a dedicated thread if it is long-running, otherwise
-    /// on the thread pool. Thread-safe.
+    /// Executes a submitted command from scratch: on a dedicated thread if it is long-running, otherwise on the thread
+    /// pool first. Thread-safe.
     /// </summary>
-    public Task ExecuteOnWorkerAsync(PendingCommand command)
+    /// <param name="onExecuted">Called on the worker thread, whatever the <see cref="PendingCommand.Outcome"/>.</param>
+    /// <returns>A task that completes when the first of those threads is done with the command.</returns>
+    public Task ExecuteOnWorkerAsync(PendingCommand command, Action<PendingCommand> onExecuted)
     {
         Interlocked.Increment(ref _offloadedCount);
         var thread = command.IsLongRunning ? ExecutionThread.Dedicated : ExecutionThread.ThreadPool;
-        return output.RunOnWorkerAsync(() => ExecuteOffloaded(command, thread), command.IsLongRunning);
+        return output.RunOnWorkerAsync(Run, command.IsLongRunning);
+
+        void Run()
+        {
+            if (Execute(command, thread) == ExecutionOutcome.NeedsOffload && !command.IsLongRunning)
+            {
+                command.IsLongRunning = true;
+                _ = ExecuteOnWorkerAsync(command, onExecuted);
+            }
+            else
+            {
+                onExecuted(command);
+            }
+
+            Interlocked.Decrement(ref _offloadedCount);
+        }
     }
 
-    /// <summary>Re-executes a command that failed validation. Must be called on the replication loop.</summary>
-    /// <exception cref="StorageException">A disk read failed; the process must exit.</exception>
-    public ExecutionOutcome Reexecute(PendingCommand command) => RunHandler(command, ExecutionThread.Loop);
-
-    private void ExecuteOffloaded(PendingCommand command, ExecutionThread thread)
+    /// <summary>Runs a command's handler on this thread, and sets <see cref="PendingCommand.Outcome"/>.</summary>
+    /// <param name="thread">The kind of thread whose limits apply.</param>
+    /// <exception cref="StorageException">A disk read failed on the loop; the process must exit.</exception>
+    public ExecutionOutcome Execute(PendingCommand command, ExecutionThread thread)
     {
-        if (ExecuteAndEnqueue(command, thread) == ExecutionOutcome.NeedsOffload)
-        {
-            command.IsLongRunning = true;
-            _ = ExecuteOnWorkerAsync(command);
-        }
-
-        Interlocked.Decrement(ref _offloadedCount);
+        var outcome = RunHandler(command, thread);
+        command.Outcome = outcome;
+        return outcome;
     }
 
-    private ExecutionOutcome ExecuteAndEnqueue(PendingCommand command, ExecutionThread thread)
+    private void EnqueueOrReject(PendingCommand command)
     {
-        // A settings change has no handler.
-        var outcome = command.Execute is null ? ExecutionOutcome.Completed : RunHandler(command, thread);
-        if (outcome == ExecutionOutcome.Completed)
-        {
-            queue.Enqueue(command);
-        }
-        else if (outcome == ExecutionOutcome.Failed)
+        if (command.Outcome == ExecutionOutcome.Failed)
         {
             queue.Reject(command, FailureReason);
         }
-
-        return outcome;
+        else
+        {
+            queue.Enqueue(command);
+        }
     }
 
     private ExecutionOutcome RunHandler(PendingCommand command, ExecutionThread thread)
     {
         try
         {
-            var txn = BeginTransaction(command, thread);
+            var txn = command.Transaction ??= new Transaction(logTail);
+            txn.Begin(clock.NowMs);
+            ApplyLimits(txn, thread);
             command.Execute!(txn);
             txn.PackWrites();
-            command.ExecutionCount++;
+            CountExecution(command);
             return ExecutionOutcome.Completed;
         }
-        catch (OffloadRequiredException) when (thread != ExecutionThread.Dedicated)
+        catch (OffloadRequiredException)
         {
             return ExecutionOutcome.NeedsOffload;
         }
@@ -155,20 +185,17 @@ internal sealed class CommandExecutor(
         }
     }
 
-    private Transaction BeginTransaction(PendingCommand command, ExecutionThread thread)
+    private void CountExecution(PendingCommand command)
     {
-        if (thread == ExecutionThread.Loop)
+        if (command.IsReadOnly)
         {
-            // Reusing the transaction keeps its read set, so only the keys that changed are read again.
-            command.Transaction!.BeginReexecution(clock.NowMs);
-        }
-        else
-        {
-            command.Transaction = new Transaction(logTail);
-            command.Transaction.Begin(clock.NowMs);
+            return;
         }
 
-        ApplyLimits(command.Transaction, thread);
-        return command.Transaction;
+        Interlocked.Increment(ref _writeExecutions);
+        if (command.ConflictCount > 0)
+        {
+            Interlocked.Increment(ref _writeReexecutions);
+        }
     }
 }

@@ -3,8 +3,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// The queue between client threads and the replication loop. Any thread enqueues executed commands; the loop dequeues
-/// them in order and returns their results in batches.
+/// The queue between client threads and the replication loop. Any thread enqueues commands; the loop dequeues them in
+/// order and returns their results in batches.
 /// </summary>
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
@@ -17,10 +17,11 @@ internal sealed class CommandQueue(
     private readonly GroupCommit _groupCommit = new();
     private List<PendingCommand> _completed = [];
     private long _queuedBytes;
+    private int _queuedCount; // Cheaper than _queue.Count. It lags behind an enqueue, so it can briefly be negative.
     private int _unfinishedCount; // Submitted commands whose result has not been published, including blocked ones.
 
     /// <summary>The number of commands in the queue. Thread-safe.</summary>
-    public int QueuedCount => _queue.Count;
+    public int QueuedCount => Math.Max(Volatile.Read(ref _queuedCount), 0);
 
     /// <summary>The number of submitted commands without a result, excluding blocked ones. Thread-safe.</summary>
     public int InFlightCount => Volatile.Read(ref _unfinishedCount) - Blocked.Count;
@@ -28,13 +29,16 @@ internal sealed class CommandQueue(
     /// <summary>The commands, such as <c>BLPOP</c>, that are waiting for a key to receive a value.</summary>
     public BlockedCommands Blocked { get; } = new(key => logTail.Read(key.Span), time);
 
+    /// <summary>The first keys of the writes that are not sequenced yet. Thread-safe.</summary>
+    public ContendedKeys ContendedKeys { get; } = new();
+
     /// <summary>Counts a new command as in flight until its result is published. Thread-safe.</summary>
     public void OnSubmitted() => Interlocked.Increment(ref _unfinishedCount);
 
-    /// <summary>Queues an executed command, or rejects it if the queue is full. Thread-safe.</summary>
+    /// <summary>Queues a command, or rejects it if the queue is full. Thread-safe.</summary>
     public void Enqueue(PendingCommand command)
     {
-        if (_queue.Count >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes)
+        if (QueuedCount >= limits.MaxPendingEntries || Volatile.Read(ref _queuedBytes) > MaxQueuedBytes)
         {
             Reject(command, "The write queue is full.");
             return;
@@ -42,7 +46,7 @@ internal sealed class CommandQueue(
 
         Interlocked.Add(ref _queuedBytes, command.Transaction?.WrittenBytes ?? 0);
         _queue.Enqueue(command);
-        if (_groupCommit.ShouldWakeLoop(_queue.Count))
+        if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
         {
             output.Wake();
         }
@@ -51,6 +55,7 @@ internal sealed class CommandQueue(
     /// <summary>Rejects a command that is not queued, and publishes the result on this thread. Thread-safe.</summary>
     public void Reject(PendingCommand command, string reason)
     {
+        ContendedKeys.Remove(command);
         Interlocked.Decrement(ref _unfinishedCount);
         command.Result = new WriteResult.Rejected(reason);
         command.PublishResult();
@@ -89,6 +94,7 @@ internal sealed class CommandQueue(
         }
 
         _queue.TryDequeue(out _);
+        Interlocked.Decrement(ref _queuedCount);
         Interlocked.Add(ref _queuedBytes, -(command.Transaction?.WrittenBytes ?? 0));
         return command;
     }

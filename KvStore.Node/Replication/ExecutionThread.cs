@@ -6,7 +6,10 @@ namespace KvStore.Node.Replication;
 /// </summary>
 internal enum ExecutionThread
 {
-    /// <summary>The thread that submitted the command, usually a socket thread that other clients share.</summary>
+    /// <summary>
+    /// A thread that other clients share and that must not wait for the disk: the one that submitted the command,
+    /// usually a socket thread, or the replication loop when it executes a deferred command.
+    /// </summary>
     Inline,
 
     /// <summary>A thread-pool thread, which can block on disk reads.</summary>

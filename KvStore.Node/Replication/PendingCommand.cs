@@ -8,7 +8,7 @@ namespace KvStore.Node.Replication;
 /// (<see cref="CommandQueue"/>) and validated (<see cref="Proposer"/>). If it writes anything, it then waits for its
 /// quorum as a <see cref="LoggedWrite"/>.
 /// </summary>
-/// <param name="key">The command's first key, for diagnostics.</param>
+/// <param name="key">The command's first key, which predicts conflicts and appears in diagnostics; or empty.</param>
 /// <param name="arrivedAt">The timestamp of its arrival; 0 for an internal command, which has no client.</param>
 internal sealed class PendingCommand(byte[] key, long arrivedAt)
 {
@@ -21,8 +21,14 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// </summary>
     public Action<Transaction>? Execute { get; init; }
 
+    /// <summary>Whether the handler never writes, like a read that is pipelined behind a write.</summary>
+    public bool IsReadOnly { get; init; }
+
     /// <summary>Computes new cluster settings from the latest ones in the log; null for a write.</summary>
     public Func<ClusterSettings, ClusterSettings>? UpdateSettings { get; init; }
+
+    /// <summary>The connection whose earlier commands this one must not overtake; null if there is none.</summary>
+    public CommandPipeline? Pipeline { get; init; }
 
     /// <summary>The latest position that the client's session has seen. The log must contain it.</summary>
     public LogPosition SessionPosition { get; init; }
@@ -66,11 +72,17 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>The latest execution's reads and writes. Null before execution and once they are logged.</summary>
     public Transaction? Transaction { get; set; }
 
+    /// <summary>The outcome of the latest execution; null before the first one.</summary>
+    public ExecutionOutcome? Outcome { get; set; }
+
+    /// <summary>The stripe in which <see cref="ContendedKeys"/> counts the command; null if it does not.</summary>
+    public int? Stripe { get; set; }
+
     /// <summary>Whether the handler is too slow for a shared thread, so that it runs on a dedicated one.</summary>
     public bool IsLongRunning { get; set; }
 
-    /// <summary>The number of completed executions since the command was submitted or last blocked.</summary>
-    public int ExecutionCount { get; set; }
+    /// <summary>The number of failed validations since the command was submitted or last blocked.</summary>
+    public int ConflictCount { get; set; }
 
     public byte[] Key => key;
 

@@ -1,13 +1,14 @@
 using KvStore.Node.Configuration;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Dequeues executed commands, validates them against the log tail, and proposes their writes to Raft in batches. Every
-/// write enters the log through this class. Used only on the replication loop.
+/// Dequeues commands, validates them against the log tail, and proposes their writes to Raft in batches. Every write
+/// enters the log through this class. Used only on the replication loop.
 /// </summary>
-/// <param name="executor">Re-executes the commands that fail validation.</param>
+/// <param name="executor">Executes the commands that were deferred or fail validation.</param>
 /// <param name="writes">Receives the commands that are appended to the log.</param>
 /// <param name="reads">Confirms the results of commands that wrote nothing.</param>
 internal sealed class Proposer(
@@ -15,25 +16,31 @@ internal sealed class Proposer(
     NodeStore store,
     RaftNode raft,
     CommandQueue commands,
+    CommandScheduler scheduler,
     CommandExecutor executor,
     PendingWrites writes,
     PendingReads reads,
     ClusterTime clock)
 {
-    // The number of executions after which a long-running command that keeps failing validation is rejected.
-    private const int MaxExecutions = 20;
+    // The numbers of failed validations after which a long-running command executes exclusively, and is rejected. An
+    // exclusive execution can still fail, because a key that it has read can expire.
+    private const int ConflictsBeforeExclusive = 2;
+    private const int MaxConflicts = 4;
 
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
     private const int ClockToleranceMs = 10;
     private const int LongRunningClockToleranceMs = 1_000;
+    private static readonly int ExclusiveClockToleranceMs = (int)CommandScheduler.ExclusiveTimeout.TotalMilliseconds;
 
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
     private bool _isStopping;
 
-    /// <summary>Whether a command is queued, or a blocked command is ready to be retried.</summary>
-    public bool HasPending => commands.QueuedCount > 0 || CanRetryBlocked;
+    /// <summary>Whether <see cref="ProposePending"/> has a command to process.</summary>
+    public bool HasPending => scheduler.HasPending(CanRetryBlocked);
+
+    private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && !_isStopping;
 
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
@@ -48,7 +55,7 @@ internal sealed class Proposer(
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
     {
-        if (commands.Blocked.Count > 0 && (raft.Role != Role.Leader || raft.HasLostQuorum || _isStopping))
+        if (commands.Blocked.Count > 0 && !CanAcceptWrites)
         {
             commands.UnblockAll();
         }
@@ -59,6 +66,26 @@ internal sealed class Proposer(
             ProposeBatch(deadline);
         }
     }
+
+    /// <summary>
+    /// Stops holding commands back for an exclusive execution that has timed out, or whose writes this node could no
+    /// longer accept.
+    /// </summary>
+    public void CheckExclusiveExecution()
+    {
+        if (scheduler.Exclusive is { } command && (!CanAcceptWrites || clock.Elapsed >= scheduler.ExclusiveDeadline))
+        {
+            command.ConflictCount = MaxConflicts; // It does not get to hold other clients up again.
+            scheduler.EndExclusive();
+        }
+    }
+
+    private static int GetClockToleranceMs(PendingCommand command) => command switch
+    {
+        { IsLongRunning: false } => ClockToleranceMs,
+        { ConflictCount: < ConflictsBeforeExclusive } => LongRunningClockToleranceMs,
+        _ => ExclusiveClockToleranceMs,
+    };
 
     private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
 
@@ -73,7 +100,8 @@ internal sealed class Proposer(
         var isLogFull = IsLogFull;
         while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
         {
-            var command = DequeueNext(isBatchEmpty: batch.Entries.Count == 0);
+            // A settings change is proposed on its own, so it cannot follow entries that are still being collected.
+            var command = scheduler.Dequeue(CanRetryBlocked, allowSettingsChange: batch.Entries.Count == 0);
             if (command is null)
             {
                 break;
@@ -95,13 +123,15 @@ internal sealed class Proposer(
                 case Verdict.Block:
                     commands.Blocked.Add(command); // No write runs between validation and blocking: no lost wake-up.
                     break;
-                case Verdict.ReexecuteOnWorker when !BugInjection.IsActive(InjectedBug.LongRunningCommandNotReexecuted):
-                    _ = executor.ExecuteOnWorkerAsync(command);
-                    break;
+                case Verdict.Offload when !BugInjection.IsActive(InjectedBug.LongRunningCommandNotReexecuted):
+                    scheduler.Offload(command, isExclusive: command.ConflictCount >= ConflictsBeforeExclusive);
+                    continue;
                 case Verdict.Respond response:
                     Respond(command, response);
                     break;
             }
+
+            scheduler.OnSequenced(command);
         }
 
         if (batch.Entries.Count > 0)
@@ -110,14 +140,6 @@ internal sealed class Proposer(
             store.AppendRow(slice);
             raft.Propose(slice.Count, slice.Batch.Length);
         }
-    }
-
-    // A blocked command whose key is ready goes first, so that a later command cannot take its value. A settings change
-    // is proposed on its own, so it cannot follow entries that are still being collected.
-    private PendingCommand? DequeueNext(bool isBatchEmpty)
-    {
-        var unblocked = CanRetryBlocked ? commands.Blocked.DequeueReady() : null;
-        return unblocked ?? commands.Dequeue(allowSettingsChange: isBatchEmpty);
     }
 
     /// <summary>Checks whether this node can accept a command at all.</summary>
@@ -164,34 +186,49 @@ internal sealed class Proposer(
         return null;
     }
 
-    /// <summary>Checks that what a command read is unchanged, and re-executes the command if it is not.</summary>
+    /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>
     private Verdict Validate(PendingCommand command)
     {
-        if (command.Transaction is not { } txn)
+        if (command.Execute is null)
         {
             return Verdict.Append.Instance; // A settings change reads no keys.
         }
 
-        var toleranceMs = command.IsLongRunning ? LongRunningClockToleranceMs : ClockToleranceMs;
-        var isValid = txn.Validate(clock.NowMs, toleranceMs) || BugInjection.IsActive(InjectedBug.SkipsValidation);
-        if (!isValid && command.IsLongRunning)
+        if (command.Outcome is null)
         {
-            return command.ExecutionCount < MaxExecutions
-                ? Verdict.ReexecuteOnWorker.Instance
-                : Reject("The command kept conflicting with concurrent writes to the keys that it reads.");
+            executor.Execute(command, ExecutionThread.Inline);
         }
-
-        if (!isValid)
+        else if (HasConflict(command))
         {
-            switch (executor.Reexecute(command))
+            command.ConflictCount++;
+            if (command.IsLongRunning)
             {
-                case ExecutionOutcome.NeedsOffload:
-                    return Reject("The command conflicted with a concurrent write and is too expensive to re-execute.");
-                case ExecutionOutcome.Failed:
-                    return Reject(CommandExecutor.FailureReason);
+                return command.ConflictCount < MaxConflicts
+                    ? Verdict.Offload.Instance
+                    : Reject("The command kept conflicting with concurrent changes to the keys that it reads.");
             }
+
+            command.IsLongRunning = executor.Execute(command, ExecutionThread.Loop) == ExecutionOutcome.NeedsOffload;
         }
 
+        return command.Outcome switch
+        {
+            ExecutionOutcome.Completed => GetVerdict(command, command.Transaction!),
+            ExecutionOutcome.NeedsOffload => Verdict.Offload.Instance,
+            _ => Reject(CommandExecutor.FailureReason),
+        };
+    }
+
+    private bool HasConflict(PendingCommand command) => command.Outcome switch
+    {
+        ExecutionOutcome.Completed => !command.Transaction!.Validate(clock.NowMs, GetClockToleranceMs(command))
+            && !BugInjection.IsActive(InjectedBug.SkipsValidation),
+        ExecutionOutcome.NeedsOffload => true, // A concurrent write interrupted it on its dedicated thread.
+        _ => false,
+    };
+
+    private static Verdict GetVerdict(PendingCommand command, Transaction txn)
+    {
         if (txn.Writes.Count > 0)
         {
             return Verdict.Append.Instance;
@@ -302,10 +339,10 @@ internal sealed class Proposer(
             public static readonly Verdict Instance = new Block();
         }
 
-        /// <summary>Re-execute the command on a dedicated thread, because it is too slow for the loop.</summary>
-        public sealed record ReexecuteOnWorker : Verdict
+        /// <summary>Execute the command on a worker thread, because it is too slow for the loop.</summary>
+        public sealed record Offload : Verdict
         {
-            public static readonly Verdict Instance = new ReexecuteOnWorker();
+            public static readonly Verdict Instance = new Offload();
         }
 
         /// <summary>Complete the command without logging it, so it never takes effect (Accurate Outcomes).</summary>

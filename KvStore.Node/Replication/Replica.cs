@@ -25,6 +25,7 @@ internal sealed partial class Replica
     private readonly ILogger _log;
     private readonly RaftNode _raft;
     private readonly ClusterTime _clock;
+    private readonly CommandScheduler _scheduler;
     private readonly Proposer _proposer;
     private readonly PendingWrites _writes;
     private readonly PendingReads _reads;
@@ -57,7 +58,8 @@ internal sealed partial class Replica
         Expiration = new ExpirationSweeper(store, Executor, _clock);
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
-        _proposer = new Proposer(options, store, _raft, Commands, Executor, _writes, _reads, _clock);
+        _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
+        _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, _clock);
         Tick();
         _status = CreateStatus();
     }
@@ -68,7 +70,7 @@ internal sealed partial class Replica
     /// <summary>The entry point for client commands. Thread-safe.</summary>
     public CommandExecutor Executor { get; }
 
-    /// <summary>The executed commands that are waiting for the loop.</summary>
+    /// <summary>The commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
 
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
@@ -109,8 +111,9 @@ internal sealed partial class Replica
         RunPostedActions();
         Tick();
 
+        var batchDelay = _scheduler.Exclusive is null ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
+
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
-        var batchDelay = Commands.GetBatchDelay(Executor.OffloadedCount);
         var shouldPropose = batchDelay == TimeSpan.Zero
             && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
         if (shouldPropose)
@@ -122,6 +125,7 @@ internal sealed partial class Replica
         _raftInputs.Clear();
         ProcessReady(_raft.Ready());
 
+        _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
         Flush();
@@ -133,7 +137,8 @@ internal sealed partial class Replica
             return TimeSpan.Zero;
         }
 
-        var nextDeadline = Min(_raft.NextTimer, Min(_writes.NextDeadline, _reads.NextDeadline));
+        var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
+        var nextDeadline = Min(_raft.NextTimer, requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
         if (batchDelay > TimeSpan.Zero)
         {

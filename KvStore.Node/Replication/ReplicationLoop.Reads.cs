@@ -84,7 +84,7 @@ internal sealed partial class ReplicationLoop
             if (!ValidateRead(txn))
             {
                 CommandExecutor.ApplyLimits(txn, ExecutionThread.Inline);
-                txn.BeginReexecution(ClusterTimeMs);
+                txn.Begin(ClusterTimeMs);
                 result = read(txn);
             }
 

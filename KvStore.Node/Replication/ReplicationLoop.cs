@@ -54,6 +54,7 @@ internal sealed partial class ReplicationLoop : IDisposable
 
         metrics.CreateInstruments(
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
+        metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);
     }
 
     /// <summary>The other nodes of the cluster, in the order of <c>NODES</c>.</summary>
@@ -78,6 +79,12 @@ internal sealed partial class ReplicationLoop : IDisposable
 
     /// <inheritdoc cref="BlockedCommands.Count"/>
     public int BlockedCommandCount => _replica.Commands.Blocked.Count;
+
+    /// <inheritdoc cref="CommandExecutor.WriteExecutions"/>
+    public long WriteExecutions => _replica.Executor.WriteExecutions;
+
+    /// <inheritdoc cref="CommandExecutor.WriteReexecutions"/>
+    public long WriteReexecutions => _replica.Executor.WriteReexecutions;
 
     /// <inheritdoc cref="NodeStore.ExpiredKeyCount"/>
     public long ExpiredKeyCount => _store.ExpiredKeyCount;

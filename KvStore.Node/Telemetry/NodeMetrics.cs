@@ -51,6 +51,21 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             description: "Age of the oldest entry that is not yet visible on a follower.");
     }
 
+    /// <summary>Creates the counters that show how often concurrent writes conflict.</summary>
+    public void CreateExecutionCounters(Func<long> getExecutions, Func<long> getReexecutions)
+    {
+        _meter.CreateObservableCounter(
+            "kvstore.write.executions",
+            getExecutions,
+            unit: "{execution}",
+            description: "Number of executions of write commands, including re-executions.");
+        _meter.CreateObservableCounter(
+            "kvstore.write.reexecutions",
+            getReexecutions,
+            unit: "{execution}",
+            description: "Number of executions that were repeated because what the command had read changed.");
+    }
+
     /// <summary>Records a completed write. Call it within the request, whose trace becomes the exemplar.</summary>
     /// <param name="lag">The simulated lag that a successful write had to wait for.</param>
     public void RecordWrite(string outcome, TimeSpan duration, TimeSpan lag)

@@ -62,6 +62,40 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Theory]
+    [InlineData("hot", false, true)]
+    [InlineData("hot", true, false)]
+    [InlineData("other", false, false)]
+    [InlineData("", false, false)]
+    public async Task A_command_is_deferred_only_behind_a_write_to_its_key(
+        string earlierKey, bool isEarlierReadOnly, bool isDeferred)
+    {
+        await _executor.SubmitAsync(new PendingCommand(Encoding.UTF8.GetBytes(earlierKey), arrivedAt: 1)
+        {
+            Execute = _ => { },
+            IsReadOnly = isEarlierReadOnly,
+        });
+        var command = new PendingCommand("hot"u8.ToArray(), arrivedAt: 1) { Execute = _ => { } };
+
+        await _executor.SubmitAsync(command);
+
+        Assert.Equal(isDeferred, command.Outcome is null);
+        Assert.Equal(2, _queue.QueuedCount);
+    }
+
+    [Fact]
+    public async Task A_rejected_command_does_not_leave_its_key_contended()
+    {
+        var key = "hot"u8.ToArray();
+        await _executor.SubmitAsync(
+            new PendingCommand(key, arrivedAt: 1) { Execute = _ => throw new InvalidOperationException() });
+        var command = new PendingCommand(key, arrivedAt: 1) { Execute = _ => { } };
+
+        await _executor.SubmitAsync(command);
+
+        Assert.Equal(ExecutionOutcome.Completed, command.Outcome);
+    }
+
+    [Theory]
     [InlineData(2, true)]
     [InlineData(20, false)]
     public async Task Reexecution_on_the_loop_has_a_larger_but_limited_budget(int budgets, bool completes)
@@ -71,7 +105,7 @@ public sealed class CommandExecutorTests : IDisposable
         await _executor.SubmitAsync(command);
 
         steps = budgets * CommandExecutor.MaxSharedThreadSteps;
-        var outcome = _executor.Reexecute(command);
+        var outcome = _executor.Execute(command, ExecutionThread.Loop);
 
         Assert.Equal(completes ? ExecutionOutcome.Completed : ExecutionOutcome.NeedsOffload, outcome);
     }

@@ -34,7 +34,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.WallClockIsClusterTime] = SkewLeaderClockBriefly,
         [InjectedBug.RespondsBeforeCommit] = ChangeSettingsOnIsolatedLeader,
         [InjectedBug.ReadIndexWithoutQuorum] = ReadFromDeposedLeader,
-        [InjectedBug.SkipsValidation] = cluster => cluster.IncrementConcurrently("leader", clients: 2),
+        [InjectedBug.SkipsValidation] = cluster => cluster.IncrementConcurrently("leader", clients: 4),
         [InjectedBug.RespondsBeforeFsync] = CrashLeaderDuringWrite,
         [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
         [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,

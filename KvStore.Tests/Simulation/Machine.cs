@@ -46,6 +46,12 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     /// <summary>The duration of every fsync; null for a random duration up to <see cref="World.MaxSyncMs"/>.</summary>
     public TimeSpan? SyncTime { get; set; }
 
+    /// <summary>
+    /// The time that work on a dedicated thread takes; null for a random time up to
+    /// <see cref="World.MaxBackgroundWorkMs"/>.
+    /// </summary>
+    public TimeSpan? LongRunningTime { get; set; }
+
     /// <inheritdoc cref="MachineTime.WallClockSkew"/>
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
@@ -168,7 +174,8 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         world.Count(isLongRunning ? "long-running command" : "disk read");
         var incarnation = Incarnation;
         var completion = new TaskCompletionSource();
-        world.Time.Schedule(world.PickDuration(world.MaxBackgroundWorkMs), () =>
+        var duration = (isLongRunning ? LongRunningTime : null) ?? world.PickDuration(world.MaxBackgroundWorkMs);
+        world.Time.Schedule(duration, () =>
         {
             if (incarnation == Incarnation && IsRunning)
             {

@@ -32,8 +32,12 @@ internal sealed record SimulatedCommand(
     /// <summary>Creates the same write without the recorded results.</summary>
     public SimulatedCommand CreateRetry() => new(Id, Operations, TtlMs, IsIdempotent, RequiresCommit, IsExpensive);
 
+    /// <summary>
+    /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
+    /// optimistically even if its key is contended.
+    /// </summary>
     public PendingCommand ToPendingCommand(LogPosition sessionToken = default) =>
-        new(Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
+        new(Id % 2 == 0 ? [] : Encoding.UTF8.GetBytes(Operations[0].Key), arrivedAt: 1)
         {
             Execute = Execute,
             SessionPosition = sessionToken,

@@ -193,6 +193,8 @@ internal sealed class InfoReport(RedisListener listener)
             $"pubsubshard_channels:{listener.PubSub.GetActiveNames(ChannelKind.Sharded).Count}",
             "latest_fork_usec:0",
             $"total_error_replies:{statistics.Errors.Sum(error => error.Value)}",
+            $"total_write_executions:{listener.Loop.WriteExecutions}",
+            $"total_write_reexecutions:{listener.Loop.WriteReexecutions}",
         ];
     }
 

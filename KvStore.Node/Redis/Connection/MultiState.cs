@@ -36,9 +36,7 @@ internal sealed class MultiState
     /// </summary>
     public long EstimateBytes() => _queued.Sum(queued => queued.Command.EstimateBytes(queued.Request));
 
-    /// <summary>
-    /// Returns the first key, which represents the transaction in diagnostics; empty if there is none.
-    /// </summary>
+    /// <summary>Returns the first key, which represents the transaction; empty if there is none.</summary>
     public ReadOnlyMemory<byte> GetFirstKey()
     {
         foreach (var (command, request) in _queued)

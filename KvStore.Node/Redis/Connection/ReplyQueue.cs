@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Connection;
@@ -30,6 +31,9 @@ internal sealed class ReplyQueue(
     private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
 
     public bool IsResp3 { get; set; }
+
+    /// <summary>Keeps the client's submitted commands in order on the replication loop.</summary>
+    public CommandPipeline Pipeline { get; } = new();
 
     /// <summary>Whether a command is in flight, or a reply is queued behind one.</summary>
     public bool HasPending => _pending.Count > 0;

@@ -22,7 +22,7 @@ internal sealed class SubmittedCommand
     private Reply? _unblockReply;
 
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
-    /// <param name="key">The first key, for diagnostics.</param>
+    /// <param name="key">The first key; empty if there is none.</param>
     /// <param name="request">A copy of the request that outlives the connection's receive buffer.</param>
     /// <param name="wait">The keys to block on while the handler returns a null reply, or null not to block.</param>
     public SubmittedCommand(
@@ -42,6 +42,8 @@ internal sealed class SubmittedCommand
         _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
         {
             Execute = Execute,
+            IsReadOnly = !isWrite,
+            Pipeline = connection.Replies.Pipeline,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             Writer = connection.Tracking is { IsNoLoop: true } tracking ? tracking : null,

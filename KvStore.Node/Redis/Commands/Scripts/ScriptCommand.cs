@@ -43,7 +43,8 @@ internal sealed class ScriptCommand : DataCommand
     {
         var copy = request.Copy();
         var isWrite = IsWrite && FindSubcommand(copy) is not { IsReadOnly: true };
-        var key = copy.Count > FirstKeyIndex ? copy[FirstKeyIndex] : default;
+        var hasKey = copy.Count > FirstKeyIndex && !copy[KeyCountIndex].Span.SequenceEqual("0"u8);
+        var key = hasKey ? copy[FirstKeyIndex] : default;
         return connection.Replies.SubmitAsync(new SubmittedCommand(connection, Name, isWrite, key, Handler, copy)
         {
             Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes),

@@ -58,8 +58,8 @@ internal static class ScriptCommands
     }
 
     /// <summary>
-    /// Handles <c>SCRIPT KILL</c> and <c>FUNCTION KILL</c>. A running script never blocks other clients, and is stopped
-    /// by its own limits, so there is never one to kill.
+    /// Handles <c>SCRIPT KILL</c> and <c>FUNCTION KILL</c>. A running script never blocks reads, and is stopped by its
+    /// own limits, so there is never one to kill.
     /// </summary>
     public static Reply Kill(Transaction txn, Arguments request) =>
         Reply.Error("NOTBUSY No scripts in execution right now.");

@@ -1,0 +1,14 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Identifies the commands of one connection, which must take effect in the order in which they were queued. Its state
+/// belongs to <see cref="CommandScheduler"/>, and is used only on the replication loop.
+/// </summary>
+internal sealed class CommandPipeline
+{
+    /// <summary>The command that has left the queue but is not sequenced yet; null if there is none.</summary>
+    public PendingCommand? Current { get; set; }
+
+    /// <summary>The later commands that have left the queue and wait for <see cref="Current"/>, oldest first.</summary>
+    public Queue<PendingCommand> Waiting { get; } = new();
+}

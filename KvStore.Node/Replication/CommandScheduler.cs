@@ -1,0 +1,132 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Chooses the command that <see cref="Proposer"/> handles next. That is the oldest one in the queue, except while a
+/// command that is too expensive for the loop is away on a worker thread. Used only on the replication loop.
+/// </summary>
+/// <remarks>
+/// <para>
+/// The later commands of the same <see cref="CommandPipeline"/> wait until the offloaded command is <i>sequenced</i>:
+/// appended to the log, blocked, or given a result. Other clients continue.
+/// </para>
+/// <para>
+/// During an <i>exclusive</i> execution, all commands wait, so that no write can conflict with it. The loop keeps
+/// replicating and confirming reads. The command is validated afterwards like any other, so an exclusive execution can
+/// be abandoned at any time without affecting isolation.
+/// </para>
+/// </remarks>
+internal sealed class CommandScheduler(
+    CommandQueue commands, CommandExecutor executor, ClusterTime clock, IReplicaOutput output)
+{
+    /// <summary>The longest time for which one exclusive execution holds other commands back.</summary>
+    public static readonly TimeSpan ExclusiveTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly ConcurrentQueue<PendingCommand> _returned = new(); // Filled by worker threads.
+    private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
+
+    /// <summary>The command that is executing exclusively; null if there is none.</summary>
+    public PendingCommand? Exclusive { get; private set; }
+
+    /// <summary>When the exclusive execution times out; <see cref="TimeSpan.MaxValue"/> if there is none.</summary>
+    public TimeSpan ExclusiveDeadline { get; private set; } = TimeSpan.MaxValue;
+
+    /// <summary>Returns whether <see cref="Dequeue"/> might return a command.</summary>
+    /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
+    public bool HasPending(bool allowBlocked)
+    {
+        var hasWaiting =
+            commands.QueuedCount > 0 || _resumed.Count > 0 || (allowBlocked && commands.Blocked.HasReadyKeys);
+        return (hasWaiting && Exclusive is null) || !_returned.IsEmpty;
+    }
+
+    /// <summary>
+    /// Returns the next command, or null if none can proceed. The caller must pass the command either to
+    /// <see cref="Offload"/> or to <see cref="OnSequenced"/>.
+    /// </summary>
+    /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
+    /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
+    public PendingCommand? Dequeue(bool allowBlocked, bool allowSettingsChange)
+    {
+        while (_returned.TryDequeue(out var returned))
+        {
+            if (returned == Exclusive)
+            {
+                EndExclusive();
+                return returned;
+            }
+
+            _resumed.Enqueue(returned);
+        }
+
+        if (Exclusive is not null)
+        {
+            return null;
+        }
+
+        // A blocked command whose key is ready goes first, so that a later command cannot take its value.
+        if (allowBlocked && commands.Blocked.DequeueReady() is { } unblocked)
+        {
+            return unblocked;
+        }
+
+        if (_resumed.TryDequeue(out var resumed))
+        {
+            return resumed;
+        }
+
+        while (commands.Dequeue(allowSettingsChange) is { } command)
+        {
+            if (command.Pipeline is not { Current: not null } pipeline)
+            {
+                return command;
+            }
+
+            pipeline.Waiting.Enqueue(command);
+        }
+
+        return null;
+    }
+
+    /// <summary>Executes a command on a worker thread, after which <see cref="Dequeue"/> returns it again.</summary>
+    /// <param name="isExclusive">Whether all other commands wait for it.</param>
+    public void Offload(PendingCommand command, bool isExclusive)
+    {
+        command.Pipeline?.Current = command;
+        if (isExclusive)
+        {
+            Exclusive = command;
+            ExclusiveDeadline = clock.Elapsed + ExclusiveTimeout;
+        }
+
+        _ = executor.ExecuteOnWorkerAsync(command, OnExecuted);
+    }
+
+    /// <summary>Lets the commands proceed that were waiting for a command that is now sequenced.</summary>
+    public void OnSequenced(PendingCommand command)
+    {
+        commands.ContendedKeys.Remove(command);
+        if (command.Pipeline is { } pipeline && pipeline.Current == command)
+        {
+            pipeline.Current = null;
+            if (pipeline.Waiting.TryDequeue(out var next))
+            {
+                pipeline.Current = next;
+                _resumed.Enqueue(next);
+            }
+        }
+    }
+
+    /// <summary>Stops holding commands back. If the exclusive command is still executing, it continues.</summary>
+    public void EndExclusive()
+    {
+        Exclusive = null;
+        ExclusiveDeadline = TimeSpan.MaxValue;
+    }
+
+    // Runs on the worker thread.
+    private void OnExecuted(PendingCommand command)
+    {
+        _returned.Enqueue(command);
+        output.Wake();
+    }
+}

@@ -1,0 +1,199 @@
+using KvStore.Node.Replication;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests deferred, offloaded and exclusive execution on the leader of a simulated cluster.</summary>
+public sealed class SchedulingTests
+{
+    private const string HotKey = "hot";
+
+    private readonly Scenario _cluster = new();
+    private readonly Machine _leader;
+    private readonly List<(string Name, WriteResult Result)> _results = [];
+    private ulong _lastCommandId = 1_001;
+
+    public SchedulingTests()
+    {
+        _leader = _cluster.World.GetMachine("leader");
+        _leader.LongRunningTime = TimeSpan.FromSeconds(1);
+        Submit("setup", HotKey);
+        _cluster.Wait(0.1);
+        _results.Clear();
+    }
+
+    private CommandExecutor Executor => _leader.Replica!.Executor;
+
+    [Fact]
+    public void Writes_to_a_hot_key_execute_once()
+    {
+        var executionsBefore = Executor.WriteExecutions;
+        for (var i = 0; i < 5; i++)
+        {
+            Submit($"{i}", HotKey);
+        }
+
+        _cluster.Wait(1);
+
+        AssertLogOrder("0", "1", "2", "3", "4");
+        Assert.Equal(5, Executor.WriteExecutions - executionsBefore);
+        Assert.Equal(0, Executor.WriteReexecutions);
+    }
+
+    [Fact]
+    public void A_deferred_command_that_turns_out_slow_delays_only_its_own_pipeline()
+    {
+        var pipeline = new CommandPipeline();
+        Submit("first", HotKey, pipeline);
+        Submit("slow", HotKey, pipeline, ExceedSharedThreadBudget);
+        Submit("slow too", HotKey, pipeline, ExceedSharedThreadBudget);
+        Submit("last", "cold", pipeline);
+        Submit("other client", HotKey);
+
+        _cluster.Wait(4);
+
+        AssertLogOrder("first", "other client", "slow", "slow too", "last");
+        Assert.Null(pipeline.Current);
+    }
+
+    [Fact]
+    public void A_pipeline_continues_after_its_offloaded_command_has_failed()
+    {
+        var pipeline = new CommandPipeline();
+        Submit("first", HotKey, pipeline);
+        Submit("failing", HotKey, pipeline, txn =>
+        {
+            ExceedSharedThreadBudget(txn);
+            throw new InvalidOperationException();
+        });
+        Submit("last", HotKey, pipeline);
+
+        _cluster.Wait(3);
+
+        Assert.IsType<WriteResult.Rejected>(FindResult("failing"));
+        Assert.IsType<WriteResult.Success>(FindResult("last"));
+    }
+
+    [Fact]
+    public void A_command_that_is_too_expensive_to_reexecute_on_the_loop_moves_to_a_dedicated_thread()
+    {
+        var pipeline = new CommandPipeline();
+        var executions = 0;
+        Submit("first", HotKey);
+        Submit("growing", HotKey, pipeline, txn => txn.Steps += executions++ == 0 ? 0 : 1_000_000, declaresKey: false);
+        Submit("last", HotKey, pipeline);
+
+        _cluster.Wait(3);
+
+        AssertLogOrder("first", "growing", "last");
+    }
+
+    [Fact]
+    public void A_command_that_has_conflicted_twice_executes_exclusively_while_the_leader_keeps_its_term()
+    {
+        var term = _cluster.GetRaft("leader").Term;
+        StartExclusiveExecution(TimeSpan.FromSeconds(4));
+
+        _cluster.Wait(3);
+        _cluster.ReadLinearizable("leader");
+        _cluster.Wait(1);
+
+        AssertLogOrder("exclusive", "held");
+        Assert.Equal(term, _cluster.GetRaft("leader").Term);
+    }
+
+    [Fact]
+    public void An_exclusive_execution_holds_other_writes_back_for_a_limited_time()
+    {
+        StartExclusiveExecution(TimeSpan.FromSeconds(30));
+
+        _cluster.Wait(CommandScheduler.ExclusiveTimeout.TotalSeconds);
+        AssertLogOrder("held");
+
+        _cluster.Wait(30);
+        AssertLogOrder("held", "exclusive");
+    }
+
+    [Fact]
+    public void Held_writes_are_rejected_as_soon_as_the_node_stops()
+    {
+        StartExclusiveExecution(TimeSpan.FromSeconds(4));
+
+        _leader.Post(replica => replica.Stop());
+        _cluster.Wait(0.1);
+        Assert.IsType<WriteResult.Rejected>(FindResult("held"));
+
+        _cluster.Wait(4);
+        Assert.IsType<WriteResult.Rejected>(FindResult("exclusive"));
+    }
+
+    [Fact]
+    public void Held_writes_are_redirected_as_soon_as_leadership_is_transferred()
+    {
+        StartExclusiveExecution(TimeSpan.FromSeconds(4));
+
+        _leader.Post(replica => replica.Raft.TransferLeadership());
+        _cluster.Wait(1);
+
+        Assert.IsType<WriteResult.NotLeader>(FindResult("held"));
+        _cluster.AssertAllWritesComplete();
+    }
+
+    private static void ExceedSharedThreadBudget(Transaction txn) =>
+        txn.Steps += CommandExecutor.MaxSharedThreadSteps + 1;
+
+    // Submits a command whose first execution on a dedicated thread fails validation, and whose second one is
+    // interrupted. Once the third one has started, submits another write.
+    private void StartExclusiveExecution(TimeSpan duration)
+    {
+        var executions = 0;
+        Submit("exclusive", HotKey, prologue: txn =>
+        {
+            ExceedSharedThreadBudget(txn);
+            executions++;
+            if (executions == 1)
+            {
+                _cluster.Submit("leader", CreateIncrement(HotKey)); // It is queued first.
+            }
+            else if (executions == 2)
+            {
+                _leader.LongRunningTime = duration;
+                throw new OffloadRequiredException();
+            }
+        });
+        _cluster.Wait(2.5);
+        Assert.Equal(2, executions);
+
+        Submit("held", "cold");
+        _cluster.Wait(0.1);
+        Assert.Empty(_results);
+    }
+
+    /// <summary>Submits an increment to the leader.</summary>
+    /// <param name="prologue">Runs at the start of each execution.</param>
+    private void Submit(
+        string name,
+        string key,
+        CommandPipeline? pipeline = null,
+        Action<Transaction>? prologue = null,
+        bool declaresKey = true)
+    {
+        var increment = CreateIncrement(key).ToPendingCommand();
+        var command = new PendingCommand(declaresKey ? Encoding.UTF8.GetBytes(key) : [], arrivedAt: 1)
+        {
+            Execute = prologue + increment.Execute,
+            Fingerprint = increment.Fingerprint,
+            Pipeline = pipeline,
+        };
+        _leader.Propose(command, result => _results.Add((name, result)));
+    }
+
+    private SimulatedCommand CreateIncrement(string key) => new(++_lastCommandId, [(key, KeyOperation.Increment)]);
+
+    private WriteResult FindResult(string name) => Assert.Single(_results, result => result.Name == name).Result;
+
+    private void AssertLogOrder(params string[] names) => Assert.Equal(
+        names,
+        _results.OrderBy(pair => Assert.IsType<WriteResult.Success>(pair.Result).Index).Select(pair => pair.Name));
+}

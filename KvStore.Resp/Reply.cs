@@ -1,5 +1,3 @@
-using System.Buffers.Text;
-
 namespace KvStore.Resp;
 
 /// <summary>A reply to a Redis client, independent of whether it is sent as RESP2 or RESP3.</summary>
@@ -12,8 +10,9 @@ internal readonly record struct Reply(
     /// <summary>The Redis version whose replies are imitated. Clients use it for feature detection.</summary>
     public const string RedisVersion = "8.8.0";
 
-    private const int MaxFramingBytes = 32;
     private const int MaxArrayBytes = 64 << 20;
+    private const int MinArrayCapacity = 16;
+    private const int MaxInitialArrayCapacity = 10_000; // A client can ask for far more items than the limit allows.
 
     public static readonly Reply Ok = Status("OK");
     public static readonly Reply Null = new(ReplyKind.Null);
@@ -28,7 +27,8 @@ internal readonly record struct Reply(
     /// </summary>
     public IReadOnlyList<Publication>? Publications { get; init; }
 
-    private static ReadOnlySpan<byte> CrLf => "\r\n"u8;
+    private static Reply ArrayTooLarge =>
+        Error($"ERR the reply would exceed {MaxArrayBytes} bytes; request less data at a time");
 
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
@@ -54,19 +54,35 @@ internal readonly record struct Reply(
     /// <summary>Collects replies into an array, or returns an error as soon as they exceed the size limit.</summary>
     public static Reply Array(IEnumerable<Reply> replies)
     {
-        var items = new List<Reply>();
+        var capacity = replies.TryGetNonEnumeratedCount(out var expectedCount) ? expectedCount : MinArrayCapacity;
+        var items = new Reply[Math.Min(capacity, MaxInitialArrayCapacity)];
+        var count = 0;
         var bytes = 0L;
         foreach (var reply in replies)
         {
-            items.Add(reply);
-            bytes += reply.Text.Length + (reply.Items?.Sum(item => item.Text.Length) ?? 0);
+            bytes += reply.CountTextBytes();
             if (bytes > MaxArrayBytes)
             {
-                return Error($"ERR the reply would exceed {MaxArrayBytes} bytes; request less data at a time");
+                return ArrayTooLarge;
             }
+
+            if (count == items.Length)
+            {
+                System.Array.Resize(ref items, Math.Max(MinArrayCapacity, 2 * count));
+            }
+
+            items[count++] = reply;
         }
 
-        return items.ToArray();
+        System.Array.Resize(ref items, count);
+        return items;
+    }
+
+    /// <summary>Wraps replies without copying them, or returns an error if they exceed the size limit.</summary>
+    public static Reply Array(Reply[] items)
+    {
+        Reply array = items;
+        return array.CountTextBytes() > MaxArrayBytes ? ArrayTooLarge : array;
     }
 
     public static Reply Map(params Reply[] keysAndValues) => new(ReplyKind.Map, Items: keysAndValues);
@@ -91,75 +107,20 @@ internal readonly record struct Reply(
     /// <summary>Serializes the reply and its items.</summary>
     public void WriteTo(IBufferWriter<byte> output, bool isResp3)
     {
-        var buffer = output.GetSpan(MaxFramingBytes + Text.Length);
-        output.Advance(WriteWithoutItems(buffer, isResp3));
-        if (Items is null)
-        {
-            return;
-        }
-
-        var nestsPairs = Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs);
-        for (var i = 0; i < Items.Length; i++)
-        {
-            if (nestsPairs && i % 2 == 0)
-            {
-                output.Write("*2\r\n"u8);
-            }
-
-            Items[i].WriteTo(output, isResp3);
-        }
+        var writer = new ReplyWriter(output, isResp3);
+        writer.Write(this);
+        writer.Commit();
     }
 
-    /// <summary>Writes a type prefix, a number and CRLF at the start of the buffer.</summary>
-    /// <returns>The offset after the CRLF.</returns>
-    private static int WriteHeader(Span<byte> buffer, ReplyKind kind, long number)
+    // Counts the text of the reply and of its items at every depth.
+    private long CountTextBytes()
     {
-        buffer[0] = (byte)kind;
-        Utf8Formatter.TryFormat(number, buffer[1..], out var digits);
-        return WriteLine(buffer, 1 + digits, default);
-    }
-
-    /// <summary>Writes text and CRLF at an offset.</summary>
-    /// <returns>The offset after the CRLF.</returns>
-    private static int WriteLine(Span<byte> buffer, int offset, ReadOnlySpan<byte> text)
-    {
-        text.CopyTo(buffer[offset..]);
-        CrLf.CopyTo(buffer[(offset + text.Length)..]);
-        return offset + text.Length + CrLf.Length;
-    }
-
-    /// <summary>Writes a whole scalar, or the header of an aggregate.</summary>
-    /// <returns>The number of bytes written.</returns>
-    private int WriteWithoutItems(Span<byte> buffer, bool isResp3)
-    {
-        switch (Kind)
+        long bytes = Text.Length;
+        foreach (ref readonly var item in Items.AsSpan())
         {
-            case ReplyKind.Null:
-                return WriteLine(buffer, 0, isResp3 ? "_"u8 : "$-1"u8);
-            case ReplyKind.NullArray:
-                return WriteLine(buffer, 0, isResp3 ? "_"u8 : "*-1"u8);
-            case ReplyKind.Integer or ReplyKind.ReceiverCount:
-                return WriteHeader(buffer, ReplyKind.Integer, Number);
-            case ReplyKind.Status or ReplyKind.Error:
-            case ReplyKind.Double when isResp3:
-                buffer[0] = (byte)Kind;
-                return WriteLine(buffer, 1, Text.Span);
-            case ReplyKind.Verbatim when isResp3:
-                var format = "txt:"u8;
-                var offset = WriteHeader(buffer, Kind, format.Length + Text.Length);
-                format.CopyTo(buffer[offset..]);
-                return WriteLine(buffer, offset + format.Length, Text.Span);
-            case ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double:
-                return WriteLine(buffer, WriteHeader(buffer, ReplyKind.Bulk, Text.Length), Text.Span);
-            case ReplyKind.Sequence:
-                return 0;
-            case ReplyKind.Map or ReplyKind.MapOrPairs when isResp3:
-                return WriteHeader(buffer, ReplyKind.Map, Items!.Length / 2);
-            case ReplyKind.MapOrPairs:
-            case ReplyKind.Pairs when isResp3:
-                return WriteHeader(buffer, ReplyKind.Array, Items!.Length / 2);
-            default:
-                return WriteHeader(buffer, isResp3 ? Kind : ReplyKind.Array, Items!.Length);
+            bytes += item.Items is null ? item.Text.Length : item.CountTextBytes();
         }
+
+        return bytes;
     }
 }

@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+
 namespace KvStore.Resp;
 
 /// <summary>
@@ -13,6 +15,7 @@ internal sealed class RequestReader
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
     private const int CrLfBytes = 2;
+    private const int MaxLengthDigits = 7; // Enough for MaxRequestBytes, and too few to overflow.
 
     private (int Start, int Length)[] _ranges = new (int, int)[InitialRanges];
     private int _argumentCount;
@@ -32,6 +35,76 @@ internal sealed class RequestReader
     /// <param name="input">The unconsumed input. It is advanced past each complete request.</param>
     /// <param name="request">The request. It refers to the input and is valid until the next call.</param>
     public bool TryRead(ref ReadOnlySequence<byte> input, out Arguments request)
+    {
+        if (input.IsEmpty)
+        {
+            request = default;
+            return false;
+        }
+
+        if (_position == 0 && Error is null && TryReadWholeArray(input.First, out request))
+        {
+            input = input.Slice(request.ByteCount);
+            return true;
+        }
+
+        return TryReadIncrementally(ref input, out request);
+    }
+
+    // Reads a prefix, a canonical non-negative number and CRLF. Returns -1 for anything else.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int ReadLength(ReadOnlySpan<byte> bytes, ref int position, char prefix)
+    {
+        if (position >= bytes.Length || bytes[position] != prefix)
+        {
+            return -1;
+        }
+
+        var start = position + 1;
+        var end = start;
+        var length = 0;
+        while (end < bytes.Length && char.IsAsciiDigit((char)bytes[end]))
+        {
+            length = (10 * length) + (bytes[end++] - '0');
+        }
+
+        var digits = end - start;
+        var isCanonical = digits == 1 || (digits is > 1 and <= MaxLengthDigits && bytes[start] != '0');
+        position = end + CrLfBytes;
+        return isCanonical && bytes[end..] is [(byte)'\r', (byte)'\n', ..] ? length : -1;
+    }
+
+    // The fast path for what clients almost always send: a well-formed array that has arrived in one piece. It leaves
+    // everything else, including every error, to the incremental parser.
+    private bool TryReadWholeArray(ReadOnlyMemory<byte> segment, out Arguments request)
+    {
+        request = default;
+        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes : MaxRequestBytes;
+        var bytes = segment.Span[..Math.Min(segment.Length, maxBytes)];
+        var position = 0;
+        var count = ReadLength(bytes, ref position, '*');
+        if (count <= 0 || count > _ranges.Length)
+        {
+            return false;
+        }
+
+        for (var i = 0; i < count; i++)
+        {
+            var length = ReadLength(bytes, ref position, '$');
+            if (length < 0 || length + CrLfBytes > bytes.Length - position)
+            {
+                return false;
+            }
+
+            _ranges[i] = (position, length);
+            position += length + CrLfBytes;
+        }
+
+        request = new Arguments(segment[..position], _ranges, count);
+        return true;
+    }
+
+    private bool TryReadIncrementally(ref ReadOnlySequence<byte> input, out Arguments request)
     {
         var reader = new SequenceReader<byte>(input);
         reader.Advance(_position);

@@ -42,23 +42,9 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
 
     public override long UnflushedBytes => _unflushed;
 
-    public override Memory<byte> GetMemory(int sizeHint = 0)
-    {
-        if (_buffer is null || _buffer.Length - _written < Math.Max(1, sizeHint))
-        {
-            var bytes = Math.Max(sizeHint, _buffer is null ? BufferBytes : LargeBufferBytes);
-            lock (_gate)
-            {
-                EnqueueBuffer();
-            }
+    public override Memory<byte> GetMemory(int sizeHint = 0) => Reserve(sizeHint).AsMemory(_written);
 
-            _buffer = ArrayPool<byte>.Shared.Rent(bytes);
-        }
-
-        return _buffer.AsMemory(_written);
-    }
-
-    public override Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
+    public override Span<byte> GetSpan(int sizeHint = 0) => Reserve(sizeHint).AsSpan(_written);
 
     public override void Advance(int bytes)
     {
@@ -152,6 +138,40 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     void IValueTaskSource<FlushResult>.OnCompleted(
         Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
         _pendingFlush.OnCompleted(continuation, state, token, flags);
+
+    // Returns the current buffer, after making sure that it has room for that many bytes, and for at least one.
+    private byte[] Reserve(int bytes)
+    {
+        if (_buffer is null)
+        {
+            _buffer = ArrayPool<byte>.Shared.Rent(Math.Max(bytes, BufferBytes));
+        }
+        else if (_buffer.Length - _written < Math.Max(1, bytes))
+        {
+            _buffer = ReplaceBuffer(_buffer, bytes);
+        }
+
+        return _buffer;
+    }
+
+    // Each queued buffer costs a system call and a packet, so a small one is copied into its successor instead.
+    private byte[] ReplaceBuffer(byte[] full, int bytes)
+    {
+        if (full.Length < LargeBufferBytes)
+        {
+            var larger = ArrayPool<byte>.Shared.Rent(Math.Max(_written + bytes, LargeBufferBytes));
+            full.AsSpan(0, _written).CopyTo(larger);
+            ArrayPool<byte>.Shared.Return(full);
+            return larger;
+        }
+
+        lock (_gate)
+        {
+            EnqueueBuffer();
+        }
+
+        return ArrayPool<byte>.Shared.Rent(Math.Max(bytes, LargeBufferBytes));
+    }
 
     private FlushResult CreateResult()
     {

@@ -121,15 +121,18 @@ internal abstract class Command
     /// <exception cref="CommandException">A key is invalid or an argument is too long.</exception>
     public void ValidateArguments(Arguments request)
     {
-        for (var i = 1; i < request.Count; i++)
+        var lastKey = Keys.GetLastPosition(request.Count);
+        for (var i = Keys.First; i <= lastKey; i += Keys.Step)
         {
-            var argument = request[i].Span;
-            if (Keys.IsKeyAt(i, request.Count))
-            {
-                CommandException.ThrowIfInvalidKey(argument);
-            }
+            CommandException.ThrowIfInvalidKey(request[i].Span);
+        }
 
-            CommandException.ThrowIf(IsWrite && argument.Length > MaxArgumentBytes, CommandException.StringTooLong);
+        if (IsWrite && request.ByteCount > MaxArgumentBytes)
+        {
+            for (var i = 1; i < request.Count; i++)
+            {
+                CommandException.ThrowIf(request[i].Length > MaxArgumentBytes, CommandException.StringTooLong);
+            }
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Collections.Frozen;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Metadata;
@@ -8,23 +7,30 @@ internal sealed class CommandTable
 {
     private const int MaxNameBytes = 32;
     private const int MaxEchoedArguments = 128;
+    private const int BucketCount = 1_024;
+    private const int LowerCaseBit = 0x20;
 
-    private readonly FrozenDictionary<string, Command>.AlternateLookup<ReadOnlySpan<char>> _byName;
+    // A hash table that is searched with a request's bytes. A dictionary would have to transcode them first.
+    private readonly Command[][] _buckets = new Command[BucketCount][];
 
     /// <summary>Builds the table and assigns each command its <see cref="Command.Id"/>.</summary>
     /// <exception cref="ArgumentException">Two commands have the same name.</exception>
     public CommandTable(IEnumerable<Command> commands)
     {
         All = [.. commands];
-        for (var i = 0; i < All.Count; i++)
+        Array.Fill(_buckets, []);
+        foreach (var (id, command) in All.Index())
         {
-            All[i].Id = i;
-        }
+            var name = Encoding.ASCII.GetBytes(command.Name);
+            if (Find(name) is not null)
+            {
+                throw new ArgumentException($"The command '{command.Name}' is declared twice.", nameof(commands));
+            }
 
-        // ToDictionary rejects duplicates, whereas ToFrozenDictionary can let the last one win.
-        _byName = All.ToDictionary(command => command.Name, StringComparer.OrdinalIgnoreCase)
-            .ToFrozenDictionary(StringComparer.OrdinalIgnoreCase)
-            .GetAlternateLookup<ReadOnlySpan<char>>();
+            command.Id = id;
+            ref var bucket = ref _buckets[GetBucketIndex(name)];
+            bucket = [.. bucket, command];
+        }
     }
 
     /// <summary>All commands, in declaration order.</summary>
@@ -33,14 +39,36 @@ internal sealed class CommandTable
     /// <summary>Returns the command with the given name, or null if there is none. Does not allocate.</summary>
     public Command? Find(ReadOnlySpan<byte> name)
     {
-        Span<char> text = stackalloc char[MaxNameBytes];
-        var isAscii = name.Length <= MaxNameBytes && Ascii.ToUtf16(name, text, out _) == OperationStatus.Done;
-        return isAscii && _byName.TryGetValue(text[..name.Length], out var command) ? command : null;
+        if (name.Length > MaxNameBytes)
+        {
+            return null;
+        }
+
+        foreach (var command in _buckets[GetBucketIndex(name)])
+        {
+            if (Ascii.EqualsIgnoreCase(name, command.Name))
+            {
+                return command;
+            }
+        }
+
+        return null;
     }
 
     /// <summary>Returns the command that a request names.</summary>
     /// <exception cref="CommandException">The command is unknown.</exception>
     public Command Get(Arguments request) => Find(request[0].Span) ?? throw CreateUnknownCommandError(request);
+
+    private static uint GetBucketIndex(ReadOnlySpan<byte> name)
+    {
+        var hash = 0u;
+        foreach (var letter in name)
+        {
+            hash = (31 * hash) + (uint)(letter | LowerCaseBit);
+        }
+
+        return hash % BucketCount;
+    }
 
     private static CommandException CreateUnknownCommandError(Arguments request)
     {

@@ -82,12 +82,9 @@ internal sealed record KeySpec
     public KeySpec AndCounted(int countIndex, KeyAccess access) =>
         And(request => GetCountedKeys(request, countIndex, step: 1), access);
 
-    /// <summary>Returns whether a position is a fixed key position in a request of the given length.</summary>
-    public bool IsKeyAt(int index, int argumentCount)
-    {
-        var last = Last < 0 ? argumentCount + Last : Last;
-        return index >= First && index <= last && (index - First) % Step == 0;
-    }
+    /// <summary>Returns the last fixed position that can hold a key in a request of the given length.</summary>
+    public int GetLastPosition(int argumentCount) =>
+        Last < 0 ? argumentCount + Last : Math.Min(Last, argumentCount - 1);
 
     /// <summary>Returns the keys of a request. An invalid <c>numkeys</c> argument yields no keys.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> GetKeys(Arguments request)
@@ -115,7 +112,14 @@ internal sealed record KeySpec
         return Enumerable.Range(0, (int)count).Select(i => request[countIndex + 1 + (i * step)]);
     }
 
-    private IEnumerable<ReadOnlyMemory<byte>> GetPositionalKeys(Arguments request) => IsCounted
-        ? GetCountedKeys(request, First - 1, Step)
-        : Enumerable.Range(1, request.Count - 1).Where(i => IsKeyAt(i, request.Count)).Select(i => request[i]);
+    private IEnumerable<ReadOnlyMemory<byte>> GetPositionalKeys(Arguments request) =>
+        IsCounted ? GetCountedKeys(request, First - 1, Step) : GetFixedKeys(request);
+
+    private IEnumerable<ReadOnlyMemory<byte>> GetFixedKeys(Arguments request)
+    {
+        for (var i = First; i <= GetLastPosition(request.Count); i += Step)
+        {
+            yield return request[i];
+        }
+    }
 }

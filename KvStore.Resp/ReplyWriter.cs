@@ -1,0 +1,155 @@
+using System.Buffers.Text;
+using System.Runtime.CompilerServices;
+
+namespace KvStore.Resp;
+
+/// <summary>
+/// Serializes replies as RESP2 or RESP3. It fills each buffer that the output provides before it asks for another, so
+/// the items of an aggregate do not each cost two interface calls.
+/// </summary>
+internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
+{
+    private const int MaxFramingBytes = 32; // What a reply adds to its text, without its items.
+    private const int CrLfBytes = 2;
+    private const ushort CrLf = '\r' | ('\n' << 8); // Little-endian.
+
+    private Span<byte> _buffer;
+    private int _written;
+
+    /// <summary>Writes a reply and its items. The output has all of it only after <see cref="Commit"/>.</summary>
+    public void Write(in Reply reply)
+    {
+        Reserve(MaxFramingBytes + reply.Text.Length);
+        _written += WriteWithoutItems(_buffer[_written..], reply);
+        if (reply.Items is { } items)
+        {
+            WriteItems(items, nestsPairs: reply.Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs));
+        }
+    }
+
+    /// <summary>Advances the output by what has been written.</summary>
+    public void Commit()
+    {
+        if (_written > 0)
+        {
+            output.Advance(_written);
+        }
+
+        _buffer = default;
+        _written = 0;
+    }
+
+    // Each of the following methods writes at the start of a buffer, and returns the number of bytes written.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int WriteBulk(Span<byte> buffer, ReadOnlySpan<byte> text)
+    {
+        var headerBytes = WriteHeader(buffer, ReplyKind.Bulk, text.Length);
+        return headerBytes + WriteLine(buffer[headerBytes..], text);
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int WriteHeader(Span<byte> buffer, ReplyKind kind, long number)
+    {
+        buffer[0] = (byte)kind;
+        var length = 1 + WriteNumber(buffer[1..], number);
+        BinaryPrimitives.WriteUInt16LittleEndian(buffer[length..], CrLf);
+        return length + CrLfBytes;
+    }
+
+    // Most numbers are the lengths of short strings, for which the general formatter costs more than the copy.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int WriteNumber(Span<byte> buffer, long number)
+    {
+        switch (number)
+        {
+            case >= 0 and < 10:
+                buffer[0] = (byte)('0' + number);
+                return 1;
+            case >= 10 and < 100:
+                buffer[0] = (byte)('0' + ((uint)number / 10));
+                buffer[1] = (byte)('0' + ((uint)number % 10));
+                return 2;
+            default:
+                Utf8Formatter.TryFormat(number, buffer, out var digits);
+                return digits;
+        }
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static int WriteLine(Span<byte> buffer, ReadOnlySpan<byte> text)
+    {
+        text.CopyTo(buffer);
+        BinaryPrimitives.WriteUInt16LittleEndian(buffer[text.Length..], CrLf);
+        return text.Length + CrLfBytes;
+    }
+
+    // Writes a whole scalar, or the header of an aggregate.
+    private readonly int WriteWithoutItems(Span<byte> buffer, in Reply reply)
+    {
+        switch (reply.Kind)
+        {
+            case ReplyKind.Null:
+                return WriteLine(buffer, isResp3 ? "_"u8 : "$-1"u8);
+            case ReplyKind.NullArray:
+                return WriteLine(buffer, isResp3 ? "_"u8 : "*-1"u8);
+            case ReplyKind.Integer or ReplyKind.ReceiverCount:
+                return WriteHeader(buffer, ReplyKind.Integer, reply.Number);
+            case ReplyKind.Status or ReplyKind.Error:
+            case ReplyKind.Double when isResp3:
+                buffer[0] = (byte)reply.Kind;
+                return 1 + WriteLine(buffer[1..], reply.Text.Span);
+            case ReplyKind.Verbatim when isResp3:
+                var format = "txt:"u8;
+                var offset = WriteHeader(buffer, reply.Kind, format.Length + reply.Text.Length);
+                format.CopyTo(buffer[offset..]);
+                offset += format.Length;
+                return offset + WriteLine(buffer[offset..], reply.Text.Span);
+            case ReplyKind.Bulk or ReplyKind.Verbatim or ReplyKind.Double:
+                return WriteBulk(buffer, reply.Text.Span);
+            case ReplyKind.Sequence:
+                return 0;
+            case ReplyKind.Map or ReplyKind.MapOrPairs when isResp3:
+                return WriteHeader(buffer, ReplyKind.Map, reply.Items!.Length / 2);
+            case ReplyKind.MapOrPairs:
+            case ReplyKind.Pairs when isResp3:
+                return WriteHeader(buffer, ReplyKind.Array, reply.Items!.Length / 2);
+            default:
+                return WriteHeader(buffer, isResp3 ? reply.Kind : ReplyKind.Array, reply.Items!.Length);
+        }
+    }
+
+    private void WriteItems(Reply[] items, bool nestsPairs)
+    {
+        for (var i = 0; i < items.Length; i++)
+        {
+            if (nestsPairs && i % 2 == 0)
+            {
+                Reserve(MaxFramingBytes);
+                _written += WriteHeader(_buffer[_written..], ReplyKind.Array, 2);
+            }
+
+            // Nearly all items are bulk strings, which are written here without a call.
+            ref readonly var item = ref items[i];
+            if (item.Kind == ReplyKind.Bulk)
+            {
+                var text = item.Text.Span;
+                Reserve(MaxFramingBytes + text.Length);
+                _written += WriteBulk(_buffer[_written..], text);
+            }
+            else
+            {
+                Write(item);
+            }
+        }
+    }
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private void Reserve(int bytes)
+    {
+        if (_buffer.Length - _written < bytes)
+        {
+            Commit();
+            _buffer = output.GetSpan(bytes);
+        }
+    }
+}

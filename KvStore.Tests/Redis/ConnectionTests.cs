@@ -244,6 +244,32 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task A_watch_that_is_re_executed_watches_each_key_once()
+    {
+        // Two of these fit within the limit of 1,000 watched keys, unless the first one counts twice.
+        var watch = $"WATCH{string.Concat(Enumerable.Repeat(" contended other", 240))}";
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        var writing = WriteAsync();
+        while (!writing.IsCompleted)
+        {
+            Assert.Equal("+OK", await client.ExecuteAsync(watch));
+            Assert.Equal("+OK", await client.ExecuteAsync(watch));
+            Assert.Equal("+OK", await client.ExecuteAsync("UNWATCH"));
+        }
+
+        await writing;
+
+        async Task WriteAsync()
+        {
+            for (var i = 0; i < 200; i++)
+            {
+                Assert.Equal("+OK", await writer.ExecuteAsync($"SET contended {i}"));
+            }
+        }
+    }
+
+    [Fact]
     public async Task A_transaction_of_short_commands_cannot_exceed_the_write_size_limit()
     {
         const int Copies = 33;

@@ -36,22 +36,26 @@ internal static class TransactionCommands
         return Unwatch(connection, request);
     }
 
-    private static Task<Reply> WatchAsync(RedisConnection connection, Arguments request)
+    private static async Task<Reply> WatchAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
         CommandException.ThrowIf(
             connection.WatchedKeys.Count + request.Count > MaxWatchedKeys,
             $"ERR at most {MaxWatchedKeys} keys can be watched");
-        return connection.ReadConsistentAsync(Watch, request);
 
-        Reply Watch(Transaction txn, Arguments request)
+        // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
+        List<WatchedKey> captured = [];
+        var reply = await connection.ReadConsistentAsync(Capture, request);
+        if (reply.Kind != ReplyKind.Error)
         {
-            var watched = request.Rest.Select(key => WatchedKey.Capture(txn, key.Span)).ToList();
-            if (!txn.IsTooLarge) // Otherwise the command fails, and must watch nothing.
-            {
-                connection.WatchedKeys.AddRange(watched);
-            }
+            connection.WatchedKeys.AddRange(captured);
+        }
 
+        return reply;
+
+        Reply Capture(Transaction txn, Arguments request)
+        {
+            captured = [.. request.Rest.Select(key => WatchedKey.Capture(txn, key.Span))];
             return Reply.Ok;
         }
     }

@@ -110,6 +110,29 @@ internal static class MessageCodec
         return true;
     }
 
+    /// <summary>
+    /// Consumes the published messages at the start of a buffer without decoding them. It stops at any other frame,
+    /// and at one that is not completely within the first segment.
+    /// </summary>
+    public static void SkipPublishedMessages(ref ReadOnlySequence<byte> buffer)
+    {
+        var segment = buffer.FirstSpan;
+        var rest = segment;
+        while (rest.Length >= HeaderBytes
+            && (PublicationKind)rest[KindOffset] is PublicationKind.Plain or PublicationKind.Sharded)
+        {
+            var frameBytes = sizeof(int) + (long)BinaryPrimitives.ReadInt32LittleEndian(rest);
+            if (frameBytes < HeaderBytes || frameBytes > rest.Length)
+            {
+                break; // A keep-alive has no kind, so the byte above belongs to the next frame.
+            }
+
+            rest = rest[(int)frameBytes..];
+        }
+
+        buffer = buffer.Slice(segment.Length - rest.Length);
+    }
+
     /// <returns>The message's kind.</returns>
     private static int WriteFields(Message message, ArrayBufferWriter<byte> output)
     {

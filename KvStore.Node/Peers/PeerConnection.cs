@@ -38,6 +38,9 @@ internal sealed class PeerConnection(
     private long _lastLargeWriteAt;
     private long _lastReceivedAt = time.GetTimestamp();
 
+    /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
+    public Func<bool> HasSubscribers { get; init; } = static () => true;
+
     public void Send(Message message)
     {
         if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
@@ -114,7 +117,7 @@ internal sealed class PeerConnection(
                 var read = await pipe.Input.ReadAsync(CancellationToken.None);
                 Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
                 var unread = read.Buffer;
-                while (MessageCodec.TryRead(ref unread, out var message))
+                while (TryReadMessage(ref unread, out var message))
                 {
                     if (message is not null)
                     {
@@ -139,6 +142,16 @@ internal sealed class PeerConnection(
 
     private static bool IsDisconnect(Exception e) =>
         e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
+
+    private bool TryReadMessage(ref ReadOnlySequence<byte> unread, out Message? message)
+    {
+        if (!HasSubscribers())
+        {
+            MessageCodec.SkipPublishedMessages(ref unread);
+        }
+
+        return MessageCodec.TryRead(ref unread, out message);
+    }
 
     private async Task WriteAsync(ReadOnlyMemory<byte> bytes)
     {

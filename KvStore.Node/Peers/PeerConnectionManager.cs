@@ -80,7 +80,7 @@ internal sealed partial class PeerConnectionManager(
     /// <summary>Exchanges messages over an upgraded connection, inbound or outbound, until it closes.</summary>
     public async Task RunConnectionAsync(RemoteNode peer, IDuplexPipe pipe)
     {
-        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time);
+        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time) { HasSubscribers = relay.HasSubscribers };
         loop.OnPeerConnected(peer, connection);
         try
         {

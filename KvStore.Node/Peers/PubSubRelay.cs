@@ -10,37 +10,30 @@ namespace KvStore.Node.Peers;
 /// The messages bypass the Raft log and the leader. Delivery is at most once: when a buffer is full they are
 /// dropped, so that they cannot hold up replication (the Bounded Resources invariant).
 /// </remarks>
-internal sealed class PubSubRelay(ReplicationLoop loop)
+internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDisposable
 {
-    private const int MaxOutgoingBytes = 4 << 20;
     private const int MaxIncomingBytes = 32 << 20;
 
-    private readonly Lock _gate = new();
+    private readonly PublicationBatcher _outgoing = new(
+        batcher => loop.Post(_ => Broadcast(loop, batcher.Dequeue().Span)), time);
+
     private readonly Channel<Publication> _incoming =
         Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
-    private ArrayBufferWriter<byte> _outgoing = new();
     private long _incomingBytes;
+    private int _subscriptionCount;
 
     /// <summary>The number of connected peers that have a Redis listener.</summary>
     public int ReachablePeerCount =>
         loop.Peers.Count(static peer => peer is { Connection: not null, RedisUrl: not null });
 
-    /// <summary>Sends a message to all peers. Thread-safe; the messages of one thread arrive in order.</summary>
-    public void Send(Publication publication)
-    {
-        lock (_gate)
-        {
-            if (_outgoing.WrittenCount == 0)
-            {
-                loop.Post(_ => SendOutgoing());
-            }
+    /// <summary>Returns whether any client of this node has a subscription. Thread-safe.</summary>
+    public bool HasSubscribers() => Volatile.Read(ref _subscriptionCount) > 0;
 
-            if (_outgoing.WrittenCount < MaxOutgoingBytes)
-            {
-                MessageCodec.Write(publication, _outgoing);
-            }
-        }
-    }
+    /// <summary>Records added or removed subscriptions, before they are confirmed. Thread-safe.</summary>
+    public void AdjustSubscriptionCount(int delta) => Interlocked.Add(ref _subscriptionCount, delta);
+
+    /// <summary>Sends a message to all peers. Thread-safe; the messages of one thread arrive in order.</summary>
+    public void Send(Publication publication) => _outgoing.Add(publication);
 
     /// <summary>
     /// Queues a peer's message for <see cref="ReadAllAsync"/>, so that the thread that reads Raft messages does not
@@ -71,19 +64,14 @@ internal sealed class PubSubRelay(ReplicationLoop loop)
         }
     }
 
-    // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
-    private void SendOutgoing()
-    {
-        ReadOnlyMemory<byte> publications;
-        lock (_gate)
-        {
-            publications = _outgoing.WrittenMemory;
-            _outgoing = new ArrayBufferWriter<byte>();
-        }
+    public void Dispose() => _outgoing.Dispose();
 
+    // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
+    private static void Broadcast(ReplicationLoop loop, ReadOnlySpan<byte> publications)
+    {
         foreach (var peer in loop.Peers)
         {
-            peer.Connection?.Publish(publications.Span);
+            peer.Connection?.Publish(publications);
         }
     }
 }

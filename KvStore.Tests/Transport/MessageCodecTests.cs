@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text.Json;
 using KvStore.Node.Peers;
+using KvStore.Resp;
 
 namespace KvStore.Tests.Transport;
 
@@ -33,6 +34,36 @@ public sealed class MessageCodecTests
     ];
 
     public static TheoryData<int> MessageIndexes => [.. Enumerable.Range(0, Messages.Length)];
+
+    [Fact]
+    public void Skipping_published_messages_stops_at_any_other_frame()
+    {
+        var published = new Publication(PublicationKind.Plain, "news"u8.ToArray(), "hello"u8.ToArray());
+        var skipped = Encode(published, published with { Kind = PublicationKind.Sharded });
+
+        // The first byte of this frame's length equals the kind of a published message.
+        var afterKeepAlive = Encode(published with { Body = new byte[(int)PublicationKind.Plain - 9] });
+        byte[][] rests =
+        [
+            [],
+            Encode(published)[..^1],
+            Encode(published with { Kind = PublicationKind.CountRequest }),
+            [0, 0, 0, 0, .. afterKeepAlive],
+        ];
+        foreach (var rest in rests)
+        {
+            var buffer = new ReadOnlySequence<byte>([.. skipped, .. rest]);
+            MessageCodec.SkipPublishedMessages(ref buffer);
+            Assert.Equal(rest, buffer.ToArray());
+        }
+
+        static byte[] Encode(params Publication[] publications)
+        {
+            var output = new ArrayBufferWriter<byte>();
+            Array.ForEach(publications, publication => MessageCodec.Write(publication, output));
+            return output.WrittenSpan.ToArray();
+        }
+    }
 
     [Theory]
     [MemberData(nameof(MessageIndexes))]

@@ -12,8 +12,10 @@ namespace KvStore.Node.Redis.PubSub;
 /// </summary>
 internal sealed class PubSubBroker(PubSubRelay relay)
 {
+    private const int MaxMessageFramingBytes = 96;
+
     // The first element of a pushed message, indexed by ChannelKind.
-    private static readonly string[] MessageTypes = ["message", "pmessage", "smessage", ""];
+    private static readonly Reply[] MessageTypes = ["message", "pmessage", "smessage", ""];
     private static readonly TimeSpan CountTimeout = TimeSpan.FromSeconds(1);
 
     // Indexed by ChannelKind. The arrays are copied on write, so delivery needs no lock.
@@ -24,6 +26,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private readonly ConcurrentDictionary<Guid, ChannelWriter<ReadOnlyMemory<byte>>> _pendingCounts = [];
 
     private int _keyspaceSubscriptionCount;
+    private int _patternSubscriptionCount;
     private int _monitorCount;
 
     /// <summary>Whether any client of this node has subscribed to keyspace notifications.</summary>
@@ -110,7 +113,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         var kind = publication.Kind == PublicationKind.Sharded ? ChannelKind.Sharded : ChannelKind.Plain;
         var subscribers = Find(kind, channel.Span, out var name);
         var receiverCount = Deliver(kind, name, subscribers, channel, publication.Body);
-        if (kind == ChannelKind.Sharded)
+        if (kind == ChannelKind.Sharded || Volatile.Read(ref _patternSubscriptionCount) == 0)
         {
             return receiverCount;
         }
@@ -198,14 +201,25 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private static int Deliver(
         ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
     {
-        if (subscribers.Length > 0)
+        if (subscribers.Length == 0)
         {
-            var message = new ArrayBufferWriter<byte>();
-            Reply.Push([MessageTypes[(int)kind], .. elements]).WriteTo(message, isResp3: true);
-            foreach (var subscriber in subscribers)
-            {
-                subscriber.Enqueue(kind, name, message.WrittenMemory);
-            }
+            return 0;
+        }
+
+        var items = new Reply[1 + elements.Length];
+        items[0] = MessageTypes[(int)kind];
+        var maxBytes = MaxMessageFramingBytes;
+        for (var i = 0; i < elements.Length; i++)
+        {
+            items[1 + i] = elements[i];
+            maxBytes += elements[i].Length;
+        }
+
+        var message = new ArrayBufferWriter<byte>(maxBytes);
+        Reply.Push(items).WriteTo(message, isResp3: true);
+        foreach (var subscriber in subscribers)
+        {
+            subscriber.Enqueue(kind, name, message.WrittenMemory);
         }
 
         return subscribers.Length;
@@ -216,8 +230,16 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         if (kind == ChannelKind.Monitor)
         {
             Interlocked.Add(ref _monitorCount, delta);
+            return;
         }
-        else if (KeyspaceChannel.HasKeyspacePrefix(name.Span))
+
+        relay.AdjustSubscriptionCount(delta);
+        if (kind == ChannelKind.Pattern)
+        {
+            Interlocked.Add(ref _patternSubscriptionCount, delta);
+        }
+
+        if (KeyspaceChannel.HasKeyspacePrefix(name.Span))
         {
             Interlocked.Add(ref _keyspaceSubscriptionCount, delta);
         }

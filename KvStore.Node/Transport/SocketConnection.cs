@@ -71,7 +71,10 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     }
 
     /// <summary>Makes the poller's thread try to complete the pending read.</summary>
-    public void ScheduleRead() => _poller.Post(this);
+    public void ScheduleRead() => Post(this);
+
+    /// <summary>Queues work to run on the thread that reads this connection. Thread-safe.</summary>
+    public void Post(IThreadPoolWorkItem work) => _poller.Post(work);
 
     void IThreadPoolWorkItem.Execute() => _input.TryCompleteRead();
 

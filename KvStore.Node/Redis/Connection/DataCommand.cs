@@ -107,13 +107,20 @@ internal class DataCommand : ExecutableCommand
                 new SubmittedCommand(connection, Name, IsWrite, key, Handler, copy) { Bytes = EstimateBytes(copy) });
         }
 
-        if (!HasMultipleKeys(request) && connection.TryReadInline(Handler, request, out var reply))
+        var isSingleKey = !CanAccessMultipleKeys || request.Count <= 2;
+        if (!isSingleKey && connection.Replies.HasPending)
+        {
+            // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
+            return connection.ExecuteInOrderAsync(ReadAsync, request);
+        }
+
+        if (connection.TryReadInline(Handler, request, isSingleKey, out var reply))
         {
             connection.Replies.Add(reply);
             return ValueTask.CompletedTask;
         }
 
-        return connection.ExecuteInOrderAsync(ReadConsistentAsync, request);
+        return connection.ExecuteInOrderAsync(ReadOnWorkerAsync, request);
     }
 
     /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>
@@ -133,9 +140,9 @@ internal class DataCommand : ExecutableCommand
             : $"ERR the keys hold more than {MaxReadBytes} bytes: request fewer at once";
     }
 
-    // A single-key read gets here only after its inline attempt has failed, so it does not try that again.
-    private Task<Reply> ReadConsistentAsync(RedisConnection connection, Arguments request) =>
-        connection.ReadConsistentAsync(Handler, request, tryInline: HasMultipleKeys(request));
+    private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
+        connection.ReadConsistentAsync(Handler, request);
 
-    private bool HasMultipleKeys(Arguments request) => CanAccessMultipleKeys && request.Count > 2;
+    private Task<Reply> ReadOnWorkerAsync(RedisConnection connection, Arguments request) =>
+        connection.ReadConsistentAsync(Handler, request, tryInline: false);
 }

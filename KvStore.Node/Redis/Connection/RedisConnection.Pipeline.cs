@@ -156,7 +156,23 @@ internal sealed partial class RedisConnection
         await SendReadyAsync();
     }
 
+    void IThreadPoolWorkItem.Execute() => Wake();
+
     private void Wake() => _input.CancelPendingRead();
+
+    // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
+    // the messages that all of them publish reach a subscriber in one packet.
+    private void ScheduleWake()
+    {
+        if (transport is SocketConnection socket)
+        {
+            socket.Post(this);
+        }
+        else
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
+        }
+    }
 
     // On the thread pool every request may read from disk, while other work is waiting for the thread.
     private bool ShouldYieldBefore(Arguments request) =>

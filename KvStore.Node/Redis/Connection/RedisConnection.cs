@@ -2,7 +2,6 @@ using System.Net;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
-using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -16,12 +15,8 @@ namespace KvStore.Node.Redis.Connection;
 /// that loop may modify the state.
 /// </summary>
 internal sealed partial class RedisConnection(ConnectionContext transport, RedisListener listener, long id)
-    : IRedisCaller, IAsyncDisposable
+    : IRedisCaller, IThreadPoolWorkItem, IAsyncDisposable
 {
-    // Reused for every single-key read that is served inline.
-    private readonly Transaction _inlineRead =
-        new(listener.Loop.Visible, isSingleKey: true) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
-
     public RedisListener Listener => listener;
 
     /// <summary>The ID that <c>CLIENT ID</c> returns.</summary>
@@ -122,23 +117,25 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         return DataCommand.RunWithinLimits(handler, txn, request);
     }
 
-    /// <summary>Tries to serve a single-key read from the visible state, on the current thread.</summary>
+    /// <summary>Tries to serve a read from the visible state, on the current thread.</summary>
+    /// <param name="isSingleKey">Whether the request names at most one key.</param>
     /// <returns>
     /// False if the read exceeds its step budget, needs the disk on a thread that must not block, or conflicts with a
-    /// concurrent change to the collection.
+    /// concurrent write.
     /// </returns>
-    public bool TryReadInline(DataHandler handler, Arguments request, out Reply reply)
+    public bool TryReadInline(DataHandler handler, Arguments request, bool isSingleKey, out Reply reply)
     {
         // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
         // right there, without a thread switch and a separate packet for each.
         using var diskPermit = listener.Loop.TryAcquireDiskReadPermit();
-        _inlineRead.IsCacheOnly = !diskPermit.IsAcquired;
+        var txn = listener.InlineReads.Get(isSingleKey);
+        txn.IsCacheOnly = !diskPermit.IsAcquired;
         try
         {
-            _inlineRead.Begin(listener.Loop.ClusterTimeMs);
-            reply = RunHandler(handler, _inlineRead, request);
-            var isValid = _inlineRead.Validate(_inlineRead.NowMs);
-            Calls.RecordLookups(isValid ? _inlineRead.Lookups : default);
+            txn.Begin(listener.Loop.ClusterTimeMs);
+            reply = RunHandler(handler, txn, request);
+            var isValid = txn.Validate(txn.NowMs);
+            Calls.RecordLookups(isValid ? txn.Lookups : default);
             return isValid;
         }
         catch (OffloadRequiredException)
@@ -171,7 +168,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     }
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
-    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(Wake, Abort);
+    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort);
 
     public int CountSubscriptions(ChannelKind kind) => Subscriber?.GetNames(kind).Count ?? 0;
 

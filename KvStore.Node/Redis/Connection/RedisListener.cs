@@ -37,7 +37,7 @@ internal sealed class RedisListener(
     IConfiguration configuration,
     IHostApplicationLifetime lifetime,
     ILoggerFactory loggerFactory,
-    ILogger<RedisListener> logger) : IHostedService
+    ILogger<RedisListener> logger) : IHostedService, IDisposable
 {
     // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
     // their replies are buffered up to this limit.
@@ -69,6 +69,8 @@ internal sealed class RedisListener(
     public ServerStatistics Statistics => statistics;
 
     public SlowLog SlowLog { get; } = new(loop);
+
+    public InlineReadTransactions InlineReads { get; } = new(loop);
 
     public InfoReport Info => field ??= new(this);
 
@@ -104,6 +106,8 @@ internal sealed class RedisListener(
 
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
+
+    public void Dispose() => InlineReads.Dispose();
 
     private IConnectionListenerFactory CreateTransport()
     {

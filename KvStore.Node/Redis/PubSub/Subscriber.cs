@@ -7,9 +7,11 @@ namespace KvStore.Node.Redis.PubSub;
 /// two replies, so a publisher never waits for a subscriber. A client that falls too far behind is disconnected
 /// (the Bounded Resources invariant).
 /// </summary>
-/// <param name="wakeConnection">Makes the connection write the buffered messages. Called on the thread pool.</param>
+/// <param name="scheduleWrite">
+/// Makes the connection write the buffered messages later. Called on the publisher's thread, so it must not block.
+/// </param>
 /// <param name="abortConnection">Disconnects the client. Called on the thread pool.</param>
-internal sealed class Subscriber(Action wakeConnection, Action abortConnection)
+internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
 {
     private const int MaxBufferedBytes = 32 << 20;
     private const int MessageOverheadBytes = 32;
@@ -81,19 +83,30 @@ internal sealed class Subscriber(Action wakeConnection, Action abortConnection)
             }
         }
 
-        ThreadPool.UnsafeQueueUserWorkItem(
-            static action => action(), isOverLimit ? abortConnection : wakeConnection, preferLocal: false);
+        if (isOverLimit)
+        {
+            ThreadPool.UnsafeQueueUserWorkItem(static abort => abort(), abortConnection, preferLocal: false);
+        }
+        else
+        {
+            scheduleWrite();
+        }
     }
 
     /// <summary>Writes all buffered messages. Only the client's connection may call this.</summary>
     public void WriteTo(IBufferWriter<byte> output, bool isResp3)
     {
         // A push differs from a RESP2 array only in its first byte. A MONITOR line is a simple string in both versions.
-        var pushMarker = isResp3 ? ">"u8 : "*"u8;
         foreach (var message in DequeueAll())
         {
-            output.Write(message.Span[0] == '+' ? "+"u8 : pushMarker);
-            output.Write(message.Span[1..]);
+            var buffer = output.GetSpan(message.Length);
+            message.Span.CopyTo(buffer);
+            if (!isResp3 && buffer[0] == '>')
+            {
+                buffer[0] = (byte)'*';
+            }
+
+            output.Advance(message.Length);
         }
     }
 

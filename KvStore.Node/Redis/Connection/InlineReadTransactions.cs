@@ -1,0 +1,26 @@
+using KvStore.Node.Replication;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// The reusable transactions for reads that are served inline. They belong to threads rather than to connections, so
+/// they stay in the processor's cache, and an idle connection does not keep the values of its last read alive.
+/// </summary>
+internal sealed class InlineReadTransactions(ReplicationLoop loop) : IDisposable
+{
+    private readonly ThreadLocal<Transaction> _singleKey = new(() => Create(loop, isSingleKey: true));
+    private readonly ThreadLocal<Transaction> _multiKey = new(() => Create(loop, isSingleKey: false));
+
+    /// <summary>Returns the calling thread's transaction. The caller must not use it across an await.</summary>
+    public Transaction Get(bool isSingleKey) => (isSingleKey ? _singleKey : _multiKey).Value!;
+
+    public void Dispose()
+    {
+        _singleKey.Dispose();
+        _multiKey.Dispose();
+    }
+
+    private static Transaction Create(ReplicationLoop loop, bool isSingleKey) =>
+        new(loop.Visible, isSingleKey) { StepBudget = CommandExecutor.MaxSharedThreadSteps };
+}

@@ -22,7 +22,7 @@ app.Configure(commands =>
     commands.AddCommand<QuorumCommand>("quorum")
         .WithDescription("Compares the latency of each write quorum with theory, and checks that replicas converge.");
     commands.AddCommand<BenchCommand>("bench")
-        .WithDescription("Measures throughput and latency, alongside Redis, Valkey and etcd.");
+        .WithDescription("Measures throughput and latency, alongside Redis, Valkey, Garnet and etcd.");
 });
 return await app.RunAsync(args, shutdown.Token);
 

@@ -1,3 +1,4 @@
+using KvStore.Analysis.Bench.Workloads;
 using KvStore.Analysis.Common;
 using Spectre.Console;
 using Spectre.Console.Cli;
@@ -10,7 +11,6 @@ namespace KvStore.Analysis.Bench;
 /// </summary>
 internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSettings>
 {
-    private const int Rounds = 5;
     private const int PreloadConnections = 64;
 
     private static readonly string[] ComparisonPrograms = ["redis-server", "valkey-server", "etcd"];
@@ -22,6 +22,11 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         {
             console.WriteLine(
                 $"{Path.GetTempPath()} is a tmpfs, where fsync is free. Set TMPDIR to a directory on a disk.");
+        }
+
+        if (settings.Workloads)
+        {
+            return await new WorkloadBenchmark(console, settings).RunAsync(cancellationToken);
         }
 
         var clusters = new List<LocalCluster>();
@@ -159,11 +164,11 @@ internal sealed class BenchCommand(IAnsiConsole console) : AsyncCommand<BenchSet
         RunRound(round: 0, settings.Connections.Max()); // Warms up the JIT compiler. The results are discarded.
 
         var title = $"{(settings.Reads ? "Reads" : "Writes")} of {settings.ValueBytes:N0} bytes; "
-            + $"followers: {targets[0].Cluster.Nodes.Count - 1}; rounds: {Rounds} of {settings.Seconds} s";
+            + $"followers: {targets[0].Cluster.Nodes.Count - 1}; rounds: {settings.Rounds} of {settings.Seconds} s";
         var allResults = new List<List<BenchResult>>();
         foreach (var connections in settings.Connections)
         {
-            var rounds = Enumerable.Range(1, Rounds).Select(round => RunRound(round, connections)).ToList();
+            var rounds = Enumerable.Range(1, settings.Rounds).Select(round => RunRound(round, connections)).ToList();
             var results = targets
                 .Select((target, index) => new BenchResult(target.Name, rounds.ConvertAll(round => round[index])))
                 .ToList();

@@ -1,4 +1,6 @@
 using System.ComponentModel;
+using KvStore.Analysis.Bench.Workloads;
+using KvStore.Analysis.Common;
 using Spectre.Console;
 using Spectre.Console.Cli;
 
@@ -9,6 +11,15 @@ internal sealed class BenchSettings : CommandSettings
 {
     private const long MaxDataSetBytes = 10_000_000_000;
 
+    // The defaults of these options depend on --workloads.
+    private readonly double? _seconds;
+    private readonly int? _rounds;
+    private readonly int? _keys;
+
+    [CommandOption("--workloads")]
+    [Description("Measure the commands of typical applications, alongside Redis, Valkey and Garnet.")]
+    public bool Workloads { get; init; }
+
     [CommandOption("--reads")]
     [Description("Measure reads instead of writes.")]
     public bool Reads { get; init; }
@@ -18,20 +29,25 @@ internal sealed class BenchSettings : CommandSettings
     public bool CatchUp { get; init; }
 
     [CommandOption("--alone")]
-    [Description("Measure only KvStore. By default, Redis, Valkey and etcd are included if they are on the PATH.")]
+    [Description("Measure only KvStore. By default, the other stores are included if they are on the PATH.")]
     public bool Alone { get; init; }
 
     [CommandOption("--connections <COUNT>")]
-    [Description("Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200.")]
-    public int[] Connections { get; init; } = [1, 50, 200];
+    [Description("Number of connections, each with one request in flight. Can be repeated. Default: 1, 50 and 200, "
+        + "or 50 with --workloads.")]
+    public int[] Connections { get => field ?? (Workloads ? [50] : [1, 50, 200]); init; }
 
     [CommandOption("--seconds <SECONDS>")]
-    [Description("How long each store is measured in each of the five rounds. Default: 5.")]
-    public double Seconds { get; init; } = 5;
+    [Description("How long each store is measured in each round. Default: 5, or 1 with --workloads.")]
+    public double Seconds { get => _seconds ?? (Workloads ? 1 : 5); init => _seconds = value; }
+
+    [CommandOption("--rounds <COUNT>")]
+    [Description("Number of rounds, of which the median is reported. Default: 5, or 3 with --workloads.")]
+    public int Rounds { get => _rounds ?? (Workloads ? 3 : 5); init => _rounds = value; }
 
     [CommandOption("--keys <COUNT>")]
-    [Description("Number of keys. All are preloaded, and each request picks one at random. Default: 10000.")]
-    public int Keys { get; init; } = 10_000;
+    [Description("Number of string keys, all of which are preloaded. Default: 10000, or 200000 with --workloads.")]
+    public int Keys { get => _keys ?? (Workloads ? 200_000 : 10_000); init => _keys = value; }
 
     [CommandOption("--value-bytes <BYTES>")]
     [Description("Size of each value, up to 1 MiB. Default: 100.")]
@@ -45,8 +61,33 @@ internal sealed class BenchSettings : CommandSettings
     [Description("Repeat the run with one follower of each store killed, and plot latency against throughput.")]
     public string? Plot { get; init; }
 
+    [CommandOption("--rows <NAMES>")]
+    [Description("With --workloads: the workloads to run, such as get,zrank,ycsb-a. Default: all.")]
+    public string? Rows { get; init; }
+
+    [CommandOption("--systems <NAMES>")]
+    [Description("With --workloads: the stores to compare KvStore with. Default: redis,valkey,garnet.")]
+    public string? Systems { get; init; }
+
+    [CommandOption("--baseline <DIRECTORY>")]
+    [Description("With --workloads: also compare with the build of KvStore.Node in this directory.")]
+    public string? Baseline { get; init; }
+
+    [CommandOption("--cache-size-mb <MB>")]
+    [Description("With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.")]
+    public int? CacheSizeMb { get; init; }
+
+    [CommandOption("--output <DIRECTORY>")]
+    [Description("With --workloads: directory for the tables and the plot. Default: analysis-results.")]
+    public string Output { get; init; } = "analysis-results";
+
     public override ValidationResult Validate() =>
         FindError() is { } error ? ValidationResult.Error(error) : ValidationResult.Success();
+
+    private static string? FindUnknownName(string option, string? names, IReadOnlyList<string> knownNames) =>
+        names?.Split(',').Except(knownNames).FirstOrDefault() is { } name
+            ? $"{option} contains '{name}', which is not one of {string.Join(',', knownNames)}."
+            : null;
 
     private string? FindError()
     {
@@ -58,6 +99,11 @@ internal sealed class BenchSettings : CommandSettings
         if (Seconds is not (> 0 and <= 86_400))
         {
             return "--seconds must be greater than 0 and at most 86400.";
+        }
+
+        if (Rounds is < 1 or > 1000)
+        {
+            return "--rounds must be from 1 to 1000.";
         }
 
         if (Keys is < 1 or > 100_000_000)
@@ -96,6 +142,35 @@ internal sealed class BenchSettings : CommandSettings
             return $"--plot must be in an existing directory, but the directory of '{Plot}' does not exist.";
         }
 
-        return null;
+        if (Workloads)
+        {
+            return FindWorkloadsError();
+        }
+
+        return (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null
+            ? "--rows, --systems, --baseline and --cache-size-mb need --workloads."
+            : null;
+    }
+
+    private string? FindWorkloadsError()
+    {
+        if (Reads || CatchUp || Plot is not null || Connections.Length > 1)
+        {
+            return "--workloads cannot be combined with --reads, --catch-up, --plot or a repeated --connections.";
+        }
+
+        if (CacheSizeMb < 1)
+        {
+            return "--cache-size-mb must be at least 1.";
+        }
+
+        if (Baseline is not null && !File.Exists(Path.Combine(Baseline, KvStoreCluster.NodeAssembly)))
+        {
+            return $"--baseline must be a directory that contains {KvStoreCluster.NodeAssembly}.";
+        }
+
+        var workloadIds = WorkloadCatalog.Create(Keys, ValueBytes).ConvertAll(workload => workload.Id);
+        return FindUnknownName("--rows", Rows, workloadIds)
+            ?? FindUnknownName("--systems", Systems, WorkloadBenchmark.ComparisonStores);
     }
 }

@@ -7,7 +7,8 @@ namespace KvStore.Analysis.Bench;
 /// A closed-loop load generator: each connection has one request in flight. One thread drives all connections, because
 /// the generator shares the CPUs with the server and cannot afford a context switch per response.
 /// </summary>
-internal sealed class LoadGenerator(Protocol protocol)
+/// <param name="createProtocol">Returns the protocol of a new connection.</param>
+internal sealed class LoadGenerator(Func<IProtocol> createProtocol)
 {
     private static readonly TimeSpan ResponseTimeout = TimeSpan.FromSeconds(30);
 
@@ -34,7 +35,9 @@ internal sealed class LoadGenerator(Protocol protocol)
         CancellationToken cancellationToken)
     {
         using var remainingKeys = keys.GetEnumerator();
-        var connections = Enumerable.Range(0, connectionCount).Select(_ => new Connection { NoDelay = true }).ToList();
+        var connections = Enumerable.Range(0, connectionCount)
+            .Select(_ => new Connection(createProtocol()) { NoDelay = true })
+            .ToList();
         long start;
         try
         {
@@ -69,7 +72,7 @@ internal sealed class LoadGenerator(Protocol protocol)
             }
 
             connection.SendTimestamp = Stopwatch.GetTimestamp();
-            connection.Send(protocol.FormatRequest(remainingKeys.Current));
+            connection.Send(connection.Protocol.FormatRequest(remainingKeys.Current));
             return true;
         }
     }
@@ -97,7 +100,7 @@ internal sealed class LoadGenerator(Protocol protocol)
 
         connection.BytesReceived += count;
         var response = connection.Buffer.AsSpan(0, connection.BytesReceived);
-        if (!protocol.TryParseResponse(response, out var isSuccess))
+        if (!connection.Protocol.TryParseResponse(response, out var isSuccess))
         {
             return false;
         }
@@ -116,8 +119,10 @@ internal sealed class LoadGenerator(Protocol protocol)
         return true;
     }
 
-    private sealed class Connection() : Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
+    private sealed class Connection(IProtocol protocol)
+        : Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp)
     {
+        public readonly IProtocol Protocol = protocol;
         public byte[] Buffer = new byte[16 << 10];
         public int BytesReceived;
         public long SendTimestamp;

@@ -25,7 +25,7 @@ internal sealed record Measurement(
         TimeSpan duration,
         CancellationToken cancellationToken)
     {
-        var load = new LoadGenerator(target.Protocol);
+        var load = new LoadGenerator(target.CreateProtocol);
         var cpuBefore = GetCpuTimesUs(target.Cluster);
         try
         {

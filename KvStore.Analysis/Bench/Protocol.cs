@@ -7,17 +7,13 @@ namespace KvStore.Analysis.Bench;
 /// <param name="requestTemplate">
 /// The request. It contains <see cref="KeyPlaceholder"/> and, for a write, a <see cref="CreateValuePlaceholder"/>.
 /// </param>
-internal abstract class Protocol(string requestTemplate)
+internal abstract class Protocol(string requestTemplate) : IProtocol
 {
     /// <summary>Marks the key in a template. Each request replaces the digits with its key's number.</summary>
     protected const string KeyPlaceholder = KeyPrefix + "0000000000";
 
     private const string KeyPrefix = "key";
     private const char ValueMarker = '~';
-
-    // Each value is a slice of this text. It is random to defeat compression, and valid in both JSON and base64.
-    private static readonly byte[] RandomText = new Random(1).GetItems(
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/"u8, 8 << 20);
 
     private readonly Random _random = new(1);
     private readonly byte[] _request = Encoding.ASCII.GetBytes(requestTemplate);
@@ -31,17 +27,13 @@ internal abstract class Protocol(string requestTemplate)
         key.TryFormat(_request.AsSpan(_keyOffset + KeyPrefix.Length), out _, "D10");
         if (_valueOffset >= 0)
         {
-            var value = RandomText.AsSpan(_random.Next(RandomText.Length - _valueLength), _valueLength);
-            value.CopyTo(_request.AsSpan(_valueOffset));
+            RandomText.Next(_random, _valueLength).CopyTo(_request.AsSpan(_valueOffset));
         }
 
         return _request;
     }
 
-    /// <summary>Determines whether the response to a request has fully arrived.</summary>
-    /// <param name="received">All bytes received since the request was sent. Must not be empty.</param>
-    /// <param name="isSuccess">Whether the request succeeded. Meaningful only if the response is complete.</param>
-    /// <returns>True if the response is complete.</returns>
+    /// <inheritdoc/>
     public abstract bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess);
 
     /// <summary>Returns the text that marks a value of <paramref name="length"/> bytes in a template.</summary>

@@ -5,8 +5,8 @@ namespace KvStore.Analysis.Bench;
 /// <param name="waitReplicas">The replica count of the request's <c>WAIT</c>, or 0 if it has no <c>WAIT</c>.</param>
 internal sealed class RedisProtocol(string requestTemplate, int waitReplicas) : Protocol(requestTemplate)
 {
-    // Matches KvStore's default write timeout.
-    private const int WaitTimeoutMs = 5000;
+    /// <summary>The timeout of each <c>WAIT</c>. It matches KvStore's default write timeout.</summary>
+    public const int WaitTimeoutMs = 5000;
 
     /// <summary>Creates a <c>GET</c>.</summary>
     public static RedisProtocol CreateRead() => new(FormatCommand("GET", KeyPlaceholder), waitReplicas: 0);

@@ -2,25 +2,45 @@ using System.Net;
 
 namespace KvStore.Analysis.Common;
 
-/// <summary>A KvStore cluster that runs the node built together with this tool.</summary>
+/// <summary>A KvStore cluster.</summary>
 /// <param name="maxDelayMs">The upper bound of the simulated lag. The lower bound is 0.</param>
 /// <param name="followers">The number of followers.</param>
-internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5) : LocalCluster("KvStore", followers)
+/// <param name="name">The cluster's name in the results.</param>
+internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string name = "KvStore")
+    : LocalCluster(name, followers)
 {
+    /// <summary>The file name of the node's program.</summary>
+    public const string NodeAssembly = "KvStore.Node.dll";
+
+    /// <summary>The full path of the node's directory. By default, the node is the one built with this tool.</summary>
+    public string BuildDirectory { get; init; } = AppContext.BaseDirectory;
+
+    /// <summary>The size of each node's cache, or null for the node's default.</summary>
+    public int? CacheSizeMb { get; init; }
+
     /// <summary>The leader's endpoint for Redis clients. The followers serve only HTTP.</summary>
     public IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
-    protected override ServerProcess StartNode(int index, string directory) => new(
-        directory,
-        ["dotnet", Path.Combine(AppContext.BaseDirectory, "KvStore.Node.dll")],
-        ("NODE_ID", GetNodeId(index)),
-        ("NODES", string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"))),
-        ("ASPNETCORE_URLS", $"http://{Nodes[index]}"),
-        ("DATA_DIR", Path.Combine(directory, "data")),
-        ("REDIS_PORT", index == 0 ? $"{RedisEndPoint.Port}" : ""),
-        ("WRITE_QUORUM", $"{WriteQuorum}"),
-        ("MIN_DELAY_MS", "0"),
-        ("MAX_DELAY_MS", $"{maxDelayMs}"));
+    protected override ServerProcess StartNode(int index, string directory)
+    {
+        List<(string Name, string Value)> environment =
+        [
+            ("NODE_ID", GetNodeId(index)),
+            ("NODES", string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"))),
+            ("ASPNETCORE_URLS", $"http://{Nodes[index]}"),
+            ("DATA_DIR", Path.Combine(directory, "data")),
+            ("REDIS_PORT", index == 0 ? $"{RedisEndPoint.Port}" : ""),
+            ("WRITE_QUORUM", $"{WriteQuorum}"),
+            ("MIN_DELAY_MS", "0"),
+            ("MAX_DELAY_MS", $"{maxDelayMs}"),
+        ];
+        if (CacheSizeMb is not null)
+        {
+            environment.Add(("CACHE_SIZE_MB", $"{CacheSizeMb}"));
+        }
+
+        return new ServerProcess(directory, ["dotnet", Path.Combine(BuildDirectory, NodeAssembly)], environment);
+    }
 
     protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken)
     {

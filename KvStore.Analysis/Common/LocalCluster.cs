@@ -5,8 +5,8 @@ using System.Net.Sockets;
 namespace KvStore.Analysis.Common;
 
 /// <summary>
-/// A replicated store that runs on this machine for one run: a leader and followers that fsync each write before
-/// acknowledging it. Disposing the cluster kills its processes and deletes their data.
+/// A store that runs on this machine for one run: a leader and any followers, which write to disk before they
+/// acknowledge. Disposing the cluster kills its processes and deletes their data.
 /// </summary>
 internal abstract class LocalCluster(string name, int followers) : IDisposable
 {
@@ -42,6 +42,10 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
 
         await WaitUntilAsync(IsSynchronizedAsync, "the cluster did not start", cancellationToken);
     }
+
+    /// <summary>Waits until every follower has caught up.</summary>
+    public Task WaitForFollowersAsync(CancellationToken cancellationToken) =>
+        WaitUntilAsync(IsSynchronizedAsync, "the followers did not catch up", cancellationToken);
 
     /// <summary>Kills the last follower, runs <paramref name="write"/>, and restarts the follower.</summary>
     /// <returns>The time from the restart until the follower has caught up.</returns>

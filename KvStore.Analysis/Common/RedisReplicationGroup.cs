@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using System.Text.RegularExpressions;
 
 namespace KvStore.Analysis.Common;
 
@@ -20,6 +21,7 @@ internal sealed class RedisReplicationGroup(string program, string name, int fol
             "--appendonly", "yes",
             "--appendfsync", "always",
             "--repl-diskless-sync-delay", "0",
+            "--client-output-buffer-limit", "replica 0 0 0", // A replica that lags is not disconnected.
             "--enable-debug-command", "local",
             .. replicaOptions,
         ];
@@ -30,9 +32,11 @@ internal sealed class RedisReplicationGroup(string program, string name, int fol
     {
         var infos = await Task.WhenAll(Nodes.Select(node => ExecuteAsync(node, "INFO", cancellationToken)));
         var onlineReplicas = infos[0].AsSpan().Count("state=online");
+        var offsets = infos.Select(info => Regex.Match(info, @"master_repl_offset:\d+").Value);
 
         // After its initial sync a replica rewrites its AOF, and it does not fsync until the rewrite has finished.
         return onlineReplicas == Nodes.Count - 1
+            && offsets.Distinct().Count() == 1
             && infos.All(info => info.Contains("aof_rewrite_in_progress:0"))
             && infos.All(info => info.Contains("aof_rewrite_scheduled:0"));
     }

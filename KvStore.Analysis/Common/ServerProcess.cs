@@ -43,12 +43,16 @@ internal sealed class ServerProcess : IDisposable
     {
         try
         {
-            var startInfo = new ProcessStartInfo(program, "--version") { RedirectStandardOutput = true };
+            var startInfo = new ProcessStartInfo(program, "--version")
+            {
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+            };
             using var process = Process.Start(startInfo)!;
 
-            // The output looks like "Redis server v=7.0.15 sha=…" or "etcd Version: 3.4.16…".
-            var output = process.StandardOutput.ReadToEnd();
-            return Regex.Replace(output, @"^(\w+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
+            // The output looks like "Redis server v=7.0.15…", "etcd Version: 3.4.16…" or "GarnetServer 2.2.13…".
+            var output = process.StandardOutput.ReadToEnd() + process.StandardError.ReadToEnd();
+            return Regex.Replace(output, @"^(\w[a-z]+)\D+([\d.]+).*", "$1 $2", RegexOptions.Singleline);
         }
         catch (Win32Exception)
         {
@@ -57,10 +61,19 @@ internal sealed class ServerProcess : IDisposable
     }
 
     /// <summary>Returns the CPU time that the server has used so far, in microseconds.</summary>
+    /// <exception cref="AnalysisException">The server has exited.</exception>
     public double GetCpuTimeUs()
     {
+        ThrowIfExited();
         _process.Refresh();
         return _process.TotalProcessorTime.TotalMicroseconds;
+    }
+
+    /// <summary>Returns the server's largest resident set size so far, or null if the server has exited.</summary>
+    public long? GetPeakMemoryBytes()
+    {
+        _process.Refresh();
+        return _process.HasExited ? null : _process.PeakWorkingSet64;
     }
 
     /// <summary>Throws if the server has exited.</summary>

@@ -15,7 +15,9 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
     public override async Task<int> ExecuteAsync(
         CommandContext context, QuorumSettings settings, CancellationToken cancellationToken)
     {
-        var (csvPath, plotPath) = PrepareOutput(settings.Output);
+        var basePath = OutputFiles.Prepare(settings.Output, "quorum_vs_latency");
+        var csvPath = $"{basePath}.csv";
+        var plotPath = $"{basePath}.png";
         using var localCluster = settings.Leader is null ? new KvStoreCluster(MaxDelayMs) : null;
         if (localCluster is not null)
         {
@@ -54,22 +56,6 @@ internal sealed class QuorumCommand(IAnsiConsole console) : AsyncCommand<QuorumS
 
         console.WriteLine($"All {nodeUrls.Count} replicas are identical, and every mean agrees with the theory.");
         return 0;
-    }
-
-    // Creates the CSV file up front, so that an unwritable directory fails before the run instead of after it.
-    private static (string CsvPath, string PlotPath) PrepareOutput(string directory)
-    {
-        try
-        {
-            var basePath = Path.Combine(Directory.CreateDirectory(directory).FullName, "quorum_vs_latency");
-            File.WriteAllText($"{basePath}.csv", "");
-            return ($"{basePath}.csv", $"{basePath}.png");
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            throw new AnalysisException(
-                $"Cannot write to '{directory}': {e.Message.TrimEnd('.')}. Choose another directory with --output.", e);
-        }
     }
 
     // Returns the URLs of all nodes, leader first.

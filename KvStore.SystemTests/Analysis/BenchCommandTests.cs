@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using KvStore.Analysis.Bench;
+using KvStore.Analysis.Bench.Workloads;
 using KvStore.Tests.Analysis;
 
 namespace KvStore.SystemTests.Analysis;
@@ -50,6 +51,31 @@ public sealed partial class BenchCommandTests : IDisposable
         string[] targets = ["KvStore, RESP", "KvStore, RESP with WAIT", "KvStore, HTTP"];
         Assert.All(targets, target => Assert.Contains($"\t{target}\n", svg));
         Assert.Equal(7, svg.AsSpan().Count("stroke-dasharray")); // Three lines per panel, and one in the legend.
+    }
+
+    [Fact]
+    public async Task Every_workload_runs_without_errors_and_is_saved()
+    {
+        var settings = new BenchSettings
+        {
+            Workloads = true,
+            Alone = true,
+            Followers = 2,
+            Connections = [2],
+            Seconds = 0.05,
+            Rounds = 1,
+            Keys = 1500,
+            Output = _directory.FullName,
+        };
+        var (console, writer) = RecordedConsole.Create();
+
+        var exitCode = await new BenchCommand(console).ExecuteAsync(null!, settings, CancellationToken.None);
+
+        Assert.True(exitCode == 0, writer.ToString());
+        var csv = await File.ReadAllLinesAsync(Path.Combine(_directory.FullName, "workloads.csv"));
+        Assert.Equal(
+            WorkloadCatalog.Create(settings.Keys, settings.ValueBytes).Select(workload => workload.Id),
+            csv.Skip(1).Select(line => line.Split(',')[0]));
     }
 
     [Fact]

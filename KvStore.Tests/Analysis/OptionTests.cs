@@ -20,6 +20,13 @@ public class OptionTests
         { "--plot", new BenchSettings { Plot = "plot.png" } },
         { "--catch-up", new BenchSettings { CatchUp = true, Reads = true } },
         { "no-such-directory", new BenchSettings { Plot = "no-such-directory/plot.svg" } },
+        { "--rounds", new BenchSettings { Rounds = 0 } },
+        { "need --workloads", new BenchSettings { Rows = "get" } },
+        { "--workloads", new BenchSettings { Workloads = true, Connections = [1, 50] } },
+        { "--rows contains 'gte'", new BenchSettings { Workloads = true, Rows = "zrank,gte" } },
+        { "--systems contains 'etcd'", new BenchSettings { Workloads = true, Systems = "etcd" } },
+        { "--baseline", new BenchSettings { Workloads = true, Baseline = "no-such-directory" } },
+        { "--cache-size-mb", new BenchSettings { Workloads = true, CacheSizeMb = 0 } },
     };
 
     [Theory]
@@ -38,6 +45,7 @@ public class OptionTests
     {
         Assert.True(new QuorumSettings().Validate().Successful);
         Assert.True(new BenchSettings().Validate().Successful);
+        Assert.True(new BenchSettings { Workloads = true }.Validate().Successful);
         Assert.True(new BenchSettings { Plot = "plot.svg" }.Validate().Successful);
     }
 

@@ -1,4 +1,5 @@
 using KvStore.Node;
+using KvStore.Node.Replication;
 using KvStore.ServiceDefaults.Hosting;
 using KvStore.Storage;
 using Microsoft.Extensions.Options;
@@ -36,6 +37,8 @@ switch (args)
         await Console.Error.WriteLineAsync($"'{first}' is not a command.{Environment.NewLine}{Usage}");
         return 1;
     default:
+        KeyComparer.RandomizeHashes();
+        NativeHeap.LimitRetainedMemory();
         return await RunNodeAsync(args);
 }
 
@@ -47,6 +50,8 @@ static async Task<int> RunNodeAsync(string[] args)
     try
     {
         await using var node = NodeApplication.Build(args);
+        using var compactor =
+            new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
         await node.RunAsync();
         return Environment.ExitCode;
     }

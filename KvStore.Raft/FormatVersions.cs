@@ -7,10 +7,11 @@ namespace KvStore.Raft;
 /// <remarks>
 /// Format 0 is that of release 1.0. Format 1 adds ACL users, hash field expiration, functions, producer IDs of stream
 /// entries, HyperLogLogs in Redis's encoding, log entries that pack many rows into one block, and snapshots that carry
-/// rows in their stored form.
+/// rows in their stored form. Format 2 adds large strings that are stored in chunks, and log entries that delete all
+/// keys.
 /// </remarks>
 public static class FormatVersions
 {
     /// <summary>The latest format that this release can read. It also reads all earlier formats.</summary>
-    public const int Latest = 1;
+    public const int Latest = 2;
 }

@@ -70,4 +70,10 @@ public enum InjectedBug
 
     /// <summary>A long-running command that fails validation is not re-executed, and never completes.</summary>
     LongRunningCommandNotReexecuted,
+
+    /// <summary>The cache evicts the version of a key that is not on disk yet.</summary>
+    EvictsUnappliedKey,
+
+    /// <summary>The cache evicts a leaf of a tree although it has writes that are not on disk yet.</summary>
+    EvictsUnappliedLeaf,
 }

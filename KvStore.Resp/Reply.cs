@@ -1,8 +1,10 @@
+using System.Buffers.Text;
+
 namespace KvStore.Resp;
 
 /// <summary>A reply to a Redis client, independent of whether it is sent as RESP2 or RESP3.</summary>
-/// <param name="Number">The value of an integer.</param>
-/// <param name="Text">The content of a status, error, string or double.</param>
+/// <param name="Number">The value of an integer, or the item count if <see cref="HasEncodedItems"/>.</param>
+/// <param name="Text">The content of a status, error, string or double, or the encoded items.</param>
 /// <param name="Items">The items of an aggregate. For a map, keys and values alternate.</param>
 internal readonly record struct Reply(
     ReplyKind Kind, long Number = 0, ReadOnlyMemory<byte> Text = default, Reply[]? Items = null)
@@ -14,12 +16,34 @@ internal readonly record struct Reply(
     private const int MinArrayCapacity = 16;
     private const int MaxInitialArrayCapacity = 10_000; // A client can ask for far more items than the limit allows.
 
+    // Stands in for the items of an aggregate that holds them encoded.
+    private static readonly Reply[] EncodedItems = new Reply[1];
+
     public static readonly Reply Ok = Status("OK");
     public static readonly Reply Null = new(ReplyKind.Null);
     public static readonly Reply NullArray = new(ReplyKind.NullArray);
 
     /// <summary>Sends nothing to the client.</summary>
     public static readonly Reply None = new(ReplyKind.Sequence, Items: []);
+
+    private readonly Reply[]? _items = Items;
+
+    /// <summary>
+    /// The items of an aggregate. For a map, keys and values alternate. Each call decodes encoded items.
+    /// </summary>
+    public Reply[]? Items
+    {
+        get => HasEncodedItems ? DecodeItems() : _items;
+        init => _items = value;
+    }
+
+    /// <summary>
+    /// Whether this aggregate has <see cref="Number"/> bulk strings, which <see cref="Text"/> holds as RESP.
+    /// </summary>
+    public bool HasEncodedItems => _items == EncodedItems;
+
+    /// <summary>The number of items of an aggregate.</summary>
+    public long ItemCount => HasEncodedItems ? Number : _items!.Length;
 
     /// <summary>
     /// The messages that the command publishes, or null if there are none. They are delivered after the command has
@@ -85,6 +109,10 @@ internal readonly record struct Reply(
         return array.CountTextBytes() > MaxArrayBytes ? ArrayTooLarge : array;
     }
 
+    /// <summary>Creates an array from encoded bulk strings, which are the same in RESP2 and RESP3.</summary>
+    public static Reply EncodedArray(ReadOnlyMemory<byte> bulkStrings, int count) =>
+        new(ReplyKind.Array, count, bulkStrings, EncodedItems);
+
     public static Reply Map(params Reply[] keysAndValues) => new(ReplyKind.Map, Items: keysAndValues);
 
     public static Reply Set(params Reply[] items) => new(ReplyKind.Set, Items: items);
@@ -112,13 +140,28 @@ internal readonly record struct Reply(
         writer.Commit();
     }
 
+    private Reply[] DecodeItems()
+    {
+        var items = new Reply[Number];
+        var rest = Text;
+        for (var i = 0; i < items.Length; i++)
+        {
+            _ = Utf8Parser.TryParse(rest.Span[1..], out int length, out var digits);
+            var start = digits + "$\r\n".Length;
+            items[i] = rest.Slice(start, length);
+            rest = rest[(start + length + "\r\n".Length)..];
+        }
+
+        return items;
+    }
+
     // Counts the text of the reply and of its items at every depth.
     private long CountTextBytes()
     {
         long bytes = Text.Length;
-        foreach (ref readonly var item in Items.AsSpan())
+        foreach (ref readonly var item in _items.AsSpan())
         {
-            bytes += item.Items is null ? item.Text.Length : item.CountTextBytes();
+            bytes += item._items is null ? item.Text.Length : item.CountTextBytes();
         }
 
         return bytes;

@@ -9,21 +9,38 @@ namespace KvStore.Resp;
 /// </summary>
 internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 {
-    private const int MaxFramingBytes = 32; // What a reply adds to its text, without its items.
+    /// <summary>The maximum number of bytes that the protocol adds to the text of one reply or item.</summary>
+    public const int MaxFramingBytes = 32;
+
     private const int CrLfBytes = 2;
     private const ushort CrLf = '\r' | ('\n' << 8); // Little-endian.
 
     private Span<byte> _buffer;
     private int _written;
 
+    /// <summary>Encodes a bulk string at the start of a buffer.</summary>
+    /// <returns>The number of bytes written.</returns>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public static int WriteBulk(Span<byte> buffer, ReadOnlySpan<byte> text)
+    {
+        var headerBytes = WriteHeader(buffer, ReplyKind.Bulk, text.Length);
+        return headerBytes + WriteLine(buffer[headerBytes..], text);
+    }
+
     /// <summary>Writes a reply and its items. The output has all of it only after <see cref="Commit"/>.</summary>
     public void Write(in Reply reply)
     {
         Reserve(MaxFramingBytes + reply.Text.Length);
         _written += WriteWithoutItems(_buffer[_written..], reply);
-        if (reply.Items is { } items)
+        var nestsPairs = reply.Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs);
+        if (reply.HasEncodedItems && !nestsPairs)
         {
-            WriteItems(items, nestsPairs: reply.Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs));
+            reply.Text.Span.CopyTo(_buffer[_written..]);
+            _written += reply.Text.Length;
+        }
+        else if (reply.Items is { } items)
+        {
+            WriteItems(items, nestsPairs);
         }
     }
 
@@ -37,14 +54,6 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 
         _buffer = default;
         _written = 0;
-    }
-
-    // Each of the following methods writes at the start of a buffer, and returns the number of bytes written.
-    [MethodImpl(MethodImplOptions.AggressiveInlining)]
-    private static int WriteBulk(Span<byte> buffer, ReadOnlySpan<byte> text)
-    {
-        var headerBytes = WriteHeader(buffer, ReplyKind.Bulk, text.Length);
-        return headerBytes + WriteLine(buffer[headerBytes..], text);
     }
 
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
@@ -109,12 +118,12 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
             case ReplyKind.Sequence:
                 return 0;
             case ReplyKind.Map or ReplyKind.MapOrPairs when isResp3:
-                return WriteHeader(buffer, ReplyKind.Map, reply.Items!.Length / 2);
+                return WriteHeader(buffer, ReplyKind.Map, reply.ItemCount / 2);
             case ReplyKind.MapOrPairs:
             case ReplyKind.Pairs when isResp3:
-                return WriteHeader(buffer, ReplyKind.Array, reply.Items!.Length / 2);
+                return WriteHeader(buffer, ReplyKind.Array, reply.ItemCount / 2);
             default:
-                return WriteHeader(buffer, isResp3 ? reply.Kind : ReplyKind.Array, reply.Items!.Length);
+                return WriteHeader(buffer, isResp3 ? reply.Kind : ReplyKind.Array, reply.ItemCount);
         }
     }
 

@@ -47,7 +47,18 @@ internal readonly struct RequestOptions
     public bool Has(string name) => ArgumentIndex(name) > 0;
 
     /// <summary>Returns the index in the request of an option's first argument, or 0 if the option is absent.</summary>
-    public int ArgumentIndex(string name) => _options?.FindLast(option => option.Name == name).ArgumentIndex ?? 0;
+    public int ArgumentIndex(string name)
+    {
+        for (var i = (_options?.Count ?? 0) - 1; i >= 0; i--)
+        {
+            if (_options![i].Name == name)
+            {
+                return _options[i].ArgumentIndex;
+            }
+        }
+
+        return 0;
+    }
 
     /// <summary>Decodes an option's first argument as UTF-8, or returns null if the option is absent.</summary>
     public string? GetString(string name)

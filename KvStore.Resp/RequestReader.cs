@@ -31,6 +31,42 @@ internal sealed class RequestReader
     /// <summary>Whether the client has yet to authenticate, in which case only small requests are accepted.</summary>
     public bool IsUnauthenticated { get; set; }
 
+    /// <summary>Finds the first argument, which is usually a key, of each pipelined request.</summary>
+    /// <param name="input">Unconsumed input that starts with a request.</param>
+    /// <returns>
+    /// The number of arguments found. The search ends at a request that is incomplete or has no argument.
+    /// </returns>
+    public static int PeekFirstArguments(ReadOnlySpan<byte> input, Span<Range> arguments)
+    {
+        var position = 0;
+        for (var found = 0; found < arguments.Length; found++)
+        {
+            var count = ReadLength(input, ref position, '*');
+            if (count < 2)
+            {
+                return found;
+            }
+
+            for (var i = 0; i < count; i++)
+            {
+                var length = ReadLength(input, ref position, '$');
+                if (length < 0 || length + CrLfBytes > input.Length - position)
+                {
+                    return found;
+                }
+
+                if (i == 1)
+                {
+                    arguments[found] = position..(position + length);
+                }
+
+                position += length + CrLfBytes;
+            }
+        }
+
+        return arguments.Length;
+    }
+
     /// <summary>Reads the next request. Returns false if it is incomplete or <see cref="Error"/> is set.</summary>
     /// <param name="input">The unconsumed input. It is advanced past each complete request.</param>
     /// <param name="request">The request. It refers to the input and is valid until the next call.</param>

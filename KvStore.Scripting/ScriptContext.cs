@@ -101,7 +101,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
                 reply = 0; // PUBLISH returns the number of receivers, and delivery has not happened yet.
             }
 
-            var writeCount = txn.Writes.Count + (Publications?.Count ?? 0);
+            var writeCount = txn.WriteCount + (Publications?.Count ?? 0);
             if (txn.WrittenBytes > Transaction.MaxWrittenBytes || writeCount > MaxWrites)
             {
                 throw new ScriptLimitException(

@@ -1,3 +1,5 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -13,16 +15,26 @@ internal static class ElementRow
     /// <summary>The length of a collection ID.</summary>
     public const int IdBytes = 16;
 
+    /// <summary>The length of the marker and the ID.</summary>
+    public const int PrefixBytes = 1 + IdBytes;
+
     /// <summary>The reserved collection ID under which the script cache is stored.</summary>
-    public static readonly byte[] ScriptsId = new byte[IdBytes];
+    public static readonly ByteString ScriptsId = CreateReservedId(0);
 
     /// <summary>The reserved collection ID under which function libraries are stored.</summary>
-    public static readonly byte[] FunctionsId = [.. new byte[IdBytes - 1], 1];
+    public static readonly ByteString FunctionsId = CreateReservedId(1);
 
-    /// <summary>The reserved collection ID under which ACL users are stored. All real IDs sort after it.</summary>
-    public static readonly byte[] UsersId = [.. new byte[IdBytes - 1], 2];
+    /// <summary>The reserved collection ID under which ACL users are stored.</summary>
+    public static readonly ByteString UsersId = CreateReservedId(2);
+
+    /// <summary>The key after all reserved collections. Real IDs start with a time, so they sort after it.</summary>
+    public static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(3).Span, default);
 
     public static bool IsElementKey(ReadOnlySpan<byte> key) => key is [Marker, ..];
+
+    /// <summary>Returns whether a row belongs to a reserved collection, which deleting all keys leaves alone.</summary>
+    public static bool IsReservedKey(ReadOnlySpan<byte> key) =>
+        IsElementKey(key) && key.SequenceCompareTo(ReservedEnd) < 0;
 
     public static byte[] CreateKey(ReadOnlySpan<byte> id, ReadOnlySpan<byte> element) => [Marker, .. id, .. element];
 
@@ -30,27 +42,18 @@ internal static class ElementRow
     /// Returns an entry's writes to top-level keys. These include every modified collection, because a change to an
     /// element always rewrites the collection's metadata.
     /// </summary>
-    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) =>
-        entry.Writes.Where(write => !IsElementKey(write.Key.Span));
+    public static IEnumerable<Entry> GetTopLevelWrites(Entry entry) => entry.PackedRows.IsEmpty
+        ? entry.Writes.Where(write => !IsElementKey(write.Key.Span))
+        : entry.Writes.Take(entry.KeyCount);
 
     /// <summary>Extracts the marker and the collection ID from an element key.</summary>
-    public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..(1 + IdBytes)];
+    public static ReadOnlySpan<byte> GetCollectionPrefix(ReadOnlySpan<byte> key) => key[..PrefixBytes];
 
     /// <summary>Extracts the element's name within its collection from an element key.</summary>
-    public static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[(1 + IdBytes)..];
+    public static ReadOnlyMemory<byte> GetElement(ReadOnlyMemory<byte> key) => key[PrefixBytes..];
 
-    /// <summary>Returns the range of a collection's elements whose names start with a prefix.</summary>
-    public static RowRange GetRange(ReadOnlySpan<byte> id, ReadOnlySpan<byte> prefix = default)
-    {
-        var start = CreateKey(id, prefix);
-        return new RowRange(start, GetUpperBound(start));
-    }
+    /// <summary>Returns the range of the keys of a collection's elements.</summary>
+    public static KeyRange GetRange(ReadOnlySpan<byte> id) => KeyRange.WithPrefix(CreateKey(id, default));
 
-    /// <summary>Returns the smallest key that is greater than every key with the given prefix.</summary>
-    public static byte[] GetUpperBound(ReadOnlySpan<byte> prefix)
-    {
-        var bound = prefix.TrimEnd((byte)0xFF).ToArray();
-        bound[^1]++;
-        return bound;
-    }
+    private static ByteString CreateReservedId(byte number) => ByteString.CopyFrom([.. new byte[IdBytes - 1], number]);
 }

@@ -11,43 +11,46 @@ internal sealed partial class Entry
     /// </summary>
     public object? Writer { get; set; }
 
-    /// <summary>A reader over <see cref="PackedRows"/>, or null if the entry's writes are not packed.</summary>
-    public RowBlock? Block => _block ??= PackedRows.IsEmpty ? null : new RowBlock(PackedRows.Memory, Index);
+    /// <summary>
+    /// The prefixes of collections that the entry creates, or null. Set only on the node that proposed the entry, which
+    /// can then cache them from the start and never has to load or count their elements.
+    /// </summary>
+    public HashSet<ReadOnlyMemory<byte>>? NewCollections { get; set; }
+
+    /// <summary>The entry's writes in key order, or null if it writes nothing or only one top-level key.</summary>
+    public RowBlock? Block => _block ??= CreateBlock();
+
+    /// <summary>The number of rows that the entry writes or deletes.</summary>
+    public int RowCount => Block?.Count ?? (IsSingleWrite ? 1 : 0);
+
+    /// <summary>The number of those rows that are top-level keys.</summary>
+    public int KeyCount => Block?.KeyCount ?? (IsSingleWrite ? 1 : 0);
+
+    /// <summary>The approximate size of the entry's keys and values.</summary>
+    public int DataBytes => Mutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length : CalculateSize();
 
     /// <summary>
-    /// The entry's writes, each as a single-row <see cref="Entry"/>. A configuration entry has none. Enumerating packed
-    /// writes allocates an object per row, so hot paths use <see cref="Block"/> instead.
+    /// The entry's writes, each as a single-row <see cref="Entry"/>. Enumerating packed writes allocates an object per
+    /// row, so hot paths use <see cref="GetRow"/> instead.
     /// </summary>
     public IEnumerable<Entry> Writes
     {
         get
         {
-            if (IsConfig)
+            if (!PackedRows.IsEmpty)
             {
-                return [];
+                return Block!.Rows.Select(ToWrite);
             }
 
-            if (Block is { } block)
-            {
-                return block.Rows.Select(ToWrite);
-            }
-
-            return Mutations.Count > 0 ? Mutations : [this];
+            return IsSingleWrite ? [this] : Mutations;
         }
     }
 
-    /// <summary>Returns the write to a key, or null if there is none. The entry must have packed rows.</summary>
-    public Entry? FindWrite(ReadOnlySpan<byte> key)
-    {
-        var block = Block!;
-        var position = block.LowerBound(key, out var isMatch);
-        return isMatch ? ToWrite(block[position]) : null;
-    }
+    private bool IsSingleWrite => !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
 
-    private Entry ToWrite(StateRow row) => new()
+    /// <summary>Creates the single-row entry that writes a row, without a log position.</summary>
+    public static Entry FromRow(StateRow row) => new()
     {
-        Index = Index,
-        Term = Term,
         Key = UnsafeByteOperations.UnsafeWrap(row.Key),
         Value = UnsafeByteOperations.UnsafeWrap(row.Value),
         IsDelete = row.IsDeleted,
@@ -55,4 +58,38 @@ internal sealed partial class Entry
         ExpiresAtMs = row.IsDeleted ? 0 : row.ExpiresAtMs,
         Type = row.Type,
     };
+
+    /// <summary>Returns one of the entry's rows. They are in key order, so the top-level keys come first.</summary>
+    public StateRow GetRow(int position) =>
+        Block is { } block ? block[position] with { Index = Index } : StateRow.FromWrite(this);
+
+    /// <summary>Sets the index and the term of the entry and of its mutations.</summary>
+    public void SetPosition(long term, long index)
+    {
+        Index = index;
+        Term = term;
+        for (var i = 0; i < Mutations.Count; i++)
+        {
+            Mutations[i].SetPosition(term, index);
+        }
+    }
+
+    private RowBlock? CreateBlock()
+    {
+        if (!PackedRows.IsEmpty)
+        {
+            return new RowBlock(PackedRows.Memory);
+        }
+
+        return Mutations.Count > 0 || ElementRow.IsElementKey(Key.Span)
+            ? new RowBlock(RowBlock.Pack(Writes).Memory)
+            : null;
+    }
+
+    private Entry ToWrite(StateRow row)
+    {
+        var write = FromRow(row);
+        write.SetPosition(Term, Index);
+        return write;
+    }
 }

@@ -6,6 +6,9 @@ namespace KvStore.Storage;
 /// </summary>
 internal interface IStorageEngine : IDisposable
 {
+    /// <summary>The size of the engine's own cache, and how much of it is in use. Thread-safe.</summary>
+    (long CapacityBytes, long UsedBytes) BlockCache => default;
+
     /// <summary>Returns the value of <paramref name="key"/>, or null if the key does not exist.</summary>
     byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
 
@@ -15,11 +18,24 @@ internal interface IStorageEngine : IDisposable
     bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value);
 
     /// <summary>Opens a point-in-time view of a column family. Later commits do not affect the view.</summary>
-    /// <param name="fillCache">Whether blocks read through the view are added to the block cache.</param>
-    /// <param name="cacheOnly">
-    /// Whether the view throws <see cref="OffloadRequiredException"/> instead of reading from disk.
-    /// </param>
-    IStorageView OpenView(ColumnFamily family, bool fillCache = false, bool cacheOnly = false);
+    /// <remarks>It is meant for reading everything once, so it bypasses the block cache.</remarks>
+    IStorageView OpenView(ColumnFamily family);
+
+    /// <summary>
+    /// Passes the rows in [<paramref name="start"/>, <paramref name="end"/>) to a callback without copying them. They
+    /// all come from one point in time.
+    /// </summary>
+    /// <param name="cacheOnly">Whether to throw instead of reading from disk.</param>
+    /// <param name="visit">Receives a key and its value, and returns false to stop.</param>
+    /// <exception cref="OffloadRequiredException">A cache-only scan needs the disk.</exception>
+    /// <exception cref="StorageException">The engine failed to read.</exception>
+    void Scan(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit);
 
     /// <summary>Creates an empty write batch, which has no effect until it is committed.</summary>
     IStorageBatch CreateBatch();

@@ -7,13 +7,8 @@ namespace KvStore.Storage;
 internal interface IStorageView : IDisposable
 {
     /// <summary>Enumerates the rows at or after <paramref name="from"/> in ascending key order.</summary>
-    /// <param name="maxValueBytes">How many leading bytes of each value the caller needs.</param>
     /// <exception cref="StorageException">The engine failed to read.</exception>
-    IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from = default, int maxValueBytes = int.MaxValue);
-
-    /// <summary>Enumerates the rows before <paramref name="end"/> in descending key order.</summary>
-    /// <exception cref="StorageException">The engine failed to read.</exception>
-    IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end);
+    IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from = default);
 
     /// <summary>Passes the rows at or after <paramref name="from"/> to a callback without copying them.</summary>
     /// <param name="visit">Receives a key and its value, and returns false to stop.</param>

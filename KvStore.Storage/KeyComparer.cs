@@ -4,9 +4,21 @@ namespace KvStore.Storage;
 
 /// <summary>Compares keys bytewise, and supports dictionary lookups by span without allocating a key.</summary>
 internal sealed class KeyComparer
-    : IEqualityComparer<ByteString>, IAlternateEqualityComparer<ReadOnlySpan<byte>, ByteString>, IComparer<ByteString>
+    : IEqualityComparer<ByteString>,
+    IEqualityComparer<ReadOnlyMemory<byte>>,
+    IAlternateEqualityComparer<ReadOnlySpan<byte>, ByteString>,
+    IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>,
+    IComparer<ByteString>
 {
     public static readonly KeyComparer Instance = new();
+
+    private static long _seed;
+
+    /// <summary>
+    /// Makes hashes unpredictable, so that a client cannot prepare keys that collide. Call it before anything is
+    /// hashed. The simulation does not, because the order of evictions must be reproducible.
+    /// </summary>
+    public static void RandomizeHashes() => _seed = Random.Shared.NextInt64();
 
     public ByteString Create(ReadOnlySpan<byte> alternate) => ByteString.CopyFrom(alternate);
 
@@ -16,7 +28,18 @@ internal sealed class KeyComparer
 
     public int Compare(ByteString? x, ByteString? y) => x!.Span.SequenceCompareTo(y!.Span);
 
-    public int GetHashCode(ReadOnlySpan<byte> alternate) => (int)XxHash3.HashToUInt64(alternate);
+    public int GetHashCode(ReadOnlySpan<byte> alternate) => (int)XxHash3.HashToUInt64(alternate, _seed);
 
     public int GetHashCode(ByteString key) => GetHashCode(key.Span);
+
+    ReadOnlyMemory<byte> IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>.Create(
+        ReadOnlySpan<byte> alternate) => alternate.ToArray();
+
+    bool IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>.Equals(
+        ReadOnlySpan<byte> alternate, ReadOnlyMemory<byte> other) => alternate.SequenceEqual(other.Span);
+
+    bool IEqualityComparer<ReadOnlyMemory<byte>>.Equals(ReadOnlyMemory<byte> x, ReadOnlyMemory<byte> y) =>
+        x.Span.SequenceEqual(y.Span);
+
+    int IEqualityComparer<ReadOnlyMemory<byte>>.GetHashCode(ReadOnlyMemory<byte> key) => GetHashCode(key.Span);
 }

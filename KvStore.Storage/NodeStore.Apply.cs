@@ -1,25 +1,38 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <content>
 /// Applying log entries to the state machine. Entries are applied in batches, in which only the last write to each row
-/// reaches the engine, and become durable with the next <see cref="Commit"/>. Large batches are written as SST files
-/// and ingested, which is several times faster and can be prepared off the replication loop.
+/// reaches the engine, and become durable with the next <see cref="Commit"/>. The rows of bulk writes are written as
+/// SST files and ingested, which is several times faster.
 /// </content>
 internal sealed partial class NodeStore
 {
-    private const int MaxBatchBytes = 4 << 20; // A regular batch blocks the replication loop while it is written.
-    private const int MaxIngestBytes = 32 << 20;
+    // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
+    private const int MaxBatchBytes = 4 << 20;
+    private const int MaxInlineRows = 500; // A batch with more rows is prepared off the replication loop.
 
     private ApplyOperation? _applyInProgress;
 
     /// <summary>
-    /// The minimum number of packed rows for a batch to be ingested as SST files. With fewer, creating the files costs
-    /// more than it saves. Tests lower the value.
+    /// The minimum number of rows of bulk writes for a batch to be ingested as SST files. With fewer, creating the
+    /// files costs more than it saves. Tests lower the value.
     /// </summary>
     public int MinIngestRows { get; set; } = 10_000;
 
-    /// <summary>The total size of the packed rows that have not been applied yet.</summary>
-    public long BlockBytes => Unapplied.BlockBytes;
+    /// <summary>The total size of the entries that have not been applied yet.</summary>
+    public long UnappliedBytes { get; private set; }
+
+    /// <summary>How much of <see cref="UnappliedBytes"/> belongs to bulk writes.</summary>
+    public long BlockBytes { get; private set; }
+
+    /// <summary>The number of keys that expiration has deleted since the store was opened. Thread-safe.</summary>
+    public long ExpiredKeyCount
+    {
+        get => Volatile.Read(ref field);
+        private set => Volatile.Write(ref field, value);
+    }
 
     /// <summary>
     /// Starts applying the next batch of entries. The caller runs the returned action on any thread and then calls
@@ -36,135 +49,190 @@ internal sealed partial class NodeStore
             $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
 
         var batch = _engine.CreateBatch();
-        var entries = new List<Entry>();
-        var lastIndex = AppliedIndex;
+        var candidates = _cache.Entries[..(int)Math.Min(target - AppliedIndex, maxEntries)];
+        var count = 0;
         var bytes = 0L;
-        var packedRowCount = 0;
-        while (lastIndex < target
-            && entries.Count < maxEntries
-            && bytes < (packedRowCount > 0 ? MaxIngestBytes : MaxBatchBytes))
+        var rowCount = 0;
+        var bulkRowCount = 0;
+        while (count < candidates.Length && bytes < MaxBatchBytes)
         {
-            lastIndex++;
-            var entry = Unapplied.GetEntry(lastIndex)!;
-            entries.Add(entry);
-            packedRowCount += entry.Block?.Count ?? 0;
-            bytes += entry.Mutations.Count == 0
-                ? entry.Value.Length + entry.PackedRows.Length
-                : entry.Mutations.Sum(mutation => mutation.Value.Length);
+            // The deletion of all keys must precede every row of its batch.
+            var entry = candidates[count].Entry;
+            if (entry.DeletesAll && count > 0)
+            {
+                break;
+            }
+
+            count++;
+            bytes += entry.DataBytes;
+            rowCount += entry.RowCount;
+            bulkRowCount += IsBulkWrite(entry) ? entry.RowCount : 0;
             if (entry.IdempotencyKey.Length > 0)
             {
                 ApplyIdempotency(batch, IdempotencyKeys.CreateRow(entry));
             }
         }
 
-        isBulk = packedRowCount >= MinIngestRows;
-        var sortedBatch = isBulk ? _engine.CreateSortedBatch(_generation.Family) : null;
-        var operation = new ApplyOperation(_generation, lastIndex, batch, sortedBatch);
+        var isIngested = bulkRowCount >= MinIngestRows && !candidates[0].Entry.DeletesAll;
+        var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family) : null;
+        var operation = new ApplyOperation(_cache, candidates[..count].ToArray(), batch, sortedBatch);
         _applyInProgress = operation;
-        return () => WriteRows(operation, entries);
+        isBulk = isIngested || rowCount > MaxInlineRows;
+        return () => WriteRows(operation);
     }
 
     /// <summary>Commits the batch that <see cref="BeginApply"/> started and advances the applied index.</summary>
     public void EndApply()
     {
-        var (generation, lastIndex, batch, sortedBatch) = _applyInProgress!;
-
-        // The batch is obsolete if a snapshot was installed while its rows were being written.
-        if (generation == LatestGeneration)
+        var operation = _applyInProgress!;
+        if (!operation.IsObsolete)
         {
-            if (sortedBatch is not null)
-            {
-                // Ingestion is not atomic with the update of the applied index. Record the intent first, so that
-                // recovery can finish the apply after a crash between the two.
-                using var intent = _engine.CreateBatch();
-                intent.Put(ColumnFamily.Meta, ApplyIntentKey, ToBigEndian(lastIndex));
-                _engine.Commit(intent);
-                _engine.Commit(sortedBatch);
-            }
-
-            _engine.Commit(batch, sync: false);
-            AppliedIndex = lastIndex;
-            _recentLogRows.RemoveAll(row => row.LastIndex <= lastIndex);
-
-            // This must follow the commit, because readers check the unapplied entries first and the engine second.
-            Unapplied.RemoveApplied(lastIndex);
+            CommitApply(operation);
         }
 
-        batch.Dispose();
-        sortedBatch?.Dispose();
+        operation.Batch.Dispose();
+        operation.SortedBatch?.Dispose();
         _applyInProgress = null;
     }
 
-    /// <summary>Applies one batch of entries synchronously. See <see cref="BeginApply"/>.</summary>
+    /// <summary>Applies the entries up to a target synchronously. See <see cref="BeginApply"/>.</summary>
     public void Apply(long target, int maxEntries)
     {
-        var writeRows = BeginApply(target, maxEntries, out _);
-        writeRows();
-        EndApply();
+        target = Math.Min(target, AppliedIndex + maxEntries);
+        do
+        {
+            var writeRows = BeginApply(target, maxEntries, out _);
+            writeRows();
+            EndApply();
+        }
+        while (AppliedIndex < target);
     }
 
-    private void WriteRows(ApplyOperation operation, List<Entry> entries)
+    private static void PutIndexRows(IStorageBatch batch, ColumnFamily family, List<Row> rows)
     {
-        var (generation, lastIndex, batch, sortedBatch) = operation;
-        var family = generation.Family;
-        var rowBatch = sortedBatch ?? batch;
-        var buffer = new ArrayBufferWriter<byte>();
-
-        // Key order also helps regular batches: the memtable is a skip list, and each insert lands near the previous
-        // one. That reduces the skip list search from 17 % to 9 % of a follower's CPU time.
-        foreach (var row in UnappliedEntries.Merge(entries))
+        foreach (var row in rows)
         {
-            if (sortedBatch is null)
-            {
-                DeleteExpiryRow(batch, row.Key.Span);
-            }
-
             if (row.IsDeleted)
             {
-                ExpiredKeyCount += row.IsExpiration ? 1 : 0;
-                rowBatch.Delete(family, row.Key.Span);
+                batch.Delete(family, ExpiryIndexRow.CreateKey(row.Key.Span));
             }
             else
             {
-                PutStateRow(rowBatch, batch, family, row, buffer);
+                batch.Put(family, ExpiryIndexRow.CreateKey(row.Key.Span), []);
+            }
+        }
+    }
+
+    private static void PutRows(IStorageBatch batch, ColumnFamily family, List<StateRow> rows)
+    {
+        var buffer = new ArrayBufferWriter<byte>();
+        foreach (var row in rows)
+        {
+            if (row.IsDeleted)
+            {
+                batch.Delete(family, row.Key.Span);
+            }
+            else
+            {
+                buffer.ResetWrittenCount();
+                row.Encode(buffer);
+                batch.Put(family, row.Key.Span, buffer.WrittenSpan);
+            }
+        }
+    }
+
+    private bool IsBulkWrite(Entry entry) =>
+        !entry.PackedRows.IsEmpty && entry.RowCount >= Math.Min(RowBlock.MinLargeRows, MinIngestRows);
+
+    private void CountUnapplied(Entry entry, int sign)
+    {
+        var bytes = sign * entry.DataBytes;
+        UnappliedBytes += bytes;
+        BlockBytes += IsBulkWrite(entry) ? bytes : 0;
+    }
+
+    private void CommitApply(ApplyOperation operation)
+    {
+        var count = operation.Entries.Length;
+        var lastIndex = operation.Entries[^1].Index;
+
+        // A truncation of later entries may have replaced the cache. The new one must then be prepared as well.
+        var trees = operation.Cache == _cache ? operation.Trees! : _cache.BeginApply(_cache.Entries[..count]);
+        if (operation.SortedBatch is not null)
+        {
+            // Ingestion is not atomic with the update of the applied index. Record the intent first, so that
+            // recovery can finish the apply after a crash between the two.
+            using var intent = _engine.CreateBatch();
+            intent.Put(ColumnFamily.Meta, ApplyIntentKey, ToBigEndian(lastIndex));
+            _engine.Commit(intent);
+            _engine.Commit(operation.SortedBatch);
+        }
+
+        _engine.Commit(operation.Batch, sync: false);
+        AppliedIndex = lastIndex;
+        _recentLogRows.RemoveAll(row => row.LastIndex <= lastIndex);
+        foreach (var entry in operation.Entries)
+        {
+            CountUnapplied(entry.Entry, sign: -1);
+        }
+
+        // This must follow the commit, because readers check the cache first and the engine second.
+        _cache.EndApply(count, trees);
+    }
+
+    private void WriteRows(ApplyOperation operation)
+    {
+        var (cache, entries, batch, sortedBatch) = operation;
+        var family = cache.Family;
+        operation.Trees = cache.BeginApply(entries);
+        if (entries[0].Entry.DeletesAll)
+        {
+            batch.DeleteRange(family, [], [ElementRow.Marker]);
+            batch.DeleteRange(family, ElementRow.ReservedEnd, MaxKey);
+        }
+
+        var indexRows = new List<Row>();
+        var rows = new List<StateRow>(entries.Length);
+        foreach (var entry in entries)
+        {
+            if (entry.ChangesKeyspace)
+            {
+                TreeId.ExpiryIndex.CollectWrites(entry.Entry, indexRows);
+            }
+
+            for (var i = 0; i < entry.Entry.RowCount; i++)
+            {
+                rows.Add(entry.Entry.GetRow(i));
+                ExpiredKeyCount += rows[^1].IsExpiration ? 1 : 0;
             }
         }
 
-        var droppedIds = entries
-            .Where(entry => entry.DroppedCollectionIds.Count > 0)
-            .SelectMany(entry => entry.DroppedCollectionIds);
-        foreach (var id in droppedIds)
+        // Key order also helps regular batches: the memtable is a skip list, and each insert lands near the previous
+        // one. That reduces the skip list search from 17 % to 9 % of a follower's CPU time.
+        PutIndexRows(batch, family, WriteSorter.Sort(indexRows));
+        PutRows(sortedBatch ?? batch, family, WriteSorter.Sort(rows));
+        foreach (var entry in entries)
         {
-            var elements = ElementRow.GetRange(id.Span);
-            batch.DeleteRange(family, elements.Start.Span, elements.End.Span);
+            for (var i = 0; i < entry.Entry.DroppedCollectionIds.Count; i++)
+            {
+                var elements = ElementRow.GetRange(entry.Entry.DroppedCollectionIds[i].Span);
+                batch.DeleteRange(family, elements.Start.Span, elements.End);
+            }
         }
 
-        batch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(lastIndex));
-    }
-
-    /// <param name="expiryBatch">
-    /// Receives the expiry index row. That row sorts before all keys, so it cannot go into a sorted batch.
-    /// </param>
-    private void PutStateRow(
-        IStorageBatch rowBatch,
-        IStorageBatch expiryBatch,
-        ColumnFamily family,
-        in StateRow row,
-        ArrayBufferWriter<byte> buffer)
-    {
-        Changes.ObserveType(row.Type);
-        buffer.ResetWrittenCount();
-        row.Encode(buffer);
-        rowBatch.Put(family, row.Key.Span, buffer.WrittenSpan);
-
-        var expiresAtMs = row.NextExpiryMs;
-        if (expiresAtMs > 0)
+        batch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(entries[^1].Index));
+        if (!_areCountsSuspect)
         {
-            expiryBatch.Put(family, CreateExpiryKey(expiresAtMs, row.Key.Span), []);
-            _hasExpiryRows = true;
+            PutCounts(batch, entries[^1].Index, entries[^1].Counts);
         }
     }
 
     private sealed record ApplyOperation(
-        Generation Generation, long LastIndex, IStorageBatch Batch, IStorageBatch? SortedBatch);
+        StateCache Cache, UnappliedEntry[] Entries, IStorageBatch Batch, IStorageBatch? SortedBatch)
+    {
+        public HashSet<CachedTree>? Trees { get; set; }
+
+        /// <summary>Whether a snapshot was installed while the rows were being written.</summary>
+        public bool IsObsolete { get; set; }
+    }
 }

@@ -4,8 +4,7 @@ namespace KvStore.Storage;
 
 /// <content>
 /// The Raft log and the hard state. A log row holds one batch and is keyed by the batch's last index, so a seek to any
-/// index lands on the row that contains it. The hard state is one small JSON row, plus one row for the start of each
-/// term.
+/// index lands on the row that contains it. The hard state is one small JSON row, plus a row for each term's start.
 /// </content>
 internal sealed partial class NodeStore
 {
@@ -24,9 +23,8 @@ internal sealed partial class NodeStore
     /// </summary>
     public void Add(Entry entry)
     {
-        Changes.BeginChange(entry);
-        Unapplied.Add(entry);
-        Changes.EndChange();
+        LatestCache.Add(entry);
+        CountUnapplied(entry, sign: 1);
         Idempotency.Add(entry);
     }
 
@@ -95,7 +93,7 @@ internal sealed partial class NodeStore
             return null;
         }
 
-        return Unapplied.GetEntry(index) ?? DecodeEntries(GetLogRow(index), index).First();
+        return LatestCache.GetEntry(index)?.Entry ?? DecodeEntries(GetLogRow(index), index).First();
     }
 
     /// <summary>Archives the entries after <paramref name="lastIndex"/> and removes them from the log.</summary>
@@ -106,10 +104,8 @@ internal sealed partial class NodeStore
             $"Leader Completeness: cannot truncate after index {lastIndex}; the applied index is {AppliedIndex}.");
         var boundaryRow = GetLogRow(lastIndex + 1);
 
-        Changes.BeginChangeAll();
-        var truncated = Unapplied.Truncate(lastIndex);
-        Changes.EndChange();
-        OnVisible?.Invoke(null);
+        var truncated = CopyEntries(LatestCache, entry => entry.Index > lastIndex);
+        RebuildCache(lastIndex, LatestCache.AppliedCounts);
 
         _archive?.Save(truncated);
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));

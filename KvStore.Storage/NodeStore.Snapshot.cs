@@ -7,11 +7,13 @@ namespace KvStore.Storage;
 internal sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
+    private const int MaxIngestBytes = 32 << 20;
     private const int MinFormatForRawBlocks = 1;
 
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
+    private KeyCounts _incomingCounts = KeyCounts.Zero;
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
     private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
@@ -20,7 +22,7 @@ internal sealed partial class NodeStore
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
     public SnapshotReader OpenSnapshot(int chunkBytes)
     {
-        var state = _engine.OpenView(_generation.Family);
+        var state = _engine.OpenView(_cache.Family);
         var view = new StateView(state, []) { Index = AppliedIndex };
         return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
         {
@@ -35,22 +37,18 @@ internal sealed partial class NodeStore
     public void InstallSnapshot(SnapshotChunk chunk)
     {
         Invariant.Check(
-            _incomingGeneration is null,
+            _incomingCache is null,
             $"Convergence: the snapshot at {chunk.Index} arrived before the snapshot at {AppliedIndex} was durable.");
         if (chunk.Number == 0)
         {
             _incomingIdempotencyRows.Clear();
+            _incomingCounts = KeyCounts.Zero;
             ResetIncomingRows();
             Clear(InactiveFamily);
         }
 
         _incomingIdempotencyRows.AddRange(chunk.Idempotency);
-        InstallRows(chunk.Rows);
-        foreach (var block in chunk.RawBlocks)
-        {
-            InstallRawBlock(block.Span);
-        }
-
+        InstallRows(chunk);
         if (_incomingRows is not null && (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes))
         {
             _engine.Commit(_incomingRows);
@@ -70,12 +68,12 @@ internal sealed partial class NodeStore
     /// <param name="timeMs">The current cluster time.</param>
     public SnapshotReader OpenBackup(long timeMs)
     {
-        var unapplied = Unapplied.Copy(includeHidden: true);
+        var unapplied = CopyEntries(LatestCache, _ => true);
         var termStarts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
         var firstChunk = new SnapshotChunk { Terms = { termStarts }, TimeMs = timeMs, Format = HardState.Format };
         var idempotencyRows = Idempotency.Applied.ToArray()
             .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
-        var view = new StateView(_engine.OpenView(LatestGeneration.Family), unapplied) { Index = LastIndex };
+        var view = new StateView(_engine.OpenView(LatestCache.Family), unapplied) { Index = LastIndex };
         return new SnapshotReader(view, firstChunk, idempotencyRows, BackupChunkBytes);
     }
 
@@ -111,42 +109,48 @@ internal sealed partial class NodeStore
             ColumnFamily.Meta, ActiveFamilyKey, [InactiveFamily == ColumnFamily.StateB ? (byte)1 : (byte)0]);
         PendingBatch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
         PendingBatch.Delete(ColumnFamily.Meta, ApplyIntentKey);
-        _incomingGeneration = CreateGeneration(index, InactiveFamily);
+        PutCounts(PendingBatch, index, _incomingCounts);
         AppliedIndex = index;
+        _incomingCache = CreateCache(InactiveFamily, _incomingCounts);
+        _applyInProgress?.IsObsolete = true;
+        UnappliedBytes = 0;
+        BlockBytes = 0;
         _recentLogRows.Clear();
     }
 
-    private void InstallRows(IEnumerable<SnapshotRow> rows)
+    private void InstallRows(SnapshotChunk chunk)
     {
-        using var expiryBatch = _engine.CreateBatch();
+        // The expiry index sorts before all keys, so its rows cannot go into the sorted batch.
+        using var indexBatch = _engine.CreateBatch();
         var buffer = new ArrayBufferWriter<byte>();
-        foreach (var row in rows)
+        foreach (var row in chunk.Rows)
         {
-            var stateRow = new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type);
-            PutStateRow(IncomingRows, expiryBatch, InactiveFamily, stateRow, buffer);
-            _incomingRowBytes += row.Key.Length + buffer.WrittenCount;
+            buffer.ResetWrittenCount();
+            new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type).Encode(buffer);
+            InstallRow(indexBatch, row.Key.Span, buffer.WrittenSpan);
         }
 
-        _engine.Commit(expiryBatch, sync: false);
+        foreach (var block in chunk.RawBlocks)
+        {
+            for (var rest = block.Span; !rest.IsEmpty;)
+            {
+                var key = SnapshotReader.ReadLengthPrefixed(ref rest);
+                var row = SnapshotReader.ReadLengthPrefixed(ref rest);
+                if (key[0] != ExpiryIndexRow.Marker)
+                {
+                    InstallRow(indexBatch, key, row);
+                }
+            }
+        }
+
+        _engine.Commit(indexBatch, sync: false);
     }
 
-    private void InstallRawBlock(ReadOnlySpan<byte> block)
+    private void InstallRow(IStorageBatch indexBatch, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
-        _incomingRowBytes += block.Length;
-        while (!block.IsEmpty)
-        {
-            var key = SnapshotReader.ReadLengthPrefixed(ref block);
-            var value = SnapshotReader.ReadLengthPrefixed(ref block);
-            IncomingRows.Put(InactiveFamily, key, value);
-            if (value.IsEmpty)
-            {
-                _hasExpiryRows = true; // Only expiry index rows are empty.
-            }
-            else
-            {
-                Changes.ObserveType(StateRow.DecodeType(value));
-            }
-        }
+        IncomingRows.Put(InactiveFamily, key, row);
+        _incomingRowBytes += key.Length + row.Length;
+        _incomingCounts = IndexRow(_incomingCounts, indexBatch, InactiveFamily, key, row);
     }
 
     private void ResetIncomingRows()

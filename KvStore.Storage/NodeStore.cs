@@ -2,7 +2,7 @@ namespace KvStore.Storage;
 
 /// <summary>
 /// A node's storage: the Raft log, the hard state, the state machine (the latest version of each key up to the applied
-/// index), and an in-memory overlay of the entries that are not applied yet.
+/// index), and the <see cref="StateCache"/> over it.
 /// </summary>
 /// <remarks>
 /// The replication loop is the only writer. Members are for that thread unless they are documented as thread-safe.
@@ -10,6 +10,15 @@ namespace KvStore.Storage;
 /// </remarks>
 internal sealed partial class NodeStore : IDisposable
 {
+    /// <summary>The size of the cache unless a caller chooses one.</summary>
+    public const long DefaultCacheBytes = 256 << 20;
+
+    private const int BlockCacheShare = 8; // The divisor that gives RocksDB's block cache its part of the cache.
+
+    // A cached row costs the process about twice its size, because the rows that were replaced or evicted stay on the
+    // heap until a full garbage collection, and leave gaps after it.
+    private const int HeapOverheadFactor = 2;
+
     // The keys of the Meta column family.
     private static readonly byte[] OwnerKey = "store"u8.ToArray();
     private static readonly byte[] HardStateKey = "raft"u8.ToArray();
@@ -22,36 +31,41 @@ internal sealed partial class NodeStore : IDisposable
     private static readonly byte[] MaxKey = [.. Enumerable.Repeat((byte)0xFF, 1100)];
 
     private readonly IStorageEngine _engine;
-    private readonly Random _random;
     private readonly TruncatedEntryArchive? _archive;
+    private readonly long _cacheBytes;
+    private readonly bool _areCountsSuspect; // True while recovery finishes an apply, which must not store counts.
+    private readonly CacheCounters _cacheCounters = new();
     private IStorageBatch? _pendingBatch; // The changes that the next Commit makes durable.
-    private volatile Generation _generation;
-    private Generation? _incomingGeneration; // A complete snapshot that the next Commit publishes to readers.
+    private volatile StateCache _cache;
+    private StateCache? _incomingCache; // For a complete snapshot, which the next Commit publishes to readers.
 
-    private NodeStore(IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive)
+    private NodeStore(
+        IStorageEngine engine, string storeId, Random random, TruncatedEntryArchive? archive, long cacheBytes)
     {
         _engine = engine;
-        _random = random;
         _archive = archive;
+        _cacheBytes = cacheBytes;
         StoreId = storeId;
-        Visible = new KeySource(this, includeHidden: false);
-        LogTail = new KeySource(this, includeHidden: true);
+        Visible = new KeySource(this, includesHidden: false, random);
+        LogTail = new KeySource(this, includesHidden: true, random);
 
         HardState = LoadHardState();
         AppliedIndex = ReadMetaIndex(AppliedIndexKey);
         DurableAppliedIndex = AppliedIndex;
         var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
-        _generation = CreateGeneration(AppliedIndex, family);
-        DetectExpiryRowsAndCollections();
+        _cache = CreateCache(family, LoadCounts(family));
         LoadIdempotencyKeys();
         Bounds = LoadLog();
 
         // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.
         var intendedIndex = ReadMetaIndex(ApplyIntentKey);
-        while (AppliedIndex < intendedIndex)
+        if (AppliedIndex < intendedIndex)
         {
+            _areCountsSuspect = true; // The entries may have been counted against such rows.
             Apply(intendedIndex, int.MaxValue);
             Bounds = Bounds with { AppliedIndex = AppliedIndex };
+            RebuildCache(LastIndex, RecomputeCounts(family));
+            _areCountsSuspect = false;
         }
 
         // The inactive family may hold a partial snapshot, or the state machine that a snapshot replaced.
@@ -86,7 +100,7 @@ internal sealed partial class NodeStore : IDisposable
     public long DurableAppliedIndex { get; private set; }
 
     /// <summary>The index of the last entry in the log.</summary>
-    public long LastIndex => Unapplied.LastIndex;
+    public long LastIndex => LatestCache.LastIndex;
 
     /// <summary>The idempotency keys of recent entries.</summary>
     public IdempotencyKeys Idempotency { get; } = new();
@@ -101,26 +115,27 @@ internal sealed partial class NodeStore : IDisposable
     public Action<Entry?>? OnVisible { get; set; }
 
     // The replication loop sees an installed snapshot before it is durable. Readers do not.
-    private Generation LatestGeneration => _incomingGeneration ?? _generation;
-
-    private UnappliedEntries Unapplied => LatestGeneration.Unapplied;
+    private StateCache LatestCache => _incomingCache ?? _cache;
 
     private IStorageBatch PendingBatch => _pendingBatch ??= _engine.CreateBatch();
 
     private ColumnFamily InactiveFamily =>
-        _generation.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
+        _cache.Family == ColumnFamily.StateA ? ColumnFamily.StateB : ColumnFamily.StateA;
 
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
+    /// <param name="cacheBytes">The memory for cached rows and for RocksDB's block cache together.</param>
     /// <exception cref="StorageException">
     /// The store is corrupt, locked, too new, or owned by another node. The message tells the operator what to do.
     /// </exception>
-    public static NodeStore Open(string directory, string? nodeId)
+    public static NodeStore Open(string directory, string? nodeId, long cacheBytes = DefaultCacheBytes)
     {
-        var engine = new RocksDbEngine(Path.Combine(directory, "db"));
+        var blockCacheBytes = cacheBytes / BlockCacheShare;
+        var engine = new RocksDbEngine(Path.Combine(directory, "db"), blockCacheBytes);
         try
         {
-            return Open(engine, nodeId, Random.Shared, new TruncatedEntryArchive(Path.Combine(directory, "cut")));
+            var archive = new TruncatedEntryArchive(Path.Combine(directory, "cut"));
+            return Open(engine, nodeId, Random.Shared, archive, cacheBytes - blockCacheBytes);
         }
         catch
         {
@@ -132,9 +147,14 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Opens or creates the store in a storage engine.</summary>
     /// <param name="random">The source of store and collection IDs. Any thread that runs a transaction uses it.</param>
     /// <param name="archive">Receives truncated entries, or null to discard them.</param>
-    /// <inheritdoc cref="Open(string, string?)"/>
+    /// <param name="cacheBytes">The memory for cached rows.</param>
+    /// <inheritdoc cref="Open(string, string?, long)"/>
     public static NodeStore Open(
-        IStorageEngine engine, string? nodeId, Random random, TruncatedEntryArchive? archive = null)
+        IStorageEngine engine,
+        string? nodeId,
+        Random random,
+        TruncatedEntryArchive? archive = null,
+        long cacheBytes = DefaultCacheBytes)
     {
         var storedOwner = engine.Get(ColumnFamily.Meta, OwnerKey);
         var owner = storedOwner is null
@@ -148,7 +168,7 @@ internal sealed partial class NodeStore : IDisposable
         }
 
         // Load first, so that a store that this release cannot read is left untouched.
-        var store = new NodeStore(engine, owner.StoreId, random, archive);
+        var store = new NodeStore(engine, owner.StoreId, random, archive, cacheBytes);
         if (owner.NodeId.Length == 0)
         {
             // A new or restored store belongs to the first node that starts with it.
@@ -194,13 +214,10 @@ internal sealed partial class NodeStore : IDisposable
         DurableAppliedIndex = AppliedIndex;
         _pendingBatch.Dispose();
         _pendingBatch = null;
-        if (_incomingGeneration is not null)
+        if (_incomingCache is not null)
         {
-            Changes.BeginChangeAll();
-            _generation = _incomingGeneration; // Readers switch to the snapshot here.
-            _incomingGeneration = null;
-            Changes.EndChange();
-            OnVisible?.Invoke(null);
+            Publish(_incomingCache); // Readers switch to the snapshot here.
+            _incomingCache = null;
             Clear(InactiveFamily);
         }
 
@@ -210,12 +227,10 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing for an applied entry.</summary>
     public void MakeVisible(long index)
     {
-        if (Unapplied.GetEntry(index) is { } entry)
+        if (LatestCache.GetEntry(index) is { } entry)
         {
-            Changes.BeginChange(entry);
-            Unapplied.MakeVisible(index);
-            Changes.EndChange();
-            OnVisible?.Invoke(entry);
+            LatestCache.MakeVisible(entry);
+            OnVisible?.Invoke(entry.Entry);
         }
     }
 
@@ -247,23 +262,54 @@ internal sealed partial class NodeStore : IDisposable
         }
     }
 
-    private Generation CreateGeneration(long appliedIndex, ColumnFamily family) =>
-        new(new UnappliedEntries(appliedIndex), family, new RowCache(Changes));
+    private StateCache CreateCache(ColumnFamily family, KeyCounts counts) =>
+        new(
+            _engine,
+            family,
+            AppliedIndex,
+            counts,
+            new CacheTable(_cacheBytes / HeapOverheadFactor, _cacheCounters),
+            Changes,
+            () => Terms);
+
+    // Replaces the cache with one that holds only the unapplied entries up to an index.
+    private void RebuildCache(long lastIndex, KeyCounts appliedCounts)
+    {
+        var cache = CreateCache(LatestCache.Family, appliedCounts);
+        UnappliedBytes = 0;
+        BlockBytes = 0;
+        foreach (var entry in LatestCache.Entries[..(int)(lastIndex - AppliedIndex)])
+        {
+            cache.Add(entry.Entry);
+            CountUnapplied(entry.Entry, sign: 1);
+            if (entry.IsVisible)
+            {
+                cache.MakeVisible(cache.Entries[^1]);
+            }
+        }
+
+        if (_incomingCache is null)
+        {
+            Publish(cache);
+        }
+        else
+        {
+            _incomingCache = cache;
+        }
+    }
+
+    private void Publish(StateCache cache)
+    {
+        var previous = _cache;
+        Changes.BeginChangeAll();
+        _cache = cache;
+        previous.IsRetired = true;
+        Changes.EndChange();
+        OnVisible?.Invoke(null);
+    }
 
     private long ReadMetaIndex(byte[] key) =>
         _engine.Get(ColumnFamily.Meta, key) is { } value ? BinaryPrimitives.ReadInt64BigEndian(value) : 0;
-
-    private void DetectExpiryRowsAndCollections()
-    {
-        using var state = _engine.OpenView(_generation.Family);
-        _hasExpiryRows = ReadExpiryRows(state).Any();
-
-        // Every row after the reserved IDs is an element of a collection. Its exact type does not matter here.
-        if (state.Rows(ElementRow.GetRange(ElementRow.UsersId).End).Any())
-        {
-            Changes.ObserveType(DataType.Hash);
-        }
-    }
 
     private void LoadIdempotencyKeys()
     {

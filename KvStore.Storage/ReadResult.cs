@@ -16,14 +16,12 @@ internal readonly record struct ReadResult(
 
     public bool IsNotCached => Position.Index < 0;
 
-    /// <summary>Returns the result of reading a row directly after a write to it.</summary>
-    public static ReadResult FromWrite(Entry write)
-    {
-        // The local must be nullable: next to a plain ReadOnlyMemory, null would convert to an empty value.
-        ReadOnlyMemory<byte>? value = write.Value.Memory;
-        var position = new LogPosition(write.Term, write.Index);
-        return new ReadResult(write.IsDelete ? null : value, position, write.ExpiresAtMs, write.Type);
-    }
+    /// <summary>Whether the row exists and holds a string, inline or chunked.</summary>
+    public bool IsString => Value is not null && Type is DataType.String or DataType.ChunkedString;
+
+    /// <summary>Returns the result of reading a row or a tombstone.</summary>
+    public static ReadResult FromRow(in StateRow row, LogPosition position) =>
+        row.IsDeleted ? new ReadResult(null, position) : new ReadResult(row.Value, position, row.ExpiresAtMs, row.Type);
 
     /// <summary>Applies the TTL: returns a missing row if this one has expired at <paramref name="nowMs"/>.</summary>
     public ReadResult AsOf(long nowMs) =>

@@ -17,26 +17,35 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     private const int BlockCacheTier = 1; // RocksDB's kBlockCacheTier: read only from memtables and the block cache.
 
+    // A cache-only scan gives up after this many consecutive deleted rows, because it must be quick.
+    private const int MaxSkippedRowsInline = 5_000;
+
+    // A file is compacted at once if this many of any window of consecutive rows are deletions, so that scans do not go
+    // on paying for rows that are gone.
+    private const int DeletionWindowRows = 32 << 10;
+    private const int DeletionTriggerRows = 30 << 10;
+
     // In the order of ColumnFamily. RocksDB requires the default column family, which stays empty.
     private static readonly string[] FamilyNames = ["log", "state_a", "state_b", "meta", "default"];
 
-    // recycle_log_file_num: an fsync of a recycled WAL file has no file size to update, and takes a third less CPU and
-    //   time.
+    // recycle_log_file_num: fsync has no size to update in a recycled WAL file, and takes a third less CPU and time.
     // atomic_flush: otherwise "meta", which rarely fills a write buffer, would keep every WAL file alive.
     // write_buffer_size: larger buffers mean fewer files but worse memory locality for each insert. The size is random
     //   so that the nodes do not all flush at once while clients wait for a quorum.
-    // block_cache: shared by all column families.
-    private static readonly string OptionsText = $$"""
+    // level0_slowdown_writes_trigger: RocksDB throttles all column families together, at times to a few KB/s, which
+    //   stops the log and with it the heartbeats. A backlog only slows reads, and one compaction takes all of it.
+    // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it flushed.
+    private static readonly string OptionsText = $"""
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
-        write_buffer_size={{Random.Shared.Next(6 << 20, 10 << 20)}};
-        memtable_prefix_bloom_size_ratio=0.02; memtable_whole_key_filtering=true; level0_file_num_compaction_trigger=8;
-        compression=kLZ4Compression; block_based_table_factory={block_cache=32M; filter_policy=bloomfilter:10:false};
+        write_buffer_size={Random.Shared.Next(6 << 20, 10 << 20)};
+        memtable_prefix_bloom_size_ratio=0.02; memtable_whole_key_filtering=true;
+        level0_file_num_compaction_trigger=8; level0_slowdown_writes_trigger=400; level0_stop_writes_trigger=800;
+        compression=kLZ4Compression; memtable_op_scan_flush_trigger=20000;
         stats_dump_period_sec=0; info_log_level=WARN_LEVEL; keep_log_file_num=2
         """;
 
     // These native objects are immutable after the static constructor and live as long as the process.
-    private static readonly nint Options = rocksdb_options_create();
     private static readonly nint EnvOptions = rocksdb_envoptions_create();
     private static readonly nint IngestOptions = rocksdb_ingestexternalfileoptions_create();
     private static readonly nint ReadOptions = rocksdb_readoptions_create();
@@ -45,6 +54,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     private static readonly nint UnsyncedWriteOptions = rocksdb_writeoptions_create();
     private static readonly nint SyncedWriteOptions = rocksdb_writeoptions_create();
 
+    private readonly nint _options;
+    private readonly long _blockCacheBytes;
     private readonly nint _db;
     private readonly nint[] _families = new nint[FamilyNames.Length];
     private readonly DatabaseHandle _handle;
@@ -57,8 +68,6 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     static RocksDbEngine()
     {
-        rocksdb_get_options_from_string(Options, OptionsText, Options, out var error);
-        ThrowIfError(error);
         rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions, 1);
         rocksdb_writeoptions_set_sync(SyncedWriteOptions, 1);
         rocksdb_readoptions_set_read_tier(CacheOnlyReadOptions, BlockCacheTier);
@@ -66,19 +75,22 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     /// <summary>Opens the database in <paramref name="directory"/>, or creates it if there is none.</summary>
+    /// <param name="blockCacheBytes">The size of the block cache, which all column families share.</param>
     /// <exception cref="StorageException">The database is corrupt or open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
-    public RocksDbEngine(string directory)
+    public RocksDbEngine(string directory, long blockCacheBytes = 32 << 20)
     {
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
         Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete); // Left by a crash before their ingestion.
 
-        nint[] familyOptions = [.. FamilyNames.Select(_ => Options)];
+        _blockCacheBytes = blockCacheBytes;
+        _options = CreateOptions(blockCacheBytes);
+        nint[] familyOptions = [.. FamilyNames.Select(_ => _options)];
         _db = rocksdb_open_column_families(
-            Options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
-        _handle = new DatabaseHandle(_db, _families);
+            _options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
+        _handle = new DatabaseHandle(_db, _families, _options);
         if (ConsumeError(error) is { } message)
         {
             throw new StorageException(message.Contains("/LOCK", StringComparison.Ordinal)
@@ -100,6 +112,16 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         }
     }
 
+    public (long CapacityBytes, long UsedBytes) BlockCache
+    {
+        get
+        {
+            using var lease = _handle.AcquireLease();
+            _ = rocksdb_property_int(_db, "rocksdb.block-cache-usage", out var usedBytes);
+            return (_blockCacheBytes, usedBytes);
+        }
+    }
+
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
         ThrowIfError(GetCore(family, key, ReadOptions, out var value));
@@ -113,21 +135,46 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         return error == 0;
     }
 
-    public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
+    public IStorageView OpenView(ColumnFamily family)
     {
-        var options = fillCache ? ReadOptions : ScanReadOptions;
-        if (cacheOnly)
-        {
-            options = CacheOnlyReadOptions;
-        }
-
         var lease = _handle.AcquireLease();
-        return new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), lease, cacheOnly);
+        return new View(rocksdb_create_iterator_cf(_db, ScanReadOptions, _families[(int)family]), lease);
+    }
+
+    public void Scan(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    {
+        // Without bounds, the iterator would go on through the deleted rows of whatever follows the range. RocksDB
+        // keeps the pointers to them.
+        fixed (byte* lowerBound = start, upperBound = end)
+        {
+            var lease = _handle.AcquireLease();
+            var options = rocksdb_readoptions_create();
+            try
+            {
+                rocksdb_readoptions_set_read_tier(options, cacheOnly ? BlockCacheTier : 0);
+                rocksdb_readoptions_set_max_skippable_internal_keys(options, cacheOnly ? MaxSkippedRowsInline : 0);
+                rocksdb_readoptions_set_iterate_lower_bound(options, lowerBound, start.Length);
+                rocksdb_readoptions_set_iterate_upper_bound(options, upperBound, end.Length);
+                using var view =
+                    new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), lease, cacheOnly);
+                view.VisitAll(isReverse, visit);
+            }
+            finally
+            {
+                rocksdb_readoptions_destroy(options);
+            }
+        }
     }
 
     public IStorageBatch CreateBatch() => new WriteBatch(_families);
 
-    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new SstBatch(family, _ingestDirectory);
+    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new SstBatch(family, _ingestDirectory, _options);
 
     public void Commit(IStorageBatch batch, bool sync)
     {
@@ -156,6 +203,16 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         _handle.Dispose();
         _syncedSequenceFile.Dispose();
+    }
+
+    private static nint CreateOptions(long blockCacheBytes)
+    {
+        var options = rocksdb_options_create();
+        var table = $"block_based_table_factory={{block_cache={blockCacheBytes}; filter_policy=bloomfilter:10:false}}";
+        rocksdb_get_options_from_string(options, $"{OptionsText}; {table}", options, out var error);
+        ThrowIfError(error);
+        rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);
+        return options;
     }
 
     private static byte[] ToArray(byte* bytes, nint length) => new ReadOnlySpan<byte>(bytes, (int)length).ToArray();
@@ -187,7 +244,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     /// <summary>Closes the database once the handle is disposed and its last lease is released.</summary>
-    private sealed class DatabaseHandle(nint db, nint[] families) : SafeHandle(db, ownsHandle: true)
+    private sealed class DatabaseHandle(nint db, nint[] families, nint options) : SafeHandle(db, ownsHandle: true)
     {
         public override bool IsInvalid => handle == 0;
 
@@ -211,6 +268,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         {
             Array.ForEach(families, rocksdb_column_family_handle_destroy);
             rocksdb_close(handle);
+            rocksdb_options_destroy(options);
             return true;
         }
     }
@@ -240,7 +298,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     /// Writes sorted rows to SST files for ingestion. Element rows get a file of their own: collection IDs increase
     /// over time, so such a file usually overlaps no existing one and never needs to be compacted.
     /// </summary>
-    private sealed class SstBatch(ColumnFamily family, string directory) : IStorageBatch
+    private sealed class SstBatch(ColumnFamily family, string directory, nint options) : IStorageBatch
     {
         private readonly List<string> _paths = [];
         private nint _writer;
@@ -299,7 +357,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 Finish();
                 _isWritingElements = isElement;
                 _paths.Add(Path.Combine(directory, Guid.NewGuid().ToString()));
-                _writer = rocksdb_sstfilewriter_create(EnvOptions, Options);
+                _writer = rocksdb_sstfilewriter_create(EnvOptions, options);
                 rocksdb_sstfilewriter_open(_writer, _paths[^1], out var error);
                 ThrowIfError(error);
             }
@@ -309,29 +367,35 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     /// <summary>Wraps a RocksDB iterator, which sees the database as it was when the iterator was created.</summary>
-    private sealed class View(nint iterator, Lease lease, bool cacheOnly) : IStorageView
+    private sealed class View(nint iterator, Lease lease, bool cacheOnly = false) : IStorageView
     {
         private ReadOnlySpan<byte> Key => new(rocksdb_iter_key(iterator, out var length), (int)length);
 
         private ReadOnlySpan<byte> Value => new(rocksdb_iter_value(iterator, out var length), (int)length);
 
-        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
+        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from)
         {
             for (rocksdb_iter_seek(iterator, from.Span, from.Length); IsValid(); rocksdb_iter_next(iterator))
             {
-                yield return CopyRow(maxValueBytes);
+                yield return (Key.ToArray(), Value.ToArray());
             }
         }
 
-        public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
+        /// <summary>Visits the rows within the bounds that the iterator was created with.</summary>
+        public void VisitAll(bool isReverse, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
         {
-            for (rocksdb_iter_seek_for_prev(iterator, end.Span, end.Length); IsValid(); rocksdb_iter_prev(iterator))
+            if (isReverse)
             {
-                // SeekForPrev includes its target, and the upper bound is exclusive.
-                var row = CopyRow();
-                if (!row.Key.AsSpan().SequenceEqual(end.Span))
+                for (rocksdb_iter_seek_to_last(iterator); IsValid() && visit(Key, Value);)
                 {
-                    yield return row;
+                    rocksdb_iter_prev(iterator);
+                }
+            }
+            else
+            {
+                for (rocksdb_iter_seek_to_first(iterator); IsValid() && visit(Key, Value);)
+                {
+                    rocksdb_iter_next(iterator);
                 }
             }
         }
@@ -372,13 +436,6 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
             ThrowIfError(error);
             return false;
-        }
-
-        private (byte[] Key, byte[] Value) CopyRow(int maxValueBytes = int.MaxValue)
-        {
-            var key = Key.ToArray();
-            var value = Value;
-            return (key, value[..Math.Min(value.Length, maxValueBytes)].ToArray());
         }
     }
 }

@@ -24,6 +24,16 @@ internal static unsafe partial class RocksDbNative
     [LibraryImport(Library)]
     public static partial nint rocksdb_options_create();
 
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_options_add_compact_on_deletion_collector_factory(
+        nint options, nint windowSize, nint deletionTrigger);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int rocksdb_property_int(nint db, string name, out long value);
+
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial void rocksdb_get_options_from_string(
         nint options, string text, nint newOptions, out nint error);
@@ -124,6 +134,18 @@ internal static unsafe partial class RocksDbNative
     public static partial nint rocksdb_readoptions_create();
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_destroy(nint options);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_iterate_lower_bound(nint options, byte* key, nint keyLength);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_iterate_upper_bound(nint options, byte* key, nint keyLength);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_readoptions_set_max_skippable_internal_keys(nint options, long count);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_readoptions_set_fill_cache(nint options, byte value);
 
     [LibraryImport(Library)]
@@ -152,7 +174,10 @@ internal static unsafe partial class RocksDbNative
     public static partial void rocksdb_iter_seek(nint iterator, ReadOnlySpan<byte> key, nint keyLength);
 
     [LibraryImport(Library)]
-    public static partial void rocksdb_iter_seek_for_prev(nint iterator, ReadOnlySpan<byte> key, nint keyLength);
+    public static partial void rocksdb_iter_seek_to_first(nint iterator);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_iter_seek_to_last(nint iterator);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_iter_next(nint iterator);

@@ -1,3 +1,5 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <summary>A row of the state machine, or a pending write or tombstone that overlays one.</summary>
@@ -10,7 +12,7 @@ internal readonly record struct StateRow(
     long Index,
     ReadOnlyMemory<byte> Value,
     long ExpiresAtMs = 0,
-    DataType Type = DataType.String)
+    DataType Type = DataType.String) : IKeyed
 {
     /// <summary>The size of the header before a stored value: index and expiry (both big-endian), then type.</summary>
     public const int HeaderBytes = (2 * sizeof(long)) + 1;
@@ -25,28 +27,10 @@ internal readonly record struct StateRow(
     /// <summary>Whether this is a tombstone written by active expiration.</summary>
     public bool IsExpiration => ExpiresAtMs == ExpiredMs;
 
-    /// <summary>
-    /// The time under which the row is listed in the expiry index, or 0 if it is not listed. This is the key's expiry
-    /// or, if earlier, the next expiry of one of its hash fields.
-    /// </summary>
-    public long NextExpiryMs
-    {
-        get
-        {
-            if (ElementRow.IsElementKey(Key.Span))
-            {
-                return 0;
-            }
-
-            if (Type != DataType.Hash)
-            {
-                return ExpiresAtMs;
-            }
-
-            var fieldExpiryMs = CollectionMetadata.Parser.ParseFrom(Value.Span).NextFieldExpiryMs;
-            return fieldExpiryMs > 0 && (ExpiresAtMs == 0 || fieldExpiryMs < ExpiresAtMs) ? fieldExpiryMs : ExpiresAtMs;
-        }
-    }
+    /// <summary>Returns the tombstone that deletes a key.</summary>
+    /// <param name="isExpiration">Whether the key is deleted because it has expired.</param>
+    public static StateRow Deletion(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
+        new(key, 0, default, isExpiration ? ExpiredMs : DeletedMs);
 
     /// <summary>Returns the row or tombstone that a write produces.</summary>
     public static StateRow FromWrite(Entry write)
@@ -64,24 +48,21 @@ internal readonly record struct StateRow(
     public static StateRow Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> row)
     {
         var index = BinaryPrimitives.ReadInt64BigEndian(row.Span);
-        var expiresAtMs = BinaryPrimitives.ReadInt64BigEndian(row.Span[sizeof(long)..]);
-        return new StateRow(key, index, row[HeaderBytes..], expiresAtMs, DecodeType(row.Span));
+        return new StateRow(key, index, row[HeaderBytes..], DecodeExpiry(row.Span), DecodeType(row.Span));
     }
+
+    /// <summary>Reads only the expiry from a stored row.</summary>
+    public static long DecodeExpiry(ReadOnlySpan<byte> row) => BinaryPrimitives.ReadInt64BigEndian(row[sizeof(long)..]);
 
     /// <summary>Reads only the data type from a stored row.</summary>
     public static DataType DecodeType(ReadOnlySpan<byte> row) => (DataType)row[HeaderBytes - 1];
 
     /// <summary>Returns where a scan from a key must start so that it skips the expiry index.</summary>
     public static ReadOnlyMemory<byte> GetSeekKey(ReadOnlyMemory<byte> key) =>
-        key.Span is [] or [0, ..] ? new byte[] { 1 } : key;
-
-    /// <summary>Orders rows by key.</summary>
-    public static int Compare(StateRow a, StateRow b) => a.Key.Span.SequenceCompareTo(b.Key.Span);
+        key.Span is [] or [ExpiryIndexRow.Marker, ..] ? new byte[] { ExpiryIndexRow.Marker + 1 } : key;
 
     /// <summary>Merges two sorted runs. For equal keys the newer row wins. Tombstones are kept.</summary>
-    /// <param name="isReverse">Whether both runs are in descending key order.</param>
-    public static IEnumerable<StateRow> Merge(
-        IEnumerable<StateRow> newer, IEnumerable<StateRow> older, bool isReverse = false)
+    public static IEnumerable<StateRow> Merge(IEnumerable<StateRow> newer, IEnumerable<StateRow> older)
     {
         using var newerRows = newer.GetEnumerator();
         var hasNewer = newerRows.MoveNext();
@@ -90,7 +71,7 @@ internal readonly record struct StateRow(
             var isOverridden = false;
             while (hasNewer)
             {
-                var order = isReverse ? Compare(olderRow, newerRows.Current) : Compare(newerRows.Current, olderRow);
+                var order = newerRows.Current.Key.Span.SequenceCompareTo(olderRow.Key.Span);
                 if (order >= 0)
                 {
                     isOverridden = order == 0;
@@ -112,19 +93,6 @@ internal readonly record struct StateRow(
             yield return newerRows.Current;
             hasNewer = newerRows.MoveNext();
         }
-    }
-
-    /// <summary>Merges sorted runs, given oldest first. For equal keys the newest row wins.</summary>
-    /// <param name="isReverse">Whether all runs are in descending key order.</param>
-    public static IEnumerable<StateRow> Merge(ReadOnlySpan<IEnumerable<StateRow>> runs, bool isReverse = false)
-    {
-        var middle = runs.Length / 2;
-        return runs switch
-        {
-            [] => [],
-            [var only] => only,
-            _ => Merge(Merge(runs[middle..], isReverse), Merge(runs[..middle], isReverse), isReverse),
-        };
     }
 
     /// <summary>Writes the stored form of the row: the header followed by the value.</summary>

@@ -1,14 +1,23 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <summary>
 /// A point-in-time view of the whole keyspace: the state machine overlaid with unapplied entries. Any thread may read
-/// the view, but only one at a time, and starting an enumeration invalidates the previous one.
+/// the view, but only one at a time.
 /// </summary>
 /// <param name="unapplied">
 /// The overlay in log order. It is sorted on first use, so that the reader pays for that and not the replication loop.
 /// </param>
 internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied) : IDisposable
 {
+    private const int BatchBytes = 32 << 10;
+
+    private static readonly Comparer<StateRow> KeyOrder =
+        Comparer<StateRow>.Create(static (a, b) => a.Key.Span.SequenceCompareTo(b.Key.Span));
+
+    private long? _flushIndex;
+
     /// <summary>The index up to which the view contains every entry. It may also contain some later ones.</summary>
     public required long Index { get; init; }
 
@@ -16,7 +25,8 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
     public LogTerms Terms { get; init; } = LogTerms.Empty;
 
     /// <summary>The session token for a client that has read the view: the position of its last entry.</summary>
-    public LogPosition Token => Terms.PositionAt(UnappliedRows.Select(row => row.Index).Append(Index).Max());
+    public LogPosition Token =>
+        Terms.PositionAt(UnappliedRows.Select(row => row.Index).Append(Index).Append(FlushIndex).Max());
 
     /// <summary>
     /// The cluster time against which TTLs are evaluated. With 0, expired rows remain until the log deletes them, so
@@ -27,36 +37,109 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
     /// <summary>Restricts <see cref="Rows"/> to the keys that the reader may access. Null allows all keys.</summary>
     public Predicate<ReadOnlyMemory<byte>>? KeyFilter { get; set; }
 
-    private List<StateRow> UnappliedRows => field ??= [.. UnappliedEntries.Merge(unapplied)];
+    private List<StateRow> UnappliedRows => field ??= WriteSorter.Sort<StateRow>(
+        [.. unapplied.SelectMany(entry => Enumerable.Range(0, entry.RowCount).Select(entry.GetRow))]);
+
+    // The index of the latest unapplied entry that deletes all keys, or 0 if there is none.
+    private long FlushIndex => _flushIndex ??= unapplied.LastOrDefault(entry => entry.DeletesAll)?.Index ?? 0;
 
     // Collections that unapplied entries have dropped, but whose elements are still in the state machine.
     private HashSet<ByteString> DroppedCollectionIds =>
         field ??= unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
-    /// <summary>Enumerates the live top-level rows at or after <paramref name="from"/> in key order.</summary>
-    public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> from = default) => AllRows(from)
-        .TakeWhile(row => !ElementRow.IsElementKey(row.Key.Span))
-        .Where(row => KeyFilter is null || KeyFilter(row.Key));
+    /// <summary>
+    /// Enumerates the live top-level rows at or after <paramref name="from"/> in key order. A hash whose fields have
+    /// all expired is left out.
+    /// </summary>
+    /// <param name="withStrings">False if the values of strings are not needed, which may then be empty.</param>
+    public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> from = default, bool withStrings = true) =>
+        Scan(new KeyRange(from, End: [ElementRow.Marker]), withStrings)
+            .Where(row => (KeyFilter is null || KeyFilter(row.Key)) && !HasOnlyExpiredFields(row));
+
+    /// <summary>Enumerates all <see cref="Rows"/>, with each chunked string assembled into a plain one.</summary>
+    public IEnumerable<StateRow> RowsWithWholeStrings() =>
+        Rows().Select(row => row.Type == DataType.ChunkedString ? AssembleString(row) : row);
 
     /// <summary>
     /// Enumerates the live top-level rows and then the element rows of all collections, in key order, ignoring
     /// <see cref="KeyFilter"/>.
     /// </summary>
-    public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default)
-    {
-        var seekKey = StateRow.GetSeekKey(from);
-        var start = UnappliedRows.FindIndex(row => row.Key.Span.SequenceCompareTo(seekKey.Span) >= 0);
-        var overlay = start < 0 ? [] : UnappliedRows[start..];
-        var applied = state.Rows(seekKey).Select(row => StateRow.Decode(row.Key, row.Value));
-        return StateRow.Merge(overlay, applied).Where(IsLive);
-    }
+    public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default) => Scan(new KeyRange(from));
 
     public void Dispose() => state.Dispose();
+
+    private IEnumerable<StateRow> Scan(KeyRange range, bool withStrings = true)
+    {
+        var seekKey = StateRow.GetSeekKey(range.Start);
+        var start = UnappliedRows.BinarySearch(new StateRow(seekKey, Index: 0, Value: default), KeyOrder);
+        var overlay = UnappliedRows
+            .Skip(start < 0 ? ~start : start)
+            .TakeWhile(row => KeyRange.IsBefore(row.Key.Span, range.End));
+        return StateRow.Merge(overlay, ScanApplied(range with { Start = seekKey }, withStrings)).Where(IsLive);
+    }
+
+    // The engine's view has a single iterator. Each batch seeks again, so that enumerations can be nested.
+    private IEnumerable<StateRow> ScanApplied(KeyRange range, bool withStrings)
+    {
+        var batch = new List<StateRow>();
+        var batchBytes = 0;
+        var next = range.Start.ToArray();
+        while (next is not null && KeyRange.IsBefore(next, range.End))
+        {
+            batch.Clear();
+            batchBytes = 0;
+            next = state.Visit(next, AddToBatch);
+            foreach (var row in batch)
+            {
+                yield return row;
+            }
+        }
+
+        bool AddToBatch(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored)
+        {
+            if (!KeyRange.IsBefore(key, range.End))
+            {
+                return false;
+            }
+
+            var isNeeded = withStrings || StateRow.DecodeType(stored) != DataType.String;
+            var copied = isNeeded ? stored : stored[..StateRow.HeaderBytes];
+            batch.Add(StateRow.Decode(key.ToArray(), copied.ToArray()));
+            batchBytes += key.Length + copied.Length;
+            return batchBytes < BatchBytes;
+        }
+    }
+
+    private StateRow AssembleString(StateRow row)
+    {
+        var metadata = CollectionMetadata.Parser.ParseFrom(row.Value.Span);
+        var chunks = Scan(KeyRange.WithPrefix(TreeId.OfCollection(metadata.Id).Prefix));
+        return row with { Value = ChunkRow.Assemble(metadata, chunks), Type = DataType.String };
+    }
+
+    private bool HasOnlyExpiredFields(StateRow row)
+    {
+        var nextExpiryMs = KeySummary.Of(row).FieldExpiryMs;
+        if (nextExpiryMs == 0 || nextExpiryMs > NowMs)
+        {
+            return false;
+        }
+
+        var metadata = CollectionMetadata.Parser.ParseFrom(row.Value.Span);
+        var expired = FieldExpiryRow.GetExpiredRange(nextExpiryMs, NowMs);
+        var (start, end) = TreeId.OfCollection(metadata.ExpiryIndexId).ToStoredRange(expired);
+        return Scan(new KeyRange(start, end)).LongCount() >= metadata.Count;
+    }
 
     private bool IsLive(StateRow row)
     {
         // This also excludes tombstones, whose expiry is negative.
         if (row.ExpiresAtMs != 0 && row.ExpiresAtMs <= NowMs)
+        {
+            return false;
+        }
+
+        if (row.Index < FlushIndex && !ElementRow.IsReservedKey(row.Key.Span))
         {
             return false;
         }

@@ -27,7 +27,13 @@ internal sealed class TruncatedEntryArchive(string directory)
         using var writer = new StreamWriter(file);
         foreach (var entry in entries.Where(entry => !entry.IsConfig))
         {
-            var writes = entry.Writes.ToList();
+            if (entry.DeletesAll)
+            {
+                var line = new JsonObject { ["version"] = entry.Index, ["term"] = entry.Term, ["deletes_all"] = true };
+                writer.WriteLine(line.ToJsonString());
+            }
+
+            var writes = ChunkRow.AssembleWrites(entry).ToList();
             var keysByCollectionId = writes
                 .Where(write => write.Type != DataType.String)
                 .ToDictionary(write => CollectionMetadata.Parser.ParseFrom(write.Value).Id, write => write.Key);

@@ -1,4 +1,3 @@
-using KvStore.Analysis.Bench.Workloads;
 using KvStore.Analysis.Common;
 using Spectre.Console;
 using Spectre.Console.Cli;

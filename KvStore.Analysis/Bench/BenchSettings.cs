@@ -1,5 +1,4 @@
 using System.ComponentModel;
-using KvStore.Analysis.Bench.Workloads;
 using KvStore.Analysis.Common;
 using Spectre.Console;
 using Spectre.Console.Cli;

@@ -1,4 +1,5 @@
 using KvStore.ServiceDefaults.Configuration;
+using KvStore.Storage;
 
 namespace KvStore.Node.Configuration;
 
@@ -6,6 +7,9 @@ namespace KvStore.Node.Configuration;
 internal sealed record NodeOptions : ReplicaOptions
 {
     private const int MaxDurationMs = 600_000;
+    private const long BytesPerMb = 1 << 20;
+    private const int MinCacheMb = 16;
+    private const int MaxCacheMb = 1 << 20;
 
     /// <summary><c>NODES</c>: the ID and address of every node of the cluster, including this one.</summary>
     public required IReadOnlyList<NodeAddress> Addresses { get; init; }
@@ -15,6 +19,9 @@ internal sealed record NodeOptions : ReplicaOptions
 
     /// <summary><c>DATA_DIR</c>: the absolute path of the directory for the log and the state machine.</summary>
     public required string DataDirectory { get; init; }
+
+    /// <summary><c>CACHE_SIZE_MB</c>, in bytes: the memory in which the node keeps its working set.</summary>
+    public long CacheBytes { get; init; } = NodeStore.DefaultCacheBytes;
 
     /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
     public string? ClusterSecret { get; init; }
@@ -64,6 +71,7 @@ internal sealed record NodeOptions : ReplicaOptions
 
         var followers = Math.Max(1, nodes.Count - 1);
         var defaultQuorum = Math.Min(3, followers);
+        var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
         var options = new NodeOptions
         {
             NodeId = nodeId,
@@ -77,6 +85,8 @@ internal sealed record NodeOptions : ReplicaOptions
             WriteTimeout = TimeSpan.FromMilliseconds(
                 GetInteger("WRITE_TIMEOUT_MS", 1, MaxDurationMs, 5000, "how long a write waits for its quorum")),
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
+            CacheBytes = BytesPerMb
+                * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
             ClusterSecret = settings.GetClusterSecret(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
@@ -104,6 +114,10 @@ internal sealed record NodeOptions : ReplicaOptions
             return (int)number;
         }
     }
+
+    /// <summary>Returns the default of <c>CACHE_SIZE_MB</c>: a quarter of the memory limit, if there is one.</summary>
+    public static int GetDefaultCacheMb(long? memoryLimitBytes) =>
+        (int)Math.Clamp((memoryLimitBytes / 4 ?? NodeStore.DefaultCacheBytes) / BytesPerMb, MinCacheMb, MaxCacheMb);
 
     /// <summary>Checks that a simulated lag satisfies 0 &lt;= min &lt;= max &lt; the write timeout.</summary>
     /// <returns>Null if it does; otherwise an error message.</returns>

@@ -9,6 +9,9 @@ internal record ReplicaOptions : RaftOptions
     /// </summary>
     public TimeSpan WriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>The maximum number of entries applied at once. Larger batches stall the replication loop.</summary>
-    public int MaxApplyEntries { get; init; } = 2_000;
+    /// <summary>
+    /// The maximum number of entries applied at once. In a larger batch more writes replace one another and never reach
+    /// the disk, but the garbage collector has more entries to move, and the commit stalls the replication loop.
+    /// </summary>
+    public int MaxApplyEntries { get; init; } = 8_000;
 }

@@ -14,16 +14,25 @@ internal static class CollectionJson
     private const long MaxCollectionBytes = 64 << 20;
 
     /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
-    public static string GetTypeName(DataType type) =>
-        type == DataType.SortedSet ? "sorted_set" : type.ToString().ToLowerInvariant();
+    public static string GetTypeName(DataType type) => type switch
+    {
+        DataType.SortedSet => "sorted_set",
+        DataType.ChunkedString => "string",
+        _ => type.ToString().ToLowerInvariant(),
+    };
 
     /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
     /// <returns>The read result, and the elements, which are null for a string or a missing key.</returns>
     /// <exception cref="ApiException">422: the collection is too large for one response.</exception>
     public static (ReadResult Result, JsonNode? Elements) Read(Transaction txn, byte[] key)
     {
-        txn.RemainingReadBytes = MaxCollectionBytes;
         var result = txn.Read(key);
+        if (result.IsString)
+        {
+            return (result with { Value = txn.GetString(result), Type = DataType.String }, null);
+        }
+
+        txn.RemainingReadBytes = MaxCollectionBytes;
         var elements = result.Value is null ? null : RenderElements(txn, key, result.Type);
         if (txn.IsTooLarge)
         {
@@ -46,13 +55,13 @@ internal static class CollectionJson
 
     private static JsonObject RenderHash(Transaction txn, byte[] key)
     {
-        var fields = StoredCollection.Find(txn, key, DataType.Hash)!.Elements();
-        return CreateObject(fields.Select(field => (field.Element, RenderBytes(field.Value))));
+        var fields = RedisHash.Find(txn, key)!.Fields();
+        return CreateObject(fields.Select(field => (field.Key, RenderBytes(field.Value))));
     }
 
     private static JsonObject RenderSortedSet(Transaction txn, byte[] key)
     {
-        var members = RedisSortedSet.Find(txn, key)!.Range(RedisSortedSet.All);
+        var members = RedisSortedSet.Find(txn, key)!.ScanByRank();
         return CreateObject(members.Select(member => (member.Member, RenderScore(member.Score))));
     }
 

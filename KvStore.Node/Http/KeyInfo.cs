@@ -6,10 +6,11 @@ namespace KvStore.Node.Http;
 /// <summary>The response of <c>GET /keys/{key}</c>, and the data of a <c>GET /watch</c> event.</summary>
 /// <param name="Value">
 /// A string value as text, or a collection's elements as <see cref="CollectionJson"/> renders them. Null for a string
-/// that is not valid UTF-8, and in the watch event of a delete or of a collection.
+/// that is not valid UTF-8, and in the watch event of a delete, of a collection, or of a change that did not log the
+/// whole string.
 /// </param>
 /// <param name="ValueBase64">A string value that is not valid UTF-8.</param>
-/// <param name="Type">The data type of a collection; null for a string.</param>
+/// <param name="Type">The data type of a collection, or of a string whose value is left out; otherwise null.</param>
 /// <param name="ExpiresAt">
 /// The expiry time in UTC; null if the key does not expire. It is absolute rather than a remaining TTL, so that the
 /// representation behind an ETag does not change over time.

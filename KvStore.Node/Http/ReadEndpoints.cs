@@ -2,6 +2,8 @@ using System.IO.Hashing;
 using System.Runtime.InteropServices;
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Node.Http;
 
@@ -105,39 +107,49 @@ internal static class ReadEndpoints
         var pageSize = limit is null
             ? MaxPageSize
             : (int)RequestParameter.ParseInteger("limit", limit, min: 1, MaxPageSize);
+        var range = GetPageRange(prefix ?? "", cursor: context.Request.Query["after"].ToString());
 
-        // A page is small and buffered, so it does not count against StateStreamer's limit on concurrent streams.
+        // The cache can answer a local read. Only a view gives the consistent prefix of the log that a session needs.
+        var keys = session is null ? (await loop.ReadAsync(ReadKeyspace)).Result : null;
+
+        // The view is opened second, so that its token covers the keys above. A page is small and buffered, so it does
+        // not count against StateStreamer's limit on concurrent streams.
         var (outcome, openedView) =
             await loop.ReadAfterAsync(session ?? default, replica => replica.OpenView(session is not null));
         using var view = openedView;
         SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
-        view!.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
+        keys ??= TakePage(view!.Rows(range.Start, withStrings: false)
+            .Select(row => row.Key)
+            .TakeWhile(key => KeyRange.IsBefore(key.Span, range.End)));
 
-        var page = ReadPage(view, prefix ?? "", cursor: context.Request.Query["after"].ToString(), pageSize);
-        context.Response.Headers[SessionToken.HeaderName] = page.Token;
-        return JsonResponse.Create(page);
+        var token = view!.Token.ToString();
+        context.Response.Headers[SessionToken.HeaderName] = token;
+        return JsonResponse.Create(keys.Count > pageSize
+            ? new KeysInfo(keys[..pageSize], Next: keys[pageSize - 1], token)
+            : new KeysInfo(keys, Next: null, token));
+
+        List<string> ReadKeyspace(Transaction txn)
+        {
+            var page = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
+            txn.DiscardReadSet(); // Otherwise every new key would force a retry.
+            return page;
+        }
+
+        // One extra key reveals whether there is another page.
+        List<string> TakePage(IEnumerable<ReadOnlyMemory<byte>> candidates) => candidates
+            .Where(key => !caller.IsRestricted || caller.CanRead(key))
+            .Take(pageSize + 1)
+            .Select(key => Encoding.UTF8.GetString(key.Span))
+            .ToList();
     }
 
     // The cursor is the last key of the previous page, or empty for the first page.
-    private static KeysInfo ReadPage(StateView view, string prefix, string cursor, int pageSize)
+    private static KeyRange GetPageRange(string prefix, string cursor)
     {
-        var prefixBytes = Encoding.UTF8.GetBytes(prefix);
-
-        // Appending U+0000 gives the smallest byte string that sorts after the cursor.
-        var afterCursor = Encoding.UTF8.GetBytes($"{cursor}\0");
-        var startsAtCursor = cursor.Length > 0 && afterCursor.AsSpan().SequenceCompareTo(prefixBytes) > 0;
-
-        // One extra key reveals whether there is another page.
-        var keys = view.Rows(startsAtCursor ? afterCursor : prefixBytes)
-            .TakeWhile(row => row.Key.Span.StartsWith(prefixBytes))
-            .Take(pageSize + 1)
-            .Select(row => Encoding.UTF8.GetString(row.Key.Span))
-            .ToList();
-        var token = view.Token.ToString();
-        return keys.Count > pageSize
-            ? new KeysInfo(keys[..pageSize], Next: keys[pageSize - 1], token)
-            : new KeysInfo(keys, Next: null, token);
+        var range = KeyRange.WithPrefix(Encoding.UTF8.GetBytes(prefix));
+        var afterCursor = KeyRange.Successor(Encoding.UTF8.GetBytes(cursor));
+        return KeyRange.IsBefore(range.Start.Span, afterCursor) ? range with { Start = afterCursor } : range;
     }
 
     private static Task GetStateAsync(HttpContext context, StateStreamer streamer) => streamer.WriteStateAsync(context);

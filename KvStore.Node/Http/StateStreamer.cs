@@ -93,7 +93,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
     private async Task WriteKeysPropertyAsync(StateView view, Utf8JsonWriter json, HttpContext context)
     {
         json.WriteStartArray("keys"u8);
-        await WriteRowsAsync(json, context, view.Rows(), row => json.WriteStringValue(row.Key.Span));
+        await WriteRowsAsync(json, context, view.Rows(withStrings: false), row => json.WriteStringValue(row.Key.Span));
         json.WriteEndArray();
     }
 
@@ -104,12 +104,13 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         var hasBinaryValues = false;
         var hasCollections = false;
         json.WriteStartObject("store"u8);
-        await WriteRowsAsync(json, context, view.Rows(), WriteTextValue);
+        await WriteRowsAsync(json, context, view.RowsWithWholeStrings(), WriteTextValue);
         json.WriteEndObject();
 
         if (hasBinaryValues)
         {
-            var rows = view.Rows().Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
+            var rows = view.RowsWithWholeStrings()
+                .Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
             json.WriteStartObject("store_base64"u8);
             await WriteRowsAsync(json, context, rows, row => json.WriteBase64String(row.Key.Span, row.Value.Span));
             json.WriteEndObject();
@@ -117,7 +118,8 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
 
         if (hasCollections)
         {
-            var rows = view.Rows().Where(row => row.Type != DataType.String);
+            var rows = view.Rows(withStrings: false)
+                .Where(row => row.Type is not (DataType.String or DataType.ChunkedString));
             json.WriteStartObject("types"u8);
             await WriteRowsAsync(
                 json, context, rows, row => json.WriteString(row.Key.Span, CollectionJson.GetTypeName(row.Type)));
@@ -131,7 +133,8 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         }
 
         json.WriteStartObject("versions"u8);
-        await WriteRowsAsync(json, context, view.Rows(), row => json.WriteNumber(row.Key.Span, row.Index));
+        await WriteRowsAsync(
+            json, context, view.Rows(withStrings: false), row => json.WriteNumber(row.Key.Span, row.Index));
         json.WriteEndObject();
 
         void WriteTextValue(StateRow row)

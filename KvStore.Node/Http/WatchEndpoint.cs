@@ -40,19 +40,29 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             "The `id` of the last event received. The stream resumes with the change after it.")
         .Produces<KeyInfo>(contentType: EventStreamMediaType);
 
+    private static List<WatchEvent> CreateEvents(Entry entry) =>
+    [
+        .. ChunkRow.AssembleWrites(entry)
+            .Where(write => !ElementRow.IsElementKey(write.Key.Span))
+            .Select(CreateEvent),
+    ];
+
     private static WatchEvent CreateEvent(Entry write)
     {
         var header = write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
-        var data = ApiJson.Serialize(KeyInfo.Create(write.Key.Span, ReadResult.FromWrite(write)));
+        var result = ReadResult.FromRow(StateRow.FromWrite(write), new LogPosition(write.Term, write.Index));
+        var data = ApiJson.Serialize(KeyInfo.Create(write.Key.Span, result));
         return new WatchEvent(write.Key, [.. header, .. data, (byte)'\n']);
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
 
-    private static ApiProblem LogCompacted(long index) => new(
+    private static ApiProblem LogCompacted(long index) =>
+        ChangesLost($"The log has been compacted and no longer contains version {index}.");
+
+    private static ApiProblem ChangesLost(string reason) => new(
         StatusCodes.Status410Gone,
-        $"The log has been compacted and no longer contains version {index}. "
-        + "Watch without 'from', read the keys you need, and skip changes up to the versions you read.");
+        $"{reason} Watch without 'from', read the keys you need, and skip changes up to the versions you read.");
 
     // A read that failed, or that timed out with no entries, has to be repeated. Any other result stays valid.
     private static bool IsReusable(Task<List<EntryEvents>?> read) =>
@@ -148,6 +158,12 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                 var caller = Caller.Authenticate(context); // The user's permissions may have changed meanwhile.
                 foreach (var entry in entries)
                 {
+                    // The log does not name the deleted keys, and clients ignore event types that they do not know.
+                    if (entry.DeletesAll)
+                    {
+                        throw new ApiException(ChangesLost($"Version {entry.Position.Index} deleted all keys."));
+                    }
+
                     var events = entry.Events.FindAll(
                         candidate => candidate.Key.Span.StartsWith(prefix) && caller.CanRead(candidate.Key.Memory));
                     await WriteEventsAsync(context, entry.Position, events);
@@ -201,7 +217,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         return readChanges()?
             .Select(entry => new EntryEvents(
-                new LogPosition(entry.Term, entry.Index), [.. ElementRow.GetTopLevelWrites(entry).Select(CreateEvent)]))
+                new LogPosition(entry.Term, entry.Index), entry.DeletesAll, CreateEvents(entry)))
             .ToList();
     }
 
@@ -209,5 +225,5 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private readonly record struct WatchEvent(ByteString Key, byte[] Lines);
 
     /// <summary>The events of one log entry, one for each key that it changed.</summary>
-    private sealed record EntryEvents(LogPosition Position, List<WatchEvent> Events);
+    private sealed record EntryEvents(LogPosition Position, bool DeletesAll, List<WatchEvent> Events);
 }

@@ -103,6 +103,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
             SessionPosition = sessionPosition,
             IdempotencyKey = idempotencyKey,
             Fingerprint = idempotencyKey is null ? 0 : request.ComputeFingerprint(),
+            RequestBytes = context.Request.ContentLength ?? 0,
             HasShortReply = request.Writes is [{ Value: null or { Length: < ShortValueBytes } }],
         };
         await loop.SubmitAsync(command);

@@ -105,7 +105,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
         // A batch that only deletes missing keys still succeeds, and its response needs a version. A redundant delete
         // gives it a log entry.
-        if (IsBatch && txn.Writes.Count == 0)
+        if (IsBatch && txn.WriteCount == 0)
         {
             txn.DeleteRow(Writes[0].Key);
         }

@@ -74,20 +74,18 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
         return all;
     }
 
-    /// <summary>Marks the keys of writes that were just appended to the log as ready.</summary>
-    public void SignalKeys(IEnumerable<Entry> writes)
+    /// <summary>Marks the keys of an entry that was just appended to the log as ready.</summary>
+    public void SignalKeys(Entry entry)
     {
         if (_count == 0)
         {
             return;
         }
 
-        foreach (var write in writes)
+        var keys = entry.DeletesAll ? _byKey.Keys : ElementRow.GetTopLevelWrites(entry).Select(write => write.Key);
+        foreach (var key in keys.Where(_byKey.ContainsKey))
         {
-            if (_byKey.ContainsKey(write.Key))
-            {
-                _readyKeys.Enqueue((write.Key, _lastSequence));
-            }
+            _readyKeys.Enqueue((key, _lastSequence));
         }
     }
 

@@ -39,7 +39,7 @@ namespace KvStore.Node.Replication;
 /// <param name="logTail">The view that handlers read. It includes entries that are not committed yet.</param>
 /// <param name="queue">Receives each command once it has been executed or deferred.</param>
 internal sealed class CommandExecutor(
-    IKeySource logTail, CommandQueue queue, ClusterTime clock, IReplicaOutput output, ILogger log)
+    KeySource logTail, CommandQueue queue, ClusterTime clock, IReplicaOutput output, ILogger log)
 {
     /// <summary>
     /// The budget, in <see cref="Transaction.Steps"/>, of a command on a shared thread: a few milliseconds of work.
@@ -165,8 +165,16 @@ internal sealed class CommandExecutor(
             var txn = command.Transaction ??= new Transaction(logTail);
             txn.Begin(clock.NowMs);
             ApplyLimits(txn, thread);
+
+            // A blocking command can keep state between executions, so it must not mistake a miss for a missing key.
+            txn.DefersCacheMiss = command.BlockingKeys is null;
             command.Execute!(txn);
-            txn.PackWrites();
+            if (txn.HasCacheMiss)
+            {
+                return ExecutionOutcome.NeedsOffload;
+            }
+
+            txn.CreateEntry();
             CountExecution(command);
             return ExecutionOutcome.Completed;
         }

@@ -9,7 +9,7 @@ namespace KvStore.Node.Replication;
 /// <remarks>Members must be called on the replication loop unless they are documented as thread-safe.</remarks>
 /// <param name="logTail">The view in which blocked commands check their keys.</param>
 internal sealed class CommandQueue(
-    RaftLimits limits, IKeySource logTail, ClusterTime clock, TimeProvider time, IReplicaOutput output)
+    RaftLimits limits, KeySource logTail, ClusterTime clock, TimeProvider time, IReplicaOutput output)
 {
     private const int MaxQueuedBytes = 64 << 20;
 
@@ -44,7 +44,7 @@ internal sealed class CommandQueue(
             return;
         }
 
-        Interlocked.Add(ref _queuedBytes, command.Transaction?.WrittenBytes ?? 0);
+        Interlocked.Add(ref _queuedBytes, command.Transaction?.WrittenBytes ?? command.RequestBytes);
         _queue.Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
         {
@@ -95,7 +95,7 @@ internal sealed class CommandQueue(
 
         _queue.TryDequeue(out _);
         Interlocked.Decrement(ref _queuedCount);
-        Interlocked.Add(ref _queuedBytes, -(command.Transaction?.WrittenBytes ?? 0));
+        Interlocked.Add(ref _queuedBytes, -(command.Transaction?.WrittenBytes ?? command.RequestBytes));
         return command;
     }
 

@@ -23,6 +23,7 @@ internal sealed class CommandScheduler(
 
     private readonly ConcurrentQueue<PendingCommand> _returned = new(); // Filled by worker threads.
     private readonly Queue<PendingCommand> _resumed = new(); // These are older than the commands in the queue.
+    private int _heldBackCount; // How many of the queued commands have waited for an exclusive execution.
 
     /// <summary>The command that is executing exclusively; null if there is none.</summary>
     public PendingCommand? Exclusive { get; private set; }
@@ -69,6 +70,17 @@ internal sealed class CommandScheduler(
             return unblocked;
         }
 
+        // The commands that waited for the last exclusive execution go before the resumed ones, any of which might
+        // start another.
+        while (_heldBackCount > 0 && commands.Dequeue(allowSettingsChange) is { } heldBack)
+        {
+            _heldBackCount--;
+            if (!TryPark(heldBack))
+            {
+                return heldBack;
+            }
+        }
+
         if (_resumed.TryDequeue(out var resumed))
         {
             return resumed;
@@ -76,12 +88,10 @@ internal sealed class CommandScheduler(
 
         while (commands.Dequeue(allowSettingsChange) is { } command)
         {
-            if (command.Pipeline is not { Current: not null } pipeline)
+            if (!TryPark(command))
             {
                 return command;
             }
-
-            pipeline.Waiting.Enqueue(command);
         }
 
         return null;
@@ -101,7 +111,7 @@ internal sealed class CommandScheduler(
         _ = executor.ExecuteOnWorkerAsync(command, OnExecuted);
     }
 
-    /// <summary>Lets the commands proceed that were waiting for a command that is now sequenced.</summary>
+    /// <summary>Records that a command is sequenced, and resumes the next command of its pipeline.</summary>
     public void OnSequenced(PendingCommand command)
     {
         commands.ContendedKeys.Remove(command);
@@ -119,8 +129,21 @@ internal sealed class CommandScheduler(
     /// <summary>Stops holding commands back. If the exclusive command is still executing, it continues.</summary>
     public void EndExclusive()
     {
+        _heldBackCount = commands.QueuedCount;
         Exclusive = null;
         ExclusiveDeadline = TimeSpan.MaxValue;
+    }
+
+    // Sets a command aside if an earlier command of its pipeline is not sequenced yet.
+    private static bool TryPark(PendingCommand command)
+    {
+        if (command.Pipeline is not { Current: not null } pipeline)
+        {
+            return false;
+        }
+
+        pipeline.Waiting.Enqueue(command);
+        return true;
     }
 
     // Runs on the worker thread.

@@ -4,7 +4,7 @@ using KvStore.Storage.Transactions;
 namespace KvStore.Node.Replication;
 
 /// <summary>
-/// Active expiration: finds expired keys and, on the leader, submits a command that deletes them. Reads already treat
+/// Active expiration: on the leader, finds expired keys and submits a command that deletes them. Reads already treat
 /// an expired key as missing, so correctness does not depend on when the sweep runs.
 /// </summary>
 internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executor, ClusterTime clock)
@@ -28,8 +28,8 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
         }
 
         _deletion = null;
-        var keys = store.FindExpired(clock.NowMs, MaxKeysPerSweep);
-        if (keys.Count > 0 && isLeader)
+        var keys = isLeader ? ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep) : [];
+        if (keys.Count > 0)
         {
             _deletion = new PendingCommand(keys[0], arrivedAt: 0) { Execute = DeleteExpired };
             _ = executor.SubmitAsync(_deletion);

@@ -84,6 +84,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>The number of failed validations since the command was submitted or last blocked.</summary>
     public int ConflictCount { get; set; }
 
+    /// <summary>The memory that the command occupies while it is queued without having been executed.</summary>
+    public long RequestBytes { get; set; }
+
     public byte[] Key => key;
 
     /// <summary>The timestamp from which latency is measured: the arrival, or the latest unblocking.</summary>

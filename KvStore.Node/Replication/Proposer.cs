@@ -22,9 +22,11 @@ internal sealed class Proposer(
     PendingReads reads,
     ClusterTime clock)
 {
-    // The numbers of failed validations after which a long-running command executes exclusively, and is rejected. An
-    // exclusive execution can still fail, because a key that it has read can expire.
+    // The number of failed validations after which a long-running command executes exclusively.
     private const int ConflictsBeforeExclusive = 2;
+
+    // The number of failed validations after which a long-running command is rejected. Even an exclusive execution can
+    // fail, because a key that it has read can expire.
     private const int MaxConflicts = 4;
 
     // The maximum age, at validation, of the clock value that a command used. A TTL can be too short by this much.
@@ -87,10 +89,22 @@ internal sealed class Proposer(
         _ => ExclusiveClockToleranceMs,
     };
 
-    private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
+    private static Verdict GetVerdict(PendingCommand command, Transaction txn)
+    {
+        if (txn.Entry is not null)
+        {
+            return Verdict.Append.Instance;
+        }
 
-    private static int EstimateBytes(Entry entry) =>
-        entry.Mutations.Count == 0 ? entry.Key.Length + entry.Value.Length : entry.CalculateSize();
+        if (command is { HasEmptyResult: true, BlockingKeys: not null })
+        {
+            return Verdict.Block.Instance;
+        }
+
+        return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
+    }
+
+    private static Verdict.Respond Reject(string reason) => new(new WriteResult.Rejected(reason));
 
     private void ProposeBatch(TimeSpan deadline)
     {
@@ -115,7 +129,7 @@ internal sealed class Proposer(
                 case Verdict.Append:
                     var entry = AppendWrite(command, firstIndex + batch.Entries.Count);
                     batch.Entries.Add(entry);
-                    batchBytes += EstimateBytes(entry);
+                    batchBytes += entry.DataBytes;
                     break;
                 case Verdict.Duplicate duplicate:
                     TrackDuplicate(command, duplicate.Index);
@@ -227,21 +241,6 @@ internal sealed class Proposer(
         _ => false,
     };
 
-    private static Verdict GetVerdict(PendingCommand command, Transaction txn)
-    {
-        if (txn.Writes.Count > 0)
-        {
-            return Verdict.Append.Instance;
-        }
-
-        if (command is { HasEmptyResult: true, BlockingKeys: not null })
-        {
-            return Verdict.Block.Instance;
-        }
-
-        return new Verdict.Respond(new WriteResult.Unchanged(txn.ReadPosition), txn.ReadPosition.Index);
-    }
-
     // Rule 14: a result that depends on what the command read is confirmed like a linearizable read.
     private void Respond(PendingCommand command, Verdict.Respond response)
     {
@@ -279,7 +278,7 @@ internal sealed class Proposer(
     {
         var entry = CreateEntry(command, index);
         store.Add(entry);
-        commands.Blocked.SignalKeys(command.Transaction!.Writes);
+        commands.Blocked.SignalKeys(entry);
         command.Transaction = null; // Frees the read set while the client waits for replication.
         Track(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
         return entry;
@@ -288,21 +287,8 @@ internal sealed class Proposer(
     private Entry CreateEntry(PendingCommand command, long index)
     {
         var txn = command.Transaction!;
-        var entry = txn switch
-        {
-            { PackedWrites: { } rows } => new Entry { PackedRows = rows },
-            { Writes.Count: 1 } => txn.Writes.First(),
-            _ => new Entry { Mutations = { txn.Writes } },
-        };
-        entry.Index = index;
-        entry.Term = raft.Term;
-        foreach (var mutation in entry.Mutations)
-        {
-            mutation.Index = index;
-            mutation.Term = raft.Term;
-        }
-
-        entry.DroppedCollectionIds.AddRange(txn.DroppedCollectionIds);
+        var entry = txn.Entry!;
+        entry.SetPosition(raft.Term, index);
         entry.WriteQuorum = raft.Settings!.WriteQuorum;
         entry.TimeMs = Math.Max(clock.NowMs, txn.NowMs); // A clock correction can move time back after execution.
         entry.IdempotencyKey = command.IdempotencyKey ?? "";
@@ -339,7 +325,7 @@ internal sealed class Proposer(
             public static readonly Verdict Instance = new Block();
         }
 
-        /// <summary>Execute the command on a worker thread, because it is too slow for the loop.</summary>
+        /// <summary>Execute the command on a worker thread, because it needs the disk or is too slow.</summary>
         public sealed record Offload : Verdict
         {
             public static readonly Verdict Instance = new Offload();

@@ -6,12 +6,12 @@ namespace KvStore.Node.Replication;
 /// </content>
 internal sealed partial class Replica
 {
-    // This many bytes of packed rows (see RowBlock) count as one entry towards _applyThreshold.
-    private const int BlockBytesPerEntry = 8 << 10;
+    // This many bytes count as one entry towards _applyThreshold.
+    private const int BytesPerEntry = 512;
 
-    private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(100);
 
-    // Row blocks are ingested as SST files. Fewer, larger files cause less compaction.
+    // Bulk writes are ingested as SST files. Fewer, larger files cause less compaction.
     private static readonly TimeSpan BlockApplyInterval = TimeSpan.FromSeconds(3);
 
     private TimeSpan _lastAppliedAt;
@@ -30,9 +30,9 @@ internal sealed partial class Replica
         }
 
         var now = Now;
-        var blockBytes = _store.BlockBytes;
-        var dueAt = _lastAppliedAt + (blockBytes > 0 ? BlockApplyInterval : ApplyInterval);
-        if (backlog < _applyThreshold && blockBytes < _applyThreshold * BlockBytesPerEntry && now < dueAt)
+        var dueAt = _lastAppliedAt + (_store.BlockBytes > 0 ? BlockApplyInterval : ApplyInterval);
+        var weightedBacklog = Math.Max(backlog, _store.UnappliedBytes / BytesPerEntry);
+        if (weightedBacklog < _applyThreshold && now < dueAt)
         {
             return dueAt - now;
         }

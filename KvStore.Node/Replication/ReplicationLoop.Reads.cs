@@ -11,8 +11,8 @@ internal sealed partial class ReplicationLoop
     /// <summary>Runs a read-only handler against a consistent view of the keys.</summary>
     /// <remarks>
     /// A read escalates through the same threads as a write (see <see cref="CommandExecutor"/>): inline, then the
-    /// thread pool, then a dedicated thread. If its keys change while it runs, it is re-executed on the loop, where
-    /// they cannot change. If that exceeds the inline limits, the read starts over on the next thread.
+    /// thread pool, then a dedicated thread. If it reads several keys and they change, it is re-executed on the loop,
+    /// where they cannot change. If that exceeds the inline limits, the read starts over on the next thread.
     /// </remarks>
     /// <param name="read">The handler. It can be called several times.</param>
     /// <param name="after">The session's position, which must be visible first; null without a session.</param>
@@ -52,7 +52,7 @@ internal sealed partial class ReplicationLoop
                     return await RunOnLoopAsync<(ReadOutcome, T?)>(ConfirmRead);
                 }
 
-                if (after is null && ValidateRead(txn))
+                if (after is null && (txn.IsSnapshot || ValidateRead(txn)))
                 {
                     return (ReadOutcome.Ready, result);
                 }

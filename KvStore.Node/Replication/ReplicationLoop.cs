@@ -35,7 +35,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         var signal = new LoopSignal(Poller);
         _time = time;
         _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
-        _store = NodeStore.Open(options.DataDirectory, options.NodeId);
+        _store = NodeStore.Open(options.DataDirectory, options.NodeId, options.CacheBytes);
         try
         {
             _replica = new Replica(options, _store, _output, time, Random.Shared, logger);
@@ -54,6 +54,7 @@ internal sealed partial class ReplicationLoop : IDisposable
 
         metrics.CreateInstruments(
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
+        metrics.ObserveCache(() => CacheUsage);
         metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);
     }
 
@@ -90,7 +91,10 @@ internal sealed partial class ReplicationLoop : IDisposable
     public long ExpiredKeyCount => _store.ExpiredKeyCount;
 
     /// <inheritdoc cref="NodeStore.Visible"/>
-    public IKeySource Visible => _store.Visible;
+    public KeySource Visible => _store.Visible;
+
+    /// <inheritdoc cref="NodeStore.CacheUsage"/>
+    public CacheUsage CacheUsage => _store.CacheUsage;
 
     /// <inheritdoc cref="NodeStore.OnVisible"/>
     public Action<Entry?> OnVisible { set => _store.OnVisible = value; }

@@ -1,4 +1,5 @@
 using System.Diagnostics.Metrics;
+using KvStore.Storage;
 
 namespace KvStore.Node.Telemetry;
 
@@ -49,6 +50,24 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             () => getLags().Select(lag => ForFollower(lag.Follower, lag.Age.TotalSeconds)),
             unit: "s",
             description: "Age of the oldest entry that is not yet visible on a follower.");
+    }
+
+    /// <summary>Creates the instruments that report on the node's cache.</summary>
+    public void ObserveCache(Func<CacheUsage> getUsage)
+    {
+        _meter.CreateObservableGauge(
+            "kvstore.cache.budget", () => getUsage().BudgetBytes, "By", "Memory that the cache may use.");
+        _meter.CreateObservableGauge(
+            "kvstore.cache.used", () => getUsage().UsedBytes, "By", "Memory that the cache uses.");
+        _meter.CreateObservableCounter(
+            "kvstore.cache.hits", () => getUsage().Hits, "{hit}", "Lookups that were answered from memory.");
+        _meter.CreateObservableCounter(
+            "kvstore.cache.misses", () => getUsage().Misses, "{miss}", "Lookups that had to read from RocksDB.");
+        _meter.CreateObservableCounter(
+            "kvstore.cache.evictions",
+            () => getUsage().Evictions,
+            "{eviction}",
+            "Keys and groups of elements that were dropped from memory to stay within the budget.");
     }
 
     /// <summary>Creates the counters that show how often concurrent writes conflict.</summary>

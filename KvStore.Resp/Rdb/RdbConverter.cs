@@ -11,9 +11,14 @@ internal static class RdbConverter
     public static RdbValue? Dump(Transaction txn, ReadOnlyMemory<byte> key)
     {
         var row = txn.Read(key.Span);
-        if (row.Value is not { } value)
+        if (row.Value is null)
         {
             return null;
+        }
+
+        if (row.IsString)
+        {
+            return new RdbValue(DataType.String, [new RdbElement(txn.GetString(row).GetValueOrDefault())]);
         }
 
         if (row.Type == DataType.Stream)
@@ -23,9 +28,8 @@ internal static class RdbConverter
 
         IEnumerable<RdbElement> elements = row.Type switch
         {
-            DataType.String => [new RdbElement(value)],
             DataType.Hash => RedisHash.Find(txn, key)!.Fields()
-                .Select(field => new RdbElement(field.Field, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
+                .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
             DataType.SortedSet => RedisSortedSet.Find(txn, key)!.Members()
                 .Select(scored => new RdbElement(scored.Member, Score: scored.Score)),
             _ => CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element)),
@@ -47,7 +51,7 @@ internal static class RdbConverter
         switch (value.Type)
         {
             case DataType.Hash:
-                RestoreHash(new RedisHash(txn, key, collection), value.Elements, txn.StartTimeMs);
+                RestoreHash(new RedisHash(txn, collection), value.Elements, txn.StartTimeMs);
                 break;
             case DataType.List:
                 var list = new RedisList(collection);
@@ -62,7 +66,7 @@ internal static class RdbConverter
                 value.Elements.ForEach(member => sortedSet.Put(member.Name.Span, member.Score, oldScore: null));
                 break;
             default:
-                RestoreStream(new RedisStream(collection), value.Stream!);
+                RestoreStream(new RedisStream(txn, collection), value.Stream!);
                 break;
         }
 
@@ -70,7 +74,7 @@ internal static class RdbConverter
     }
 
     private static RdbStream DumpStream(RedisStream stream) => new(
-        [.. stream.Entries().Select(item => (item.Id, item.Entry!))],
+        [.. stream.Entries()],
         stream.LastId,
         stream.MaxDeletedId,
         stream.Collection.Metadata.EntriesAdded,
@@ -78,7 +82,7 @@ internal static class RdbConverter
 
     private static RdbConsumerGroup DumpGroup(ConsumerGroup group)
     {
-        var pending = group.PendingEntries().ToDictionary(item => item.Id, item => item.Entry);
+        var pending = group.Pending.Scan().ToDictionary(item => item.Id, item => item.Entry);
         return new RdbConsumerGroup(group.Name, group.State, pending, [.. group.Consumers()]);
     }
 
@@ -89,12 +93,12 @@ internal static class RdbConverter
             if (field.ExpiresAtMs == 0)
             {
                 // The hash is new and its fields are distinct, so there is no need to read each one first.
-                hash.Collection.PutRow(field.Name.Span, field.Value);
+                hash.Collection.PutRow(field.Name, field.Value);
                 hash.Collection.Metadata.Count++;
             }
             else if (field.ExpiresAtMs > nowMs)
             {
-                hash.Put(field.Name.Span, field.Value, field.ExpiresAtMs);
+                hash.Put(field.Name, field.Value, field.ExpiresAtMs);
             }
         }
 
@@ -104,7 +108,7 @@ internal static class RdbConverter
 
     private static void RestoreStream(RedisStream stream, RdbStream value)
     {
-        value.Entries.ForEach(item => stream.Add(item.Id, item.Entry));
+        value.Entries.ForEach(item => stream.Add(item.Id, item.Entry.ToByteArray()));
         stream.LastId = value.LastId;
         stream.MaxDeletedId = value.MaxDeletedId;
         stream.Collection.Metadata.EntriesAdded = value.EntriesAdded ?? value.Entries.Count;
@@ -122,7 +126,7 @@ internal static class RdbConverter
             consumers.ForEach(consumer => group.PutConsumer(consumer.Name, consumer.State));
             foreach (var (id, entry) in pending)
             {
-                group.PutPending(id, entry);
+                group.Pending.Put(id, entry);
             }
         }
     }

@@ -1,3 +1,5 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
@@ -9,8 +11,27 @@ internal static class ActiveExpiration
     // Limits the size of the log entry, which delays every write behind it.
     private const int MaxFieldsPerEntry = 4_000;
 
+    /// <summary>
+    /// Finds keys that have expired, or that may have expired hash fields, and whose deletion is not in the log yet.
+    /// The search may read the disk.
+    /// </summary>
+    public static List<byte[]> FindExpired(KeySource logTail, long nowMs, int maxCount)
+    {
+        // This transaction is never validated, so that the deletion conflicts only with writes to its own keys.
+        var txn = new Transaction(logTail);
+        txn.Begin(nowMs);
+        try
+        {
+            return [.. txn.Keyspace.ScanDue().Take(maxCount).Select(key => key.ToArray())];
+        }
+        catch (OffloadRequiredException)
+        {
+            return []; // The log was truncated or replaced meanwhile.
+        }
+    }
+
     /// <summary>Deletes whatever has expired under the given keys.</summary>
-    /// <param name="keys">Candidates from <see cref="NodeStore.FindExpired"/>. Each one is checked again.</param>
+    /// <param name="keys">Candidates from <see cref="FindExpired"/>. Each one is checked again.</param>
     /// <returns>True if the limit on fields was reached, so that more expired fields may remain.</returns>
     public static bool DeleteExpired(Transaction txn, IEnumerable<byte[]> keys)
     {
@@ -18,15 +39,20 @@ internal static class ActiveExpiration
         foreach (var key in keys)
         {
             var row = txn.ReadRow(key);
-            if (row.Value is not null && row.AsOf(txn.StartTimeMs).Value is null)
+            if (row.Value is null)
             {
-                txn.DeleteElements(key);
-                txn.DeleteRow(key, isExpiration: true);
+                continue;
             }
-            else if (row is { Type: DataType.Hash, Value: { } value })
+
+            if (txn.Read(key).Value is null)
             {
-                var hash = CollectionMetadata.Parser.ParseFrom(value.Span);
-                remainingFields -= DeleteExpiredFields(txn, key, hash, row.ExpiresAtMs, remainingFields);
+                // As in Redis, a hash that has lost its last field is deleted, not expired.
+                txn.DeleteElements(key);
+                txn.DeleteRow(key, isExpiration: row.AsOf(txn.StartTimeMs).Value is null);
+            }
+            else if (row.Type == DataType.Hash)
+            {
+                remainingFields -= DeleteExpiredFields(txn, key, row, remainingFields);
             }
 
             if (remainingFields == 0)
@@ -38,41 +64,30 @@ internal static class ActiveExpiration
         return false;
     }
 
-    /// <returns>The number of fields deleted.</returns>
-    private static int DeleteExpiredFields(
-        Transaction txn, byte[] key, CollectionMetadata hash, long keyExpiresAtMs, int maxCount)
+    /// <returns>The number of fields deleted. At least one field of the hash is still alive.</returns>
+    private static int DeleteExpiredFields(Transaction txn, byte[] key, ReadResult row, int maxCount)
     {
+        var hash = CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span);
         if (hash.NextFieldExpiryMs == 0 || hash.NextFieldExpiryMs > txn.StartTimeMs)
         {
             return 0; // The hash was replaced after it became a candidate.
         }
 
-        var range = FieldExpiryRow.GetExpiredRange(hash.ExpiryIndexId.Span, hash.NextFieldExpiryMs, txn.StartTimeMs);
-        var expired = txn.Scan(key, range with { Limit = maxCount }).ToList();
+        var fields = txn.OpenRows(hash.Id, row.Position.Index);
+        var expiryIndex = txn.OpenRows(hash.ExpiryIndexId, row.Position.Index);
+        var range = FieldExpiryRow.GetExpiredRange(hash.NextFieldExpiryMs, txn.StartTimeMs);
+        var expired = expiryIndex.Scan(range, limit: maxCount).ToList();
+        var rest = new KeyRange(expired.Count > 0 ? KeyRange.Successor(expired[^1].Key.Span) : range.Start);
+        hash.NextFieldExpiryMs =
+            expiryIndex.Scan(rest, limit: 1).Select(next => FieldExpiryRow.GetExpiry(next.Key)).FirstOrDefault();
         foreach (var indexRow in expired)
         {
-            txn.DeleteRow(indexRow.Key);
-            txn.DeleteRow(ElementRow.CreateKey(hash.Id.Span, FieldExpiryRow.GetField(indexRow.Key).Span));
+            expiryIndex.Delete(indexRow.Key);
+            fields.Delete(FieldExpiryRow.GetField(indexRow.Key));
         }
 
-        var nextRange = ElementRow.GetRange(hash.ExpiryIndexId.Span) with
-        {
-            Start = expired.Count > 0 ? expired[^1].Key : range.Start,
-            Limit = 1,
-        };
-        hash.NextFieldExpiryMs = txn.Scan(key, nextRange)
-            .Select(indexRow => FieldExpiryRow.GetExpiry(indexRow.Key))
-            .FirstOrDefault();
         hash.Count -= expired.Count;
-        if (hash.Count > 0)
-        {
-            txn.PutRow(key, hash.ToByteArray(), DataType.Hash, keyExpiresAtMs);
-        }
-        else
-        {
-            txn.DeleteRow(key);
-        }
-
+        txn.PutRow(key, hash.ToByteArray(), DataType.Hash, row.ExpiresAtMs, row.Position.Index);
         return expired.Count;
     }
 }

@@ -1,141 +1,136 @@
+using System.Runtime.InteropServices;
+
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// The read set of a <see cref="Transaction"/>: the rows and ranges that it has read, which must be unchanged for it to
-/// pass validation. During re-execution, unchanged reads are replayed from the previous attempt.
+/// The read set of a <see cref="Transaction"/>: what it has read, which must be unchanged for it to pass validation.
 /// </summary>
-/// <param name="isSingleKey">
-/// Whether the transaction only reads one key. A string is read atomically, so it then needs no validation and only
-/// reads of collections are recorded.
-/// </param>
-internal sealed class ReadSet(IKeySource source, bool isSingleKey)
+/// <remarks>
+/// Elements are not recorded. Every write to an element also writes its collection's key, so that key stands for them.
+/// </remarks>
+internal sealed class ReadSet(KeySource source)
 {
-    private List<RecordedRead> _reads = [];
-    private List<RecordedRead>? _previousReads;
-    private bool _hasCacheMiss; // A cache-only read missed and was reported as "no such key", so validation must fail.
+    private const int MaxReusedReads = 1_000;
+
+    // A write that reads more keys than this is loading data, and must not push the working set out of the cache.
+    private const int MaxCachedWriteReads = 16;
+
+    private List<KeyRead> _reads = [];
+    private byte[] _keys = []; // The keys of _reads, back to back.
+    private List<int>? _treeHashes;
+    private long _startAppliedIndex = source.Cache.AppliedIndex;
 
     /// <summary>The <see cref="KeyChangeTracker.Sequence"/> against which the reads are validated.</summary>
     public long StartSequence { get; private set; } = source.Changes.Sequence;
+
+    /// <summary>The <see cref="StateCache.Identity"/> of the cache when the reads began.</summary>
+    public object CacheIdentity { get; private set; } = source.Cache.Identity;
+
+    /// <summary>Whether no more than one key, and nothing else, has been read.</summary>
+    public bool IsSingleKey => _reads.Count <= 1 && _treeHashes is null;
 
     /// <summary>Starts an empty read set at the current sequence number.</summary>
     public void Begin()
     {
         StartSequence = source.Changes.Sequence;
-        _hasCacheMiss = false;
-        _reads.Clear();
-    }
+        var cache = source.Cache;
+        CacheIdentity = cache.Identity;
+        _startAppliedIndex = cache.AppliedIndex;
+        _treeHashes = null;
+        if (_reads.Count > MaxReusedReads)
+        {
+            _reads = [];
+            _keys = [];
+        }
 
-    /// <summary>
-    /// Starts an empty read set that can replay the current one. The source must not change during re-execution.
-    /// </summary>
-    public void BeginReexecution()
-    {
-        _previousReads = _reads;
-        _reads = [];
-        _hasCacheMiss = false;
+        _reads.Clear();
     }
 
     /// <summary>Returns whether every read would still give the same result. May be called on any thread.</summary>
     /// <param name="readTimeMs">The cluster time at which the reads evaluated TTLs.</param>
     public bool Validate(long readTimeMs, long nowMs)
     {
-        foreach (var read in _reads)
+        var changes = source.Changes;
+        foreach (ref readonly var read in CollectionsMarshal.AsSpan(_reads))
         {
             var hasExpiredSince = read.Result.ExpiresAtMs > readTimeMs && read.Result.ExpiresAtMs <= nowMs;
-            if (hasExpiredSince || !IsUnchanged(read))
+            if (hasExpiredSince)
+            {
+                return false;
+            }
+
+            // The tracker has false positives, which a cache lookup usually rules out.
+            var mayHaveChanged = !changes.IsUnchanged(read.Hash, StartSequence) || changes.HasFlushed(StartSequence);
+            if (mayHaveChanged && !IsCurrent(read))
             {
                 return false;
             }
         }
 
-        return !_hasCacheMiss;
+        return _treeHashes is null || _treeHashes.TrueForAll(hash => changes.IsUnchanged(hash, StartSequence));
     }
 
-    /// <summary>Reads and records one row, even if it has expired.</summary>
-    /// <param name="cacheOnly">Whether the read must not block on disk.</param>
-    /// <exception cref="OffloadRequiredException">A cache-only read needs the disk.</exception>
+    /// <summary>Reads and records a key, even if it has expired.</summary>
+    /// <param name="cacheOnly">True to return <see cref="ReadResult.NotCached"/> instead of reading the disk.</param>
     public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly)
     {
-        // Consecutive reads of one key are common: a command looks for a collection and then creates it.
-        if (_reads is [.., { Rows: null } last] && key.SequenceEqual(last.Key))
+        // Consecutive reads of one key are common: a command looks at a key and then replaces it.
+        var keyStart = 0;
+        if (_reads.Count > 0)
         {
-            return last.Result;
-        }
-
-        if (Replay(key, default) is { } replayed)
-        {
-            return replayed.Result;
-        }
-
-        var result = source.Read(key, cacheOnly);
-        if (result.IsNotCached)
-        {
-            if (!isSingleKey || _hasCacheMiss)
+            ref readonly var last = ref CollectionsMarshal.AsSpan(_reads)[^1];
+            if (key.SequenceEqual(GetKey(last)))
             {
-                throw new OffloadRequiredException();
+                return last.Result;
             }
 
-            // An exception costs half as much as a whole GET. A single-key command finishes right away when its key is
-            // missing, so it is cheaper to let it finish and then fail validation.
-            _hasCacheMiss = true;
-            return default;
+            keyStart = last.KeyStart + last.KeyLength;
         }
 
-        if (!isSingleKey || result.Type != DataType.String || ElementRow.IsElementKey(key))
+        var hash = KeyChangeTracker.HashKey(key);
+        var fillCache = !source.IncludesHidden || _reads.Count < MaxCachedWriteReads;
+        var result = source.Read(key, hash, cacheOnly, fillCache);
+        if (_keys.Length < keyStart + key.Length)
         {
-            _reads.Add(new RecordedRead(key.ToArray(), KeyChangeTracker.HashKey(key), result));
+            Array.Resize(ref _keys, Math.Max(2 * _keys.Length, keyStart + key.Length));
         }
 
+        if (_reads.Capacity == 0)
+        {
+            _reads.Capacity = 1; // Most commands read one key, and the list would start with room for four.
+        }
+
+        key.CopyTo(_keys.AsSpan(keyStart));
+        _reads.Add(new KeyRead(keyStart, key.Length, hash, result));
         return result;
     }
 
-    /// <summary>Reads and records a range of a collection's elements.</summary>
-    /// <param name="key">The collection's key, which is validated on behalf of the whole range.</param>
-    /// <param name="maxRows">How many rows the remaining step budget allows.</param>
-    /// <exception cref="OffloadRequiredException">
-    /// The range has more than <paramref name="maxRows"/> rows, or a cache-only scan needs the disk.
-    /// </exception>
-    public List<StateRow> Scan(ReadOnlySpan<byte> key, in RowRange range, bool cacheOnly, long maxRows)
+    /// <summary>Records a read of a tree that no key stands for: the keyspace, or a reserved collection.</summary>
+    /// <param name="hash">The hash under which the <see cref="KeyChangeTracker"/> tracks the tree.</param>
+    public void AddTree(int hash)
     {
-        if (Replay(key, range) is { } replayed)
+        _treeHashes ??= [];
+        if (!_treeHashes.Contains(hash))
         {
-            return replayed.Rows!;
+            _treeHashes.Add(hash);
         }
-
-        // One row over the budget is enough to detect that it is exceeded, without reading the rest of the range.
-        var limit = (int)(Math.Min(range.Limit - 1, maxRows) + 1);
-        var rows = source.Scan(range with { Limit = limit }, cacheOnly);
-        if (rows.Count > maxRows)
-        {
-            throw new OffloadRequiredException();
-        }
-
-        _reads.Add(new RecordedRead(key.ToArray(), KeyChangeTracker.HashKey(key), default, range, rows));
-        return rows;
     }
 
-    // A command repeats the same reads in the same order until one of them gives a different result, so only the read
-    // at the same position of the previous attempt needs to be considered.
-    private RecordedRead? Replay(ReadOnlySpan<byte> key, in RowRange range)
+    // Returns whether memory alone shows that a key is still as it was read.
+    private bool IsCurrent(in KeyRead read)
     {
-        if (_previousReads is null || _reads.Count >= _previousReads.Count)
+        var cache = source.Cache;
+        if (!cache.TryReadFromMemory(GetKey(read), read.Hash, source.IncludesHidden, out var current))
         {
-            return null;
+            // A write leaves memory only when it is applied.
+            return cache.Identity == CacheIdentity && cache.AppliedIndex == _startAppliedIndex;
         }
 
-        var previous = _previousReads[_reads.Count];
-        if (!key.SequenceEqual(previous.Key) || !previous.Range.Equals(range) || !IsUnchanged(previous))
-        {
-            return null;
-        }
-
-        _reads.Add(previous);
-        return previous;
+        // Positions alone are not enough: a missing key can be reported at the position of the entry that creates it.
+        return current.Position == read.Result.Position && current.Value.HasValue == read.Result.Value.HasValue;
     }
 
-    private bool IsUnchanged(in RecordedRead read) => source.Changes.IsUnchanged(read.KeyHash, StartSequence);
+    private ReadOnlySpan<byte> GetKey(in KeyRead read) => _keys.AsSpan(read.KeyStart, read.KeyLength);
 
-    /// <summary>A point read with its <paramref name="Result"/>, or a scan with its <paramref name="Rows"/>.</summary>
-    private readonly record struct RecordedRead(
-        byte[] Key, int KeyHash, ReadResult Result, RowRange Range = default, List<StateRow>? Rows = null);
+    private readonly record struct KeyRead(int KeyStart, int KeyLength, int Hash, ReadResult Result);
 }

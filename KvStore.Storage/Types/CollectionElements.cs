@@ -8,29 +8,27 @@ internal static class CollectionElements
     /// <summary>
     /// Enumerates a list by index, a set in byte order, or a sorted set by score. A missing key has no elements.
     /// </summary>
+    /// <param name="skip">The number of elements to leave out at the beginning, which costs O(log n).</param>
+    /// <param name="limit">The maximum number of elements.</param>
     /// <exception cref="WrongTypeException">The key holds a different type.</exception>
     public static IEnumerable<ReadOnlyMemory<byte>> Enumerate(
-        Transaction txn, ReadOnlyMemory<byte> key, bool isReverse = false)
+        Transaction txn, ReadOnlyMemory<byte> key, bool isReverse = false, long skip = 0, long limit = long.MaxValue)
     {
-        return txn.Read(key.Span) switch
+        var value = txn.Read(key.Span);
+        if (value.Value is null)
         {
-            { Value: null } => [],
-            { Type: DataType.List } => Enumerate(RedisList.Find(txn, key)!, isReverse),
-            { Type: DataType.Set } => Enumerate(RedisSet.Find(txn, key)!, isReverse),
-            { Type: DataType.SortedSet } => Enumerate(RedisSortedSet.Find(txn, key)!, isReverse),
+            return [];
+        }
+
+        return value.Type switch
+        {
+            DataType.List => new RedisList(Open()).Scan(skip, limit, isReverse).Select(row => row.Value),
+            DataType.Set => new RedisSet(Open()).Scan(skip, limit, isReverse).Select(RedisSet.GetMember),
+            DataType.SortedSet =>
+                new RedisSortedSet(Open()).ScanByRank(skip, limit, isReverse).Select(scored => scored.Member),
             _ => throw new WrongTypeException(),
         };
+
+        StoredCollection Open() => StoredCollection.Open(txn, key, value);
     }
-
-    private static IEnumerable<ReadOnlyMemory<byte>> Enumerate(RedisList list, bool isReverse) =>
-        list.Range(isReverse ? list.Count - 1 : 0, list.Count, isReverse);
-
-    private static IEnumerable<ReadOnlyMemory<byte>> Enumerate(RedisSet set, bool isReverse)
-    {
-        var members = set.Members().Select(scored => scored.Member);
-        return isReverse ? members.Reverse() : members;
-    }
-
-    private static IEnumerable<ReadOnlyMemory<byte>> Enumerate(RedisSortedSet set, bool isReverse) =>
-        set.Range(RedisSortedSet.All, isReverse).Select(scored => scored.Member);
 }

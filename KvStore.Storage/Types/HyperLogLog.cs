@@ -1,4 +1,6 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
+using KvStore.Storage.Transactions;
 
 namespace KvStore.Storage.Types;
 
@@ -13,12 +15,17 @@ namespace KvStore.Storage.Types;
 /// <param name="useLegacyFormat">Whether nodes of release 1.0 must be able to read a newly created value.</param>
 internal sealed class HyperLogLog(bool useLegacyFormat = false)
 {
-    private const int IndexBits = 14;
-    private const int RegisterCount = 1 << IndexBits;
+    public const int IndexBits = HyperLogLogSummary.IndexBits;
+    public const int RegisterCount = 1 << IndexBits;
+
     private const int RegisterBits = 6;
+    private const int RegisterMask = (1 << RegisterBits) - 1;
     private const int DenseBytes = RegisterCount * RegisterBits / 8;
-    private const int MaxSparseBytes = 3_000; // From this size on, the dense encoding is used.
     private const byte MaxSparseRank = 32;
+
+    // From this size on, the dense encoding is used. Redis's default is 3,000 bytes, but a change to a sparse value
+    // shifts its bytes, so all of them are logged.
+    private const int MaxSparseBytes = StoredString.MaxRewrittenBytes - HeaderBytes;
 
     // The header is the magic, the encoding, three bytes that Redis does not use, and a cached cardinality.
     private const int HeaderBytes = 16;
@@ -36,19 +43,35 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
 
     private static ReadOnlySpan<byte> Magic => "HYLL"u8;
 
+    /// <summary>
+    /// Adds an element to a stored dense value without decoding it, and keeps the value's summary up to date.
+    /// </summary>
+    /// <returns>True if a register changed.</returns>
+    public static bool AddInPlace(StoredString dense, HyperLogLogSummary summary, ReadOnlySpan<byte> element)
+    {
+        var (register, rank) = HashElement(element, summary.UsesLegacyHash);
+        var (offset, shift) = Math.DivRem(register * RegisterBits, 8);
+        Span<byte> window = stackalloc byte[sizeof(ushort)];
+        dense.CopyTo(HeaderBytes + offset, window);
+        var bits = BinaryPrimitives.ReadUInt16LittleEndian(window);
+        var oldRank = (byte)((bits >> shift) & RegisterMask);
+        if (rank <= oldRank)
+        {
+            return false;
+        }
+
+        BinaryPrimitives.WriteUInt16LittleEndian(window, (ushort)((bits & ~(RegisterMask << shift)) | (rank << shift)));
+        dense.Write(HeaderBytes + offset, shift > 8 - RegisterBits ? window : window[..1]);
+        summary.Raise(oldRank, rank);
+        return true;
+    }
+
     /// <summary>Adds an element.</summary>
     /// <returns>True if a register changed.</returns>
     public bool Add(ReadOnlySpan<byte> element)
     {
-        if (_usesLegacyHash == true)
-        {
-            var (register, rank) = LegacyHyperLogLog.HashElement(element);
-            return UpdateRegister(register, rank);
-        }
-
-        var hash = MurmurHash64A(element);
-        var zeros = BitOperations.TrailingZeroCount((hash >> IndexBits) | (1UL << (64 - IndexBits)));
-        return UpdateRegister((int)(hash % RegisterCount), (byte)(zeros + 1));
+        var (register, rank) = HashElement(element, _usesLegacyHash == true);
+        return UpdateRegister(register, rank);
     }
 
     /// <summary>Merges a serialized HyperLogLog into this one.</summary>
@@ -111,40 +134,37 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
     }
 
     /// <summary>
-    /// Estimates the cardinality with O. Ertl's improved estimator (arXiv:1702.01284, 2017), which needs no bias
-    /// correction for small cardinalities.
+    /// Sets a key to the serialized registers. A dense value is stored with its summary, for <see cref="AddInPlace"/>.
     /// </summary>
-    public long Estimate()
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    public void Save(Transaction txn, ReadOnlyMemory<byte> key, long expiresAtMs)
     {
-        Span<int> histogram = stackalloc int[byte.MaxValue + 1];
-        foreach (var rank in _registers)
+        var bytes = ToBytes();
+        if (txn.Format < ChunkedString.MinFormat || bytes[EncodingOffset] != DenseEncoding)
         {
-            histogram[rank]++;
+            txn.Put(key, bytes, expiresAtMs);
+            return;
         }
 
-        var sum = Sigma(histogram[0] / (double)RegisterCount) * RegisterCount;
-        for (var rank = 1; rank < histogram.Length; rank++)
-        {
-            sum += Math.ScaleB(histogram[rank], -rank);
-        }
-
-        return (long)Math.Round((double)RegisterCount * RegisterCount / (2 * Math.Log(2) * sum));
+        txn.DeleteElements(key.Span);
+        var chunked = ChunkedString.Create(txn, bytes);
+        chunked.Metadata.HyperLogLog = Summarize();
+        chunked.Save(key, expiresAtMs);
     }
 
-    // Ertl's sigma function, the contribution of the empty registers. It is infinite for 1, so the estimate is then 0.
-    private static double Sigma(double emptyFraction)
+    /// <summary>Estimates the number of distinct elements.</summary>
+    public long Estimate() => Summarize().Estimate();
+
+    private static (int Register, byte Rank) HashElement(ReadOnlySpan<byte> element, bool usesLegacyHash)
     {
-        var power = emptyFraction;
-        var sum = emptyFraction;
-        var previousSum = -1.0;
-        for (var factor = 1.0; sum > previousSum; factor *= 2)
+        if (usesLegacyHash)
         {
-            power *= power;
-            previousSum = sum;
-            sum += power * factor;
+            return LegacyHyperLogLog.HashElement(element);
         }
 
-        return sum;
+        var hash = MurmurHash64A(element);
+        var zeros = BitOperations.TrailingZeroCount((hash >> IndexBits) | (1UL << (64 - IndexBits)));
+        return ((int)(hash % RegisterCount), (byte)(zeros + 1));
     }
 
     // Austin Appleby's MurmurHash64A, with the seed that Redis uses.
@@ -172,6 +192,25 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
         return hash ^ (hash >> Shift);
     }
 
+    private HyperLogLogSummary Summarize()
+    {
+        var summary = new HyperLogLogSummary { UsesLegacyHash = _usesLegacyHash == true };
+
+        // Reading eight registers at a time skips quickly over the empty ones, which are most of a sparse value.
+        foreach (var word in MemoryMarshal.Cast<byte, ulong>(_registers.AsSpan()))
+        {
+            for (var ranks = word; ranks != 0; ranks >>= 8)
+            {
+                if ((byte)ranks != 0)
+                {
+                    summary.Raise(oldRank: 0, (byte)ranks);
+                }
+            }
+        }
+
+        return summary;
+    }
+
     private bool UpdateRegister(int register, byte rank)
     {
         if (rank <= _registers[register])
@@ -195,7 +234,7 @@ internal sealed class HyperLogLog(bool useLegacyFormat = false)
             var offset = register * RegisterBits / 8;
             var shift = register * RegisterBits % 8;
             var bits = (body[offset] >> shift) | (shift > 8 - RegisterBits ? body[offset + 1] << (8 - shift) : 0);
-            UpdateRegister(register, (byte)(bits & 0x3F));
+            UpdateRegister(register, (byte)(bits & RegisterMask));
         }
 
         return true;

@@ -1,4 +1,5 @@
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Storage.Types;
 
@@ -12,26 +13,26 @@ namespace KvStore.Storage.Types;
 /// </remarks>
 internal sealed class IdempotentProducers
 {
-    private const byte LookupTag = 4;
-    private const byte EvictionTag = 5;
     private const int MinFormat = 1;
     private const int MaxEvictionsPerAdd = 10; // More than the one row that an add creates, so eviction catches up.
     private const int DefaultDurationSeconds = 100;
     private const int DefaultMaxSize = 100;
     private const int MaxSizeLimit = 10_000; // The highest IDMP-MAXSIZE that Redis accepts.
 
+    private static readonly KeyRange EvictionRows = KeyRange.WithPrefix((byte[])[StreamRow.IdempotentEvictionTag]);
+
     private readonly Transaction _txn;
     private readonly StoredCollection _collection;
     private readonly long _cutoffMs; // Rows written before this time have expired.
 
-    public IdempotentProducers(RedisStream stream, Transaction txn)
+    public IdempotentProducers(RedisStream stream)
     {
-        _txn = txn;
+        _txn = stream.Transaction;
         _collection = stream.Collection;
         var metadata = _collection.Metadata;
         DurationSeconds = metadata.IdmpDurationSeconds > 0 ? metadata.IdmpDurationSeconds : DefaultDurationSeconds;
         MaxSize = metadata.IdmpMaxSize > 0 ? metadata.IdmpMaxSize : DefaultMaxSize;
-        _cutoffMs = txn.NowMs - (1_000L * DurationSeconds);
+        _cutoffMs = _txn.NowMs - (1_000L * DurationSeconds);
     }
 
     /// <summary>How long an idempotent ID is remembered.</summary>
@@ -40,28 +41,20 @@ internal sealed class IdempotentProducers
     /// <summary>How many idempotent IDs are remembered per producer.</summary>
     public int MaxSize { get; }
 
-    /// <summary>Counts the unexpired idempotent IDs and their producers. It scans the whole table.</summary>
-    public (int Producers, int IdempotentIds) CountTracked()
+    /// <summary>Counts the unexpired idempotent IDs and their producers, with a few searches per producer.</summary>
+    public (long Producers, long IdempotentIds) CountTracked()
     {
-        var producers = 0;
-        var idempotentIds = 0;
-        var previousPrefix = ReadOnlyMemory<byte>.Empty;
-        foreach (var (element, value) in _collection.Between([EvictionTag], [EvictionTag + 1]))
+        var producers = 0L;
+        var idempotentIds = 0L;
+        var rest = EvictionRows;
+        while (FindAt(rest, rank: 0) is { } oldest)
         {
-            if (GetTimeMs(value) < _cutoffMs)
-            {
-                continue;
-            }
-
-            // The rows of one producer are adjacent.
-            var prefix = element[..^sizeof(long)];
-            if (!prefix.Span.SequenceEqual(previousPrefix.Span))
-            {
-                producers++;
-                previousPrefix = prefix;
-            }
-
-            idempotentIds++;
+            var producerRows = new KeyRange(oldest.Key, KeyRange.WithPrefix(oldest.Key[..^sizeof(long)]).End);
+            var count = _collection.Rows.Count(producerRows);
+            var unexpired = IsExpired(oldest.Value) ? count - CountExpired(producerRows, count) : count;
+            producers += unexpired > 0 ? 1 : 0;
+            idempotentIds += unexpired;
+            rest = rest with { Start = producerRows.End };
         }
 
         return (producers, idempotentIds);
@@ -70,45 +63,41 @@ internal sealed class IdempotentProducers
     /// <summary>Returns the entry that an idempotent ID created, or null if the ID is unknown or expired.</summary>
     public StreamId? Find(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId)
     {
-        var stored = _collection.Get([.. GetPrefix(LookupTag, producer), .. idempotentId.Span]);
-        return stored is { } value && GetTimeMs(value) >= _cutoffMs ? StreamId.Read(value.Span[sizeof(long)..]) : null;
+        var stored = _collection.Get(GetLookupKey(producer, idempotentId));
+        return stored is { } value && !IsExpired(value) ? StreamId.Read(value.Span[sizeof(long)..]) : null;
     }
 
     /// <summary>Records the entry that an idempotent ID created, and evicts a few old rows.</summary>
     public void Add(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId, StreamId id)
     {
         _txn.RequireFormat(MinFormat);
-        var prefix = GetPrefix(EvictionTag, producer);
-        var prefixEnd = ElementRow.GetUpperBound(prefix);
-        var lastSequence = _collection.Between(prefix, prefixEnd, isReverse: true, count: 1)
-            .Select(row => GetSequence(row.Element))
-            .FirstOrDefault();
-        var sequence = lastSequence + 1;
+        var rows = _collection.Rows;
+        var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Span);
+        var ownRows = KeyRange.WithPrefix(prefix);
+        var newest = rows.Scan(ownRows, isReverse: true, limit: 1);
+        var sequence = newest.MoveNext() ? GetSequence(newest.Current.Key) + 1 : 1;
         var time = ToBigEndian(_txn.NowMs);
-        _collection.PutRow([.. prefix, .. ToBigEndian(sequence)], (byte[])[.. time, .. idempotentId.Span]);
-        _collection.PutRow(
-            [.. GetPrefix(LookupTag, producer), .. idempotentId.Span], (byte[])[.. time, .. id.ToBytes()]);
+        _collection.PutRow((byte[])[.. prefix, .. ToBigEndian(sequence)], (byte[])[.. time, .. idempotentId.Span]);
+        _collection.PutRow(GetLookupKey(producer, idempotentId), StreamRow.CreateKey(time, id));
 
-        // Start at the oldest sequence number that can still exist, to skip the tombstones before it.
+        // Start at the oldest sequence number that can still exist, so that a load skips the tombstones before it.
         var oldestSequence = Math.Max(0, sequence - MaxSizeLimit - MaxEvictionsPerAdd);
-        var oldestRows =
-            _collection.Between([.. prefix, .. ToBigEndian(oldestSequence)], prefixEnd, count: MaxEvictionsPerAdd);
-        Evict(oldestRows.ToList(), upToSequence: sequence - MaxSize);
+        var oldestRows = ownRows with { Start = (byte[])[.. prefix, .. ToBigEndian(oldestSequence)] };
+        Evict(oldestRows, isReverse: false, upToSequence: sequence - MaxSize);
 
         // A producer may never return, so also evict expired rows of the previous producer in key order, wrapping
         // around to the last one.
-        var otherRows = _collection.Between([EvictionTag], prefix, isReverse: true, MaxEvictionsPerAdd).ToList();
-        if (otherRows.Count == 0)
+        var otherRows = EvictionRows with { End = prefix };
+        if (!rows.Scan(otherRows, isReverse: true, limit: 1).MoveNext())
         {
-            otherRows = [.. _collection.Between(prefixEnd, [EvictionTag + 1], isReverse: true, MaxEvictionsPerAdd)];
+            otherRows = EvictionRows with { Start = ownRows.End };
         }
 
-        Evict(otherRows, upToSequence: 0);
+        Evict(otherRows, isReverse: true, upToSequence: 0);
     }
 
-    // The length keeps producers apart when one name is a prefix of another.
-    private static byte[] GetPrefix(byte tag, ReadOnlyMemory<byte> producer) =>
-        [tag, (byte)(producer.Length >> 8), (byte)producer.Length, .. producer.Span];
+    private static byte[] GetLookupKey(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId) =>
+        [.. StreamRow.CreatePrefix(StreamRow.IdempotentLookupTag, producer.Span), .. idempotentId.Span];
 
     private static long GetSequence(ReadOnlyMemory<byte> element) =>
         BinaryPrimitives.ReadInt64BigEndian(element.Span[^sizeof(long)..]);
@@ -122,20 +111,50 @@ internal sealed class IdempotentProducers
         return bytes;
     }
 
-    // Deletes eviction rows and their lookup rows, stopping at the first that is neither over the limit nor expired.
-    private void Evict(List<(ReadOnlyMemory<byte> Element, ReadOnlyMemory<byte> Value)> rows, long upToSequence)
+    private bool IsExpired(ReadOnlyMemory<byte> value) => GetTimeMs(value) < _cutoffMs;
+
+    private Row? FindAt(KeyRange range, long rank)
     {
-        foreach (var (element, value) in rows)
+        var rows = _collection.Rows.Scan(range, skip: rank, limit: 1);
+        return rows.MoveNext() ? rows.Current : null;
+    }
+
+    // A producer's eviction rows are in the order of their times, so a binary search finds the first unexpired one.
+    private long CountExpired(KeyRange producerRows, long count)
+    {
+        var low = 0L;
+        var high = count;
+        while (low < high)
         {
-            if (GetSequence(element) > upToSequence && GetTimeMs(value) >= _cutoffMs)
+            var middle = (low + high) / 2;
+            if (FindAt(producerRows, middle) is { } row && IsExpired(row.Value))
+            {
+                low = middle + 1;
+            }
+            else
+            {
+                high = middle;
+            }
+        }
+
+        return low;
+    }
+
+    // Deletes eviction rows and their lookup rows, stopping at the first that is neither over the limit nor expired.
+    private void Evict(KeyRange range, bool isReverse, long upToSequence)
+    {
+        foreach (var (element, value, _) in _collection.Rows.Scan(range, isReverse, limit: MaxEvictionsPerAdd))
+        {
+            if (GetSequence(element) > upToSequence && !IsExpired(value))
             {
                 break;
             }
 
-            _collection.RemoveRow(element.Span);
+            _collection.RemoveRow(element);
 
             // A lookup row with a different time belongs to a later use of the same idempotent ID.
-            byte[] lookupElement = [LookupTag, .. element.Span[1..^sizeof(long)], .. value.Span[sizeof(long)..]];
+            byte[] lookupElement =
+                [StreamRow.IdempotentLookupTag, .. element.Span[1..^sizeof(long)], .. value.Span[sizeof(long)..]];
             if (_collection.Get(lookupElement) is { } lookup && GetTimeMs(lookup) == GetTimeMs(value))
             {
                 _collection.RemoveRow(lookupElement);

@@ -1,4 +1,5 @@
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Storage.Types;
 
@@ -7,8 +8,8 @@ namespace KvStore.Storage.Types;
 /// positions, so that <c>LINSERT</c> rarely has to move other elements.
 /// </summary>
 /// <remarks>
-/// While the positions are evenly spaced, access by index is O(1). An insertion or removal in the middle makes the list
-/// sparse, and access by index then scans from the nearer end.
+/// While the positions are evenly spaced, an index maps directly to a row, so no other part of the list has to be in
+/// memory. An insertion or removal in the middle makes the list sparse, and an index is then a rank among the rows.
 /// </remarks>
 internal sealed class RedisList(StoredCollection collection)
 {
@@ -18,6 +19,9 @@ internal sealed class RedisList(StoredCollection collection)
     public long Count => collection.Count;
 
     private CollectionMetadata Metadata => collection.Metadata;
+
+    // The bounds keep a load from disk away from the tombstones of popped elements.
+    private KeyRange AllRows => GetRange(Metadata.HeadPosition, Metadata.TailPosition);
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisList? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
@@ -30,14 +34,25 @@ internal sealed class RedisList(StoredCollection collection)
     /// <inheritdoc cref="StoredCollection.Flush"/>
     public void Flush() => collection.Flush();
 
-    /// <summary>Enumerates up to <paramref name="count"/> elements, starting at a valid index.</summary>
-    /// <param name="isReverse">Whether to move toward the head instead of the tail.</param>
-    public IEnumerable<ReadOnlyMemory<byte>> Range(long from, long count, bool isReverse = false) => count switch
+    /// <summary>Returns the element at a valid index.</summary>
+    public ReadOnlyMemory<byte> Get(long index) => collection.Get(EncodePosition(GetPosition(index))) ?? default;
+
+    /// <summary>Lazily enumerates consecutive elements, which are the values of the rows.</summary>
+    /// <param name="skip">The number of elements to leave out at the beginning, which costs O(log n).</param>
+    /// <param name="limit">The maximum number of elements.</param>
+    /// <param name="isReverse">Whether to begin at the tail instead of the head.</param>
+    public RowCursor Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
     {
-        <= 0 => [],
-        1 => [collection.Get(EncodePosition(GetPosition(from))) ?? default],
-        _ => Scan(GetPosition(from), isReverse).Take(ClampToInt(count)).Select(element => element.Value),
-    };
+        if (Metadata.IsSparse || skip >= Count)
+        {
+            return collection.ScanByRank(AllRows, skip, limit, isReverse);
+        }
+
+        var range = isReverse
+            ? GetRange(Metadata.HeadPosition, Metadata.TailPosition - (skip * Spacing))
+            : GetRange(Metadata.HeadPosition + (skip * Spacing), Metadata.TailPosition);
+        return collection.Rows.Scan(range, isReverse, limit: limit);
+    }
 
     /// <summary>Adds an element at the head (left) or the tail.</summary>
     public void Push(ReadOnlyMemory<byte> value, bool isLeft)
@@ -48,13 +63,25 @@ internal sealed class RedisList(StoredCollection collection)
             Metadata.TailPosition = 0;
             Metadata.IsSparse = false;
         }
+        else if (isLeft)
+        {
+            Metadata.HeadPosition -= Spacing;
+        }
         else
         {
-            ExtendOutward(isLeft);
+            Metadata.TailPosition += Spacing;
         }
 
         collection.PutRow(EncodePosition(isLeft ? Metadata.HeadPosition : Metadata.TailPosition), value);
         Metadata.Count++;
+    }
+
+    /// <summary>Removes and returns the element at the head (left) or the tail. The list must not be empty.</summary>
+    public ReadOnlyMemory<byte> Pop(bool isLeft)
+    {
+        var value = Get(isLeft ? 0 : Count - 1);
+        RemoveFromEnd(1, isLeft);
+        return value;
     }
 
     /// <summary>Keeps only <paramref name="count"/> elements starting at an index. The range must be valid.</summary>
@@ -68,56 +95,33 @@ internal sealed class RedisList(StoredCollection collection)
         }
 
         // Rewriting the few remaining elements is cheaper than deleting all the others.
-        var kept = Range(from, count).ToList();
+        var kept = Scan(from, count).ToList();
         collection.Clear();
-        kept.ForEach(value => Push(value, isLeft: false));
+        kept.ForEach(row => Push(row.Value, isLeft: false));
     }
 
     /// <summary>Replaces the element at a valid index.</summary>
     public void Set(long index, ReadOnlyMemory<byte> value) =>
         collection.PutRow(EncodePosition(GetPosition(index)), value);
 
-    /// <summary>Inserts a value before or after the first element that equals <paramref name="pivotValue"/>.</summary>
+    /// <summary>Inserts a value before or after the first element that equals <paramref name="pivot"/>.</summary>
     /// <returns>False if the pivot was not found.</returns>
-    public bool Insert(ReadOnlyMemory<byte> pivotValue, ReadOnlyMemory<byte> value, bool isBefore)
+    public bool Insert(ReadOnlySpan<byte> pivot, ReadOnlyMemory<byte> value, bool isBefore)
     {
-        var (pivotIndex, pivot) = Scan(Metadata.HeadPosition)
-            .Index()
-            .FirstOrDefault(element => element.Item.Value.Span.SequenceEqual(pivotValue.Span), (-1, default));
-        if (pivotIndex < 0)
+        long? previous = null;
+        foreach (var row in Scan())
         {
-            return false;
-        }
-
-        var neighbor = Scan(pivot.Position, isReverse: isBefore)
-            .Skip(1)
-            .Select(element => (long?)element.Position)
-            .FirstOrDefault();
-        if (neighbor is not { } neighborPosition)
-        {
-            Push(value, isLeft: isBefore);
-            return true;
-        }
-
-        var low = isBefore ? neighborPosition : pivot.Position;
-        var high = isBefore ? pivot.Position : neighborPosition;
-        if (high - low == 1)
-        {
-            // The gap is used up. Make room by moving the shorter side of the list.
-            if (pivotIndex < Count / 2)
+            var position = DecodePosition(row);
+            if (row.Value.Span.SequenceEqual(pivot))
             {
-                low = ShiftOutward(low, isLeft: true);
+                InsertAfter(isBefore ? previous : position, value);
+                return true;
             }
-            else
-            {
-                high = ShiftOutward(high, isLeft: false);
-            }
+
+            previous = position;
         }
 
-        collection.PutRow(EncodePosition(low + ((high - low) / 2)), value);
-        Metadata.Count++;
-        Metadata.IsSparse = true;
-        return true;
+        return false;
     }
 
     /// <summary>Removes elements that equal a value, as <c>LREM</c> does.</summary>
@@ -125,26 +129,26 @@ internal sealed class RedisList(StoredCollection collection)
     /// <returns>The number of elements removed.</returns>
     public long Remove(ReadOnlyMemory<byte> value, long count)
     {
-        var isFromTail = count < 0;
-        var limit = count == 0 ? int.MaxValue : ClampToInt(isFromTail ? -count : count);
-        var positions = Scan(isFromTail ? Metadata.TailPosition : Metadata.HeadPosition, isReverse: isFromTail)
-            .Where(element => element.Value.Span.SequenceEqual(value.Span))
-            .Select(element => element.Position)
-            .Take(limit)
+        var matches = Scan(isReverse: count < 0)
+            .Where(row => row.Value.Span.SequenceEqual(value.Span))
+            .Select(DecodePosition)
+            .Take(count == 0 ? int.MaxValue : int.CreateSaturating(Math.Abs(count)))
             .ToList();
-        positions.ForEach(position => collection.RemoveRow(EncodePosition(position)));
-        Metadata.Count -= positions.Count;
-        if (positions.Count > 0 && Count > 0)
+        matches.ForEach(position => collection.RemoveRow(EncodePosition(position)));
+        Metadata.Count -= matches.Count;
+        if (matches.Contains(Metadata.HeadPosition))
         {
-            Metadata.IsSparse = true;
-            Metadata.HeadPosition = Scan(Metadata.HeadPosition).FirstOrDefault().Position;
-            Metadata.TailPosition = Scan(Metadata.TailPosition, isReverse: true).FirstOrDefault().Position;
+            Metadata.HeadPosition = FindPosition(0);
         }
 
-        return positions.Count;
-    }
+        if (matches.Contains(Metadata.TailPosition))
+        {
+            Metadata.TailPosition = FindPosition(Count - 1);
+        }
 
-    private static int ClampToInt(long count) => (int)Math.Clamp(count, 0, int.MaxValue);
+        Metadata.IsSparse |= Metadata.TailPosition - Metadata.HeadPosition != (Count - 1) * Spacing;
+        return matches.Count;
+    }
 
     // Flipping the sign bit makes negative positions sort before positive ones in byte order.
     private static byte[] EncodePosition(long position)
@@ -154,77 +158,103 @@ internal sealed class RedisList(StoredCollection collection)
         return bytes;
     }
 
-    private static long DecodePosition(ReadOnlySpan<byte> bytes) =>
-        BinaryPrimitives.ReadInt64BigEndian(bytes) ^ long.MinValue;
+    private static long DecodePosition(Row row) => BinaryPrimitives.ReadInt64BigEndian(row.Key.Span) ^ long.MinValue;
 
-    private IEnumerable<(long Position, ReadOnlyMemory<byte> Value)> Scan(long fromPosition, bool isReverse = false) =>
-        collection.Elements(from: EncodePosition(fromPosition), isReverse: isReverse)
-            .Select(row => (DecodePosition(row.Element.Span), row.Value));
+    private static KeyRange GetRange(long first, long last) => new(EncodePosition(first), EncodePosition(last + 1));
 
     private long GetPosition(long index)
     {
-        if (!Metadata.IsSparse)
+        if (!Metadata.IsSparse || index == 0)
         {
             return Metadata.HeadPosition + (index * Spacing);
         }
 
-        var element = index < Count / 2
-            ? Scan(Metadata.HeadPosition).ElementAtOrDefault(ClampToInt(index))
-            : Scan(Metadata.TailPosition, isReverse: true).ElementAtOrDefault(ClampToInt(Count - 1 - index));
-        return element.Position;
+        return index == Count - 1 ? Metadata.TailPosition : FindPosition(index);
+    }
+
+    // Returns 0 if there is no such element.
+    private long FindPosition(long index)
+    {
+        if (collection.GetByRank(AllRows, index) is not { } row)
+        {
+            return 0;
+        }
+
+        collection.IgnoreValue(row);
+        return DecodePosition(row);
     }
 
     private void RemoveFromEnd(long count, bool isLeft)
     {
-        var endPosition = isLeft ? Metadata.HeadPosition : Metadata.TailPosition;
-        var stride = isLeft ? Spacing : -Spacing;
-        var inwardPositions = Metadata.IsSparse && count > 0
-            ? Scan(endPosition, isReverse: !isLeft).Select(element => element.Position)
-            : Enumerable.Range(0, int.MaxValue).Select(i => endPosition + (i * stride));
-
-        // The position after the removed ones becomes the new head or tail.
-        var positions = inwardPositions.Take(ClampToInt(count + 1)).ToList();
-        foreach (var position in positions.Take(ClampToInt(count)))
+        // Each position is needed to delete its row, and the one that follows them is the new head or tail.
+        var position = isLeft ? Metadata.HeadPosition : Metadata.TailPosition;
+        var inward = Metadata.IsSparse ? Scan(skip: 1, count, isReverse: !isLeft) : default;
+        for (var i = 0L; i < count; i++)
         {
-            collection.RemoveRow(EncodePosition(position));
-            Metadata.Count--;
+            var removed = position;
+            if (inward.MoveNext())
+            {
+                collection.IgnoreValue(inward.Current);
+                position = DecodePosition(inward.Current);
+            }
+            else
+            {
+                position += isLeft ? Spacing : -Spacing;
+            }
+
+            collection.RemoveRow(EncodePosition(removed));
         }
 
+        Metadata.Count -= count;
         if (isLeft)
         {
-            Metadata.HeadPosition = positions.LastOrDefault();
+            Metadata.HeadPosition = position;
         }
         else
         {
-            Metadata.TailPosition = positions.LastOrDefault();
+            Metadata.TailPosition = position;
         }
     }
 
-    /// <summary>Moves the elements from a position to the head or tail outward by one spacing.</summary>
-    /// <returns>The new position of the element at <paramref name="fromPosition"/>.</returns>
-    private long ShiftOutward(long fromPosition, bool isLeft)
+    /// <summary>
+    /// Inserts a value into the gap after a position. If the gap is used up, the next elements are spread out: the
+    /// fewest j of them that have more than j² positions to share. This moves O(log n) elements per insertion,
+    /// amortized (P. Dietz and D. Sleator, "Two algorithms for maintaining order in a list", 1987).
+    /// </summary>
+    /// <param name="predecessor">The position of an element, or null to insert at the head.</param>
+    private void InsertAfter(long? predecessor, ReadOnlyMemory<byte> value)
     {
-        // The outermost element moves first, because the next one may move into its position.
-        var offset = isLeft ? -Spacing : Spacing;
-        foreach (var (position, value) in Scan(fromPosition, isReverse: isLeft).Reverse())
+        if (predecessor is not { } origin || origin == Metadata.TailPosition)
         {
-            collection.RemoveRow(EncodePosition(position));
-            collection.PutRow(EncodePosition(position + offset), value);
+            Push(value, isLeft: predecessor is null);
+            return;
         }
 
-        ExtendOutward(isLeft);
-        return fromPosition + offset;
-    }
+        List<Row> moved = [];
+        long? step = null;
+        foreach (var row in collection.Rows.Scan(GetRange(origin + 1, Metadata.TailPosition)))
+        {
+            var width = DecodePosition(row) - origin;
+            var sharers = moved.Count + 1L;
+            if (width > sharers * sharers)
+            {
+                step = width / (sharers + 1);
+                break;
+            }
 
-    private void ExtendOutward(bool isLeft)
-    {
-        if (isLeft)
-        {
-            Metadata.HeadPosition -= Spacing;
+            moved.Add(row);
         }
-        else
+
+        moved.ForEach(row => collection.RemoveRow(row.Key));
+        var position = origin;
+        foreach (var element in moved.Select(row => row.Value).Prepend(value))
         {
-            Metadata.TailPosition += Spacing;
+            position += step ?? Spacing; // There is unlimited room beyond the tail.
+            collection.PutRow(EncodePosition(position), element);
         }
+
+        Metadata.TailPosition = step is null ? position : Metadata.TailPosition;
+        Metadata.Count++;
+        Metadata.IsSparse = true;
     }
 }

@@ -1,19 +1,22 @@
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Storage.Types;
 
 /// <summary>
 /// A Redis set in a transaction. The members occupy the slots 0 to <see cref="Count"/> - 1 without gaps, and each has
-/// two rows: member to slot, and slot to member. A uniformly random member can therefore be found with one read.
+/// two rows: member to slot, and slot to member. A uniformly random member can therefore be found with one read, also
+/// in a set that is not in memory.
 /// </summary>
 internal sealed class RedisSet(StoredCollection collection) : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte SlotTag = 1;
-    private const int MaxSampledByLookup = 100_000; // For a larger sample, one full scan is faster.
+
+    private static readonly KeyRange MemberRows = KeyRange.WithPrefix(new[] { MemberTag });
 
     /// <summary>The prefix of the element rows that are keyed by a member.</summary>
-    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { MemberTag };
+    public static ReadOnlyMemory<byte> MemberPrefix => MemberRows.Start;
 
     /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection { get; } = collection;
@@ -28,12 +31,22 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
     public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
 
+    /// <summary>Extracts the member from a row of <see cref="Scan"/>.</summary>
+    public static ReadOnlyMemory<byte> GetMember(Row row) => row.Key[1..];
+
     public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(GetMemberElement(member)) is not null;
 
     public double? GetScore(ReadOnlySpan<byte> member) => Contains(member) ? 1 : null;
 
-    public IEnumerable<ScoredMember> Members() =>
-        Collection.Elements(MemberPrefix).Select(row => new ScoredMember(row.Element[1..], 1));
+    public IEnumerable<ScoredMember> Members() => Scan().Select(row => new ScoredMember(GetMember(row), 1));
+
+    /// <summary>Lazily enumerates the member rows in byte order. See <see cref="GetMember"/>.</summary>
+    /// <inheritdoc cref="OrderedRows.Scan"/>
+    public RowCursor Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false) =>
+        Collection.ScanByRank(MemberRows, skip, limit, isReverse);
+
+    /// <summary>Returns the member in a slot, or null if the slot is not in use.</summary>
+    public ReadOnlyMemory<byte>? GetAt(long slot) => Collection.Get(GetSlotElement(slot));
 
     /// <summary>Adds a member.</summary>
     /// <returns>False if the set already contains it.</returns>
@@ -60,7 +73,8 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
     /// <returns>False if the set does not contain it.</returns>
     public bool Remove(ReadOnlySpan<byte> member)
     {
-        if (Collection.Get(GetMemberElement(member)) is not { } freedSlotElement)
+        var memberElement = GetMemberElement(member);
+        if (Collection.Get(memberElement) is not { } freedSlotElement)
         {
             return false;
         }
@@ -68,40 +82,15 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
         // The member in the last slot moves into the freed one, so that no gap remains.
         Collection.Metadata.Count--;
         var lastSlotElement = GetSlotElement(Count);
-        AssignSlot(Collection.Get(lastSlotElement) ?? default, freedSlotElement);
+        if (!freedSlotElement.Span.SequenceEqual(lastSlotElement))
+        {
+            AssignSlot(Collection.Get(lastSlotElement) ?? default, freedSlotElement);
+        }
+
         Collection.RemoveRow(lastSlotElement);
-        Collection.RemoveRow(GetMemberElement(member));
+        Collection.RemoveRow(memberElement);
         return true;
     }
-
-    /// <summary>Returns a uniform sample of distinct members, or all members if the set has no more.</summary>
-    public IReadOnlyList<ReadOnlyMemory<byte>> GetRandomMembers(long count)
-    {
-        if (count >= Count || count > MaxSampledByLookup)
-        {
-            var members = Members().Select(scored => scored.Member).ToArray();
-            if (count >= members.Length)
-            {
-                return members;
-            }
-
-            Random.Shared.Shuffle(members);
-            return members[..(int)count];
-        }
-
-        // R. Floyd's sampling algorithm (1987).
-        var slots = new HashSet<long>();
-        for (var maxSlot = Count - count; maxSlot < Count; maxSlot++)
-        {
-            var slot = Random.Shared.NextInt64(maxSlot + 1);
-            slots.Add(slots.Contains(slot) ? maxSlot : slot);
-        }
-
-        return [.. slots.Select(GetMemberAt)];
-    }
-
-    /// <summary>Returns a uniformly random member.</summary>
-    public ReadOnlyMemory<byte> GetRandomMember() => GetMemberAt(Random.Shared.NextInt64(Count));
 
     private static byte[] GetMemberElement(ReadOnlySpan<byte> member) => [MemberTag, .. member];
 
@@ -113,11 +102,9 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
         return element;
     }
 
-    private ReadOnlyMemory<byte> GetMemberAt(long slot) => Collection.Get(GetSlotElement(slot)) ?? default;
-
     private void AssignSlot(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> slotElement)
     {
         Collection.PutRow(GetMemberElement(member.Span), slotElement);
-        Collection.PutRow(slotElement.Span, member);
+        Collection.PutRow(slotElement, member);
     }
 }

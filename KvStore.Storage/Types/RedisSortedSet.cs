@@ -1,41 +1,44 @@
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Storage.Types;
 
 /// <summary>
 /// A Redis sorted set in a transaction. Each member has two element rows. The member row is keyed by the member and
-/// holds its score. The score row is empty and keyed by the score and the member, so these rows sort by score.
+/// holds its score. The score row is empty and keyed by the score and the member, so a member's rank is the number of
+/// score rows before its own.
 /// </summary>
-internal sealed class RedisSortedSet : IScoredSet
+/// <remarks>
+/// <para>
+/// A range of members is a <see cref="KeyRange"/> whose bounds either both come from <see cref="ScoreBound"/>, or both
+/// from <see cref="LexBound"/> and <see cref="InfiniteLexBound"/>.
+/// </para>
+/// <para>
+/// The metadata bounds the score rows, so that loading a queue from disk skips the tombstones at its ends. The bounds
+/// take one byte each until the lowest or the highest member is removed.
+/// </para>
+/// </remarks>
+internal sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte ScoreTag = 1;
+    private const int ScorePrefixBytes = 1 + Score.Bytes;
 
-    // The metadata stores a lower and an upper bound of the live score rows, so that scans can skip tombstones. The
-    // bounds are truncated to this length, because the metadata is rewritten on every change.
+    // The bounds are truncated to this length, because the metadata is rewritten on every change.
     private const int MaxBoundBytes = 64;
 
-    private bool _isLowerBoundStale;
-    private bool _isUpperBoundStale;
-
-    public RedisSortedSet(StoredCollection collection)
-    {
-        Collection = collection;
-        collection.BeforeFlush = TightenBounds;
-    }
+    private static readonly KeyRange MemberRows = KeyRange.WithPrefix(new[] { MemberTag });
+    private static readonly KeyRange ScoreRows = KeyRange.WithPrefix(new[] { ScoreTag });
 
     /// <inheritdoc cref="RedisSet.MemberPrefix"/>
-    public static ReadOnlyMemory<byte> MemberPrefix { get; } = new[] { MemberTag };
-
-    /// <summary>The range of all members, ordered by score and then by their bytes.</summary>
-    public static MemberRange All { get; } = new([ScoreTag], [ScoreTag + 1]);
+    public static ReadOnlyMemory<byte> MemberPrefix => MemberRows.Start;
 
     /// <summary>The underlying rows and metadata.</summary>
-    public StoredCollection Collection { get; }
+    public StoredCollection Collection => collection;
 
-    public long Count => Collection.Count;
+    public long Count => collection.Count;
 
-    private CollectionMetadata Metadata => Collection.Metadata;
+    private CollectionMetadata Metadata => collection.Metadata;
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSortedSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
@@ -46,92 +49,82 @@ internal sealed class RedisSortedSet : IScoredSet
         new(StoredCollection.FindOrCreate(txn, key, DataType.SortedSet));
 
     /// <summary>Returns the range bound just before, or just after, all members with a score.</summary>
-    public static byte[] ScoreBound(double score, bool isAfter)
-    {
-        var bound = new byte[1 + Score.Bytes];
-        bound[0] = ScoreTag;
-        BinaryPrimitives.WriteUInt64BigEndian(bound.AsSpan(1), Score.ToSortable(score) + (isAfter ? 1UL : 0));
-        return bound;
-    }
+    public static byte[] ScoreBound(double score, bool isAfter) =>
+        GetScoreElement(Score.ToSortable(score) + (isAfter ? 1UL : 0), member: default);
 
     /// <summary>Returns the lexicographic range bound just before, or just after, a member.</summary>
     public static byte[] LexBound(ReadOnlySpan<byte> member, bool isAfter) =>
-        isAfter ? [MemberTag, .. member, 0] : [MemberTag, .. member];
+        isAfter ? [MemberTag, .. member, 0] : GetMemberElement(member);
 
     /// <summary>Returns the lexicographic range bound before all members (<c>-</c>) or after them (<c>+</c>).</summary>
     public static byte[] InfiniteLexBound(bool isAfter) => [isAfter ? ScoreTag : MemberTag];
 
+    /// <summary>Decodes a member row or a score row.</summary>
+    public static ScoredMember Decode(in Row row)
+    {
+        var key = row.Key.Span;
+        return key[0] == MemberTag
+            ? new ScoredMember(row.Key[1..], Score.Read(row.Value.Span))
+            : new ScoredMember(row.Key[ScorePrefixBytes..], Score.Read(key[1..]));
+    }
+
     public double? GetScore(ReadOnlySpan<byte> member) =>
-        Collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
+        collection.Get(GetMemberElement(member)) is { } score ? Score.Read(score.Span) : null;
 
-    public IEnumerable<ScoredMember> Members() =>
-        Range(new MemberRange(InfiniteLexBound(isAfter: false), InfiniteLexBound(isAfter: true)));
+    public IEnumerable<ScoredMember> Members() => Scan(MemberRows);
 
-    /// <summary>Lazily enumerates up to <paramref name="count"/> members in a score or lexicographic range.</summary>
-    public IEnumerable<ScoredMember> Range(MemberRange range, bool isReverse = false, long count = long.MaxValue)
+    /// <summary>Returns the member with a rank, or null if there is none, in O(log n).</summary>
+    public ScoredMember? GetAt(long rank) =>
+        collection.GetByRank(Narrow(ScoreRows), rank) is { } row ? Decode(row) : null;
+
+    /// <summary>Lazily enumerates the members in a score or lexicographic range.</summary>
+    /// <inheritdoc cref="OrderedRows.Scan"/>
+    public MemberCursor Scan(KeyRange range, bool isReverse = false, long skip = 0, long limit = long.MaxValue)
     {
-        var (start, end) = range;
-        if (start[0] == ScoreTag)
-        {
-            // Skip the tombstones that popping members leaves at both ends.
-            if (start.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
-            {
-                start = Metadata.ScoreLowerBound.ToByteArray();
-            }
-
-            if (end.AsSpan().SequenceCompareTo(Metadata.ScoreUpperBound.Span) > 0)
-            {
-                end = Metadata.ScoreUpperBound.ToByteArray();
-            }
-        }
-
-        return Collection.Between(start, end, isReverse, count).Select(row => row.Element.Span[0] == MemberTag
-            ? new ScoredMember(row.Element[1..], Score.Read(row.Value.Span))
-            : new ScoredMember(row.Element[(1 + Score.Bytes)..], Score.Read(row.Element.Span[1..])));
+        var maxCount = Math.Clamp(Count - skip, 0, limit);
+        return new MemberCursor(collection.Rows.Scan(Narrow(range), isReverse, skip, maxCount));
     }
 
-    /// <summary>
-    /// Enumerates the members in an inclusive range of ranks, scanning from the nearer end of the set. Negative ranks
-    /// count from the end.
-    /// </summary>
-    public IEnumerable<ScoredMember> RangeByRank(long first, long last, bool isReverse = false)
+    /// <summary>Lazily enumerates the members by score, and those with the same score in byte order.</summary>
+    /// <inheritdoc cref="OrderedRows.Scan"/>
+    public MemberCursor ScanByRank(long skip = 0, long limit = long.MaxValue, bool isReverse = false) =>
+        new(collection.ScanByRank(Narrow(ScoreRows), skip, limit, isReverse));
+
+    /// <summary>Counts the members in a score or lexicographic range, in O(log n).</summary>
+    public long CountRange(KeyRange range) => collection.Rows.Count(Narrow(range));
+
+    /// <summary>Returns the zero-based rank of a member of the set, in O(log n).</summary>
+    public long GetRank(ScoredMember member, bool isReverse)
     {
-        first = Math.Max(first < 0 ? first + Count : first, 0);
-        last = Math.Min(last < 0 ? last + Count : last, Count - 1);
-        if (first > last)
-        {
-            return [];
-        }
-
-        var countAfterLast = Count - 1 - last;
-        return first <= countAfterLast
-            ? Range(All, isReverse, last + 1).Skip((int)first)
-            : Range(All, !isReverse, Count - first).Skip((int)countAfterLast).Reverse();
-    }
-
-    /// <summary>Returns a member's zero-based rank, or null if it is not a member. The cost is O(rank).</summary>
-    public long? GetRank(ReadOnlySpan<byte> member, bool isReverse)
-    {
-        if (GetScore(member) is not { } score)
-        {
-            return null;
-        }
-
-        var element = GetScoreElement(member, score);
-        return Range(isReverse ? All with { Start = [.. element, 0] } : All with { End = element }).LongCount();
+        var element = GetScoreElement(member);
+        return isReverse
+            ? CountRange(ScoreRows with { Start = element }) - 1
+            : CountRange(ScoreRows with { End = element });
     }
 
     /// <summary>Adds a member or changes its score.</summary>
     /// <param name="oldScore">The member's current score, or null if it is not a member.</param>
     public void Put(ReadOnlySpan<byte> member, double score, double? oldScore)
     {
-        Remove(member, oldScore);
-        var element = GetScoreElement(member, score);
-        Collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
-        Collection.PutRow(element, default);
-        Metadata.Count++;
+        if (Count == 0)
+        {
+            Metadata.ScoreLowerBound = UnsafeByteOperations.UnsafeWrap(ScoreRows.Start);
+            Metadata.ScoreUpperBound = UnsafeByteOperations.UnsafeWrap(ScoreRows.End);
+        }
 
-        if (Metadata.ScoreLowerBound.IsEmpty || element.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
+        if (oldScore is { } replaced)
+        {
+            collection.RemoveRow(GetScoreElement(Score.ToSortable(replaced), member));
+        }
+        else
+        {
+            Metadata.Count++;
+        }
+
+        var element = GetScoreElement(Score.ToSortable(score), member);
+        collection.PutRow(GetMemberElement(member), element.AsMemory(1, Score.Bytes));
+        collection.PutRow(element, default);
+        if (element.AsSpan().SequenceCompareTo(Metadata.ScoreLowerBound.Span) < 0)
         {
             Metadata.ScoreLowerBound = ToLowerBound(element);
         }
@@ -142,53 +135,76 @@ internal sealed class RedisSortedSet : IScoredSet
         }
     }
 
-    /// <summary>Removes a member.</summary>
-    /// <param name="score">The member's current score, or null if it is not a member.</param>
-    /// <returns>False if <paramref name="score"/> is null.</returns>
-    public bool Remove(ReadOnlySpan<byte> member, double? score)
+    /// <summary>Removes distinct members of the set, which must have their current scores.</summary>
+    public void Remove(List<ScoredMember> members)
     {
-        if (score is not { } currentScore)
+        if (members.Count == 0)
         {
-            return false;
+            return;
         }
 
-        var element = GetScoreElement(member, currentScore);
-        Collection.RemoveRow(GetMemberElement(member));
-        Collection.RemoveRow(element);
-        Metadata.Count--;
-        _isLowerBoundStale |= ToLowerBound(element).Equals(Metadata.ScoreLowerBound);
-        _isUpperBoundStale |= ToUpperBound(element).Equals(Metadata.ScoreUpperBound);
-        return true;
+        if (members.Count == Count)
+        {
+            collection.Clear();
+            return;
+        }
+
+        var removesLowest = GetAt(0)?.CompareTo(members.Min()) == 0;
+        var removesHighest = GetAt(Count - 1)?.CompareTo(members.Max()) == 0;
+        foreach (var member in members)
+        {
+            collection.RemoveRow(GetMemberElement(member.Member.Span));
+            collection.RemoveRow(GetScoreElement(member));
+        }
+
+        Metadata.Count -= members.Count;
+        if (removesLowest && GetAt(0) is { } lowest)
+        {
+            Metadata.ScoreLowerBound = ToLowerBound(GetScoreElement(lowest));
+        }
+
+        if (removesHighest && GetAt(Count - 1) is { } highest)
+        {
+            Metadata.ScoreUpperBound = ToUpperBound(GetScoreElement(highest));
+        }
     }
 
     private static byte[] GetMemberElement(ReadOnlySpan<byte> member) => [MemberTag, .. member];
 
-    private static byte[] GetScoreElement(ReadOnlySpan<byte> member, double score) =>
-        [.. ScoreBound(score, isAfter: false), .. member];
+    private static byte[] GetScoreElement(ScoredMember member) =>
+        GetScoreElement(Score.ToSortable(member.Score), member.Member.Span);
+
+    private static byte[] GetScoreElement(ulong sortableScore, ReadOnlySpan<byte> member)
+    {
+        var element = new byte[ScorePrefixBytes + member.Length];
+        element[0] = ScoreTag;
+        BinaryPrimitives.WriteUInt64BigEndian(element.AsSpan(1), sortableScore);
+        member.CopyTo(element.AsSpan(ScorePrefixBytes));
+        return element;
+    }
 
     // Returns a short bound that sorts at or before the score row.
-    private static ByteString ToLowerBound(ReadOnlySpan<byte> element) =>
-        ByteString.CopyFrom(element[..Math.Min(element.Length, MaxBoundBytes)]);
+    private static ByteString ToLowerBound(byte[] element) =>
+        UnsafeByteOperations.UnsafeWrap(element.AsMemory(0, Math.Min(element.Length, MaxBoundBytes)));
 
     // Returns a short bound that sorts after the score row.
-    private static ByteString ToUpperBound(ReadOnlySpan<byte> element) => ByteString.CopyFrom(
-        element.Length <= MaxBoundBytes ? [.. element, 0] : ElementRow.GetUpperBound(element[..MaxBoundBytes]));
+    private static ByteString ToUpperBound(byte[] element) => UnsafeByteOperations.UnsafeWrap(
+        element.Length <= MaxBoundBytes
+            ? KeyRange.Successor(element)
+            : KeyRange.WithPrefix(element.AsMemory(0, MaxBoundBytes)).End);
 
-    // Moves the bounds to the new lowest and highest members, once per command rather than once per removal.
-    private void TightenBounds()
+    // Limits a range of score rows to the bounds in the metadata.
+    private KeyRange Narrow(KeyRange range)
     {
-        var limit = Math.Min(Count, 1);
-        if (_isLowerBoundStale && Range(All, count: limit).ToList() is [var lowest])
+        if (range.Start.Span[0] != ScoreTag)
         {
-            Metadata.ScoreLowerBound = ToLowerBound(GetScoreElement(lowest.Member.Span, lowest.Score));
+            return range;
         }
 
-        if (_isUpperBoundStale && Range(All, isReverse: true, limit).ToList() is [var highest])
-        {
-            Metadata.ScoreUpperBound = ToUpperBound(GetScoreElement(highest.Member.Span, highest.Score));
-        }
-
-        _isLowerBoundStale = false;
-        _isUpperBoundStale = false;
+        var lower = Metadata.ScoreLowerBound;
+        var upper = Metadata.ScoreUpperBound;
+        return new KeyRange(
+            lower.Span.SequenceCompareTo(range.Start.Span) > 0 ? lower.Memory : range.Start,
+            KeyRange.IsBefore(upper.Span, range.End) ? upper.ToByteArray() : range.End);
     }
 }

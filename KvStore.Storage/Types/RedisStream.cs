@@ -1,14 +1,16 @@
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Storage.Types;
 
 /// <summary>
 /// A Redis stream in a transaction. Each entry is an element row keyed by its ID. The rows of
-/// <see cref="ConsumerGroup"/> and <see cref="IdempotentProducers"/> share the collection under other tag bytes.
+/// <see cref="ConsumerGroup"/> and <see cref="IdempotentProducers"/> share the collection under other tags; see
+/// <see cref="StreamRow"/>.
 /// </summary>
-internal sealed class RedisStream(StoredCollection collection)
+internal sealed class RedisStream(Transaction txn, StoredCollection collection)
 {
-    private const byte EntryTag = 0;
+    public Transaction Transaction => txn;
 
     /// <summary>The underlying rows and metadata.</summary>
     public StoredCollection Collection { get; } = collection;
@@ -25,7 +27,10 @@ internal sealed class RedisStream(StoredCollection collection)
             Metadata.LastId = ToByteString(value);
 
             // When the last ID moves backward, new entries can fall below the current lower bound.
-            FirstId = value < FirstId ? StreamId.Min : FirstId;
+            if (value < LowerBound)
+            {
+                LowerBound = StreamId.Min;
+            }
         }
     }
 
@@ -36,10 +41,12 @@ internal sealed class RedisStream(StoredCollection collection)
         set => Metadata.MaxDeletedId = ToByteString(value);
     }
 
+    private static ReadOnlySpan<byte> EntryPrefix => [StreamRow.EntryTag];
+
     private CollectionMetadata Metadata => Collection.Metadata;
 
-    // A lower bound on the remaining IDs. Scans start here to skip the tombstones of trimmed entries.
-    private StreamId FirstId
+    // A lower bound on the remaining IDs. Scans start here, so that a load skips the tombstones of trimmed entries.
+    private StreamId LowerBound
     {
         get => StreamId.Read(Metadata.FirstId.Span);
         set => Metadata.FirstId = ToByteString(value);
@@ -47,32 +54,34 @@ internal sealed class RedisStream(StoredCollection collection)
 
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisStream? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Stream) is { } collection ? new RedisStream(collection) : null;
+        StoredCollection.Find(txn, key, DataType.Stream) is { } collection ? new RedisStream(txn, collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisStream FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.Stream));
+        new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Stream));
 
     /// <summary>
-    /// Lazily enumerates the entries in an inclusive ID range. No entry is null; the type is nullable to match reads of
-    /// a pending entries list, which can refer to deleted entries.
+    /// Lazily enumerates the rows of the entries in an inclusive ID range. Read them with <see cref="StreamRow.GetId"/>
+    /// and <see cref="StreamEntryCodec"/>.
     /// </summary>
-    public IEnumerable<(StreamId Id, StreamEntry? Entry)> Entries(
-        StreamId from, StreamId to, bool isReverse = false, long count = long.MaxValue)
+    public RowCursor Scan(StreamId from, StreamId to, bool isReverse = false, long count = long.MaxValue)
     {
-        var start = from < FirstId ? FirstId : from;
-        if (start > to)
-        {
-            return [];
-        }
-
-        return Collection.Between(GetElement(start), [.. GetElement(to), 0], isReverse, count).Select(row =>
-            (StreamId.Read(row.Element.Span[1..]), (StreamEntry?)StreamEntry.Parser.ParseFrom(row.Value.Span)));
+        var start = from < LowerBound ? LowerBound : from;
+        return start > to
+            ? default
+            : Collection.Rows.Scan(StreamRow.GetRange(EntryPrefix, start, to), isReverse, limit: count);
     }
 
-    /// <summary>Lazily enumerates up to <paramref name="count"/> entries from either end of the stream.</summary>
-    public IEnumerable<(StreamId Id, StreamEntry? Entry)> Entries(bool isReverse = false, long count = long.MaxValue) =>
-        Entries(StreamId.Min, StreamId.Max, isReverse, count);
+    /// <summary>Lazily enumerates and decodes all entries.</summary>
+    public IEnumerable<(StreamId Id, StreamEntry Entry)> Entries() => Scan(StreamId.Min, StreamId.Max)
+        .Select(static row => (StreamRow.GetId(row), StreamEntry.Parser.ParseFrom(row.Value.Span)));
+
+    /// <summary>Returns the ID of the oldest or the newest entry, or null if the stream is empty.</summary>
+    public StreamId? FindEndId(bool isNewest)
+    {
+        var rows = Scan(StreamId.Min, StreamId.Max, isNewest, count: 1);
+        return rows.MoveNext() ? GetIdOnly(rows.Current) : null;
+    }
 
     /// <summary>
     /// Returns how many entries were ever added up to and including an ID, which is the value of a consumer group's
@@ -81,7 +90,7 @@ internal sealed class RedisStream(StoredCollection collection)
     /// <returns>Null if the number cannot be derived from the metadata.</returns>
     public long? CountUpTo(StreamId id)
     {
-        var firstId = Entries(count: 1).Select(entry => entry.Id).FirstOrDefault(StreamId.Max);
+        var firstId = FindEndId(isNewest: false) ?? StreamId.Max;
         if (Metadata.EntriesAdded == 0)
         {
             return 0;
@@ -105,14 +114,16 @@ internal sealed class RedisStream(StoredCollection collection)
     /// <summary>Returns whether the stream is non-empty and an entry at or after an ID was deleted.</summary>
     public bool HasTombstonesFrom(StreamId id) => Count > 0 && MaxDeletedId > StreamId.Min && MaxDeletedId >= id;
 
-    /// <summary>Returns the entry with an ID, or null if there is none.</summary>
-    public StreamEntry? Get(StreamId id) =>
-        Collection.Get(GetElement(id)) is { } entry ? StreamEntry.Parser.ParseFrom(entry.Span) : null;
+    /// <summary>Returns the encoded entry with an ID, or null if there is none.</summary>
+    public ReadOnlyMemory<byte>? Get(StreamId id) => FindRow(id)?.Value;
 
-    /// <summary>Appends an entry, whose ID must be greater than <see cref="LastId"/>.</summary>
-    public void Add(StreamId id, StreamEntry entry)
+    /// <summary>Returns whether an entry exists. Its fields do not count toward the transaction's read limit.</summary>
+    public bool Contains(StreamId id) => FindRow(id) is { } row && GetIdOnly(row) == id;
+
+    /// <summary>Appends an encoded entry, whose ID must be greater than <see cref="LastId"/>.</summary>
+    public void Add(StreamId id, ReadOnlyMemory<byte> entry)
     {
-        Collection.PutRow(GetElement(id), entry.ToByteArray());
+        Collection.PutRow(StreamRow.CreateKey(EntryPrefix, id), entry);
         Metadata.Count++;
         Metadata.EntriesAdded++;
         LastId = id;
@@ -122,17 +133,19 @@ internal sealed class RedisStream(StoredCollection collection)
     /// <returns>False if there is no such entry.</returns>
     public bool Remove(StreamId id)
     {
-        if (!Collection.Remove(GetElement(id)))
+        if (!Contains(id))
         {
             return false;
         }
 
-        MaxDeletedId = id > MaxDeletedId ? id : MaxDeletedId;
-        if (!Entries(StreamId.Min, id, count: 1).Any())
+        if (id == FindEndId(isNewest: false))
         {
-            FirstId = id.Next;
+            LowerBound = id.Next;
         }
 
+        Collection.RemoveRow(StreamRow.CreateKey(EntryPrefix, id));
+        Metadata.Count--;
+        MaxDeletedId = id > MaxDeletedId ? id : MaxDeletedId;
         return true;
     }
 
@@ -141,18 +154,35 @@ internal sealed class RedisStream(StoredCollection collection)
     /// <param name="kept">The first entry that the trim skipped, which may precede some of the IDs, or null.</param>
     public void Trim(List<StreamId> ids, StreamId? kept = null)
     {
-        ids.ForEach(id => Collection.RemoveRow(GetElement(id)));
-        Metadata.Count -= ids.Count;
-        var firstId = FirstId;
-        if (ids is [.., var lastTrimmed])
+        foreach (var id in ids)
         {
-            firstId = kept < lastTrimmed ? kept.Value : lastTrimmed.Next;
+            Collection.RemoveRow(StreamRow.CreateKey(EntryPrefix, id));
         }
 
-        FirstId = firstId;
+        Metadata.Count -= ids.Count;
+        if (ids is [.., var lastTrimmed])
+        {
+            LowerBound = kept < lastTrimmed ? kept.Value : lastTrimmed.Next;
+        }
+    }
+
+    /// <summary>Returns the ID of a row just read, whose fields then do not count toward the read limit.</summary>
+    public StreamId GetIdOnly(in Row row)
+    {
+        Collection.IgnoreValue(row);
+        return StreamRow.GetId(row);
+    }
+
+    /// <summary>Deletes the rows with a prefix, which must not be entries.</summary>
+    public void RemoveRows(byte[] prefix)
+    {
+        foreach (var row in Collection.Rows.Scan(KeyRange.WithPrefix(prefix)).ToList())
+        {
+            Collection.RemoveRow(row.Key);
+        }
     }
 
     private static ByteString ToByteString(StreamId id) => UnsafeByteOperations.UnsafeWrap(id.ToBytes());
 
-    private static byte[] GetElement(StreamId id) => [EntryTag, .. id.ToBytes()];
+    private Row? FindRow(StreamId id) => Collection.Rows.Find(StreamRow.CreateKey(EntryPrefix, id));
 }

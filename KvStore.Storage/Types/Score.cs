@@ -1,3 +1,5 @@
+using System.Text.Unicode;
+
 namespace KvStore.Storage.Types;
 
 /// <summary>Converts sorted set scores to and from their stored form and Redis's text form.</summary>
@@ -5,6 +7,9 @@ internal static class Score
 {
     /// <summary>The size of a stored score.</summary>
     public const int Bytes = sizeof(ulong);
+
+    /// <summary>An upper bound on the length of a formatted score.</summary>
+    public const int MaxTextBytes = 32;
 
     private const ulong SignBit = 1UL << 63;
 
@@ -43,47 +48,88 @@ internal static class Score
     /// <summary>Formats a score in the shortest form that round-trips, with an exponent where Redis uses one.</summary>
     public static string Format(double score)
     {
-        if (double.IsNaN(score))
+        Span<byte> text = stackalloc byte[MaxTextBytes];
+        return Encoding.ASCII.GetString(text[..Format(score, text)]);
+    }
+
+    /// <summary>Writes a score as <see cref="Format(double)"/> does, without allocating.</summary>
+    /// <param name="text">A buffer of at least <see cref="MaxTextBytes"/>.</param>
+    /// <returns>The number of bytes written.</returns>
+    public static int Format(double score, Span<byte> text)
+    {
+        if (Math.Abs(score) < long.MaxValue && double.IsInteger(score))
         {
-            return "nan";
+            ((long)score).TryFormat(text, out var length, provider: CultureInfo.InvariantCulture);
+            return length;
         }
 
-        if (double.IsInfinity(score))
+        if (score < 0)
         {
-            return score > 0 ? "inf" : "-inf";
+            text[0] = (byte)'-';
+            return 1 + Format(-score, text[1..]);
         }
 
-        if (Math.Abs(score) < long.MaxValue && Math.Floor(score) == score)
+        if (double.IsFinite(score))
         {
-            return ((long)score).ToString(CultureInfo.InvariantCulture);
+            return FormatMagnitude(score, text);
         }
 
-        return (score < 0 ? "-" : "") + FormatMagnitude(Math.Abs(score));
+        var name = double.IsNaN(score) ? "nan"u8 : "inf"u8;
+        name.CopyTo(text);
+        return name.Length;
     }
 
     // Lays out .NET's shortest round-trip digits by the rules of fpconv_dtoa, which Redis uses.
-    private static string FormatMagnitude(double magnitude)
+    private static int FormatMagnitude(double magnitude, Span<byte> text)
     {
-        var parts = magnitude.ToString(CultureInfo.InvariantCulture).Split('E');
-        var mantissa = parts[0];
-        var pointIndex = mantissa.IndexOf('.', StringComparison.Ordinal);
-        var fractionLength = pointIndex < 0 ? 0 : mantissa.Length - pointIndex - 1;
+        var culture = CultureInfo.InvariantCulture;
 
         // The magnitude is digits * 10^scale, or d.ddd * 10^exponent in scientific notation.
-        var digits = mantissa.Replace(".", "", StringComparison.Ordinal).TrimStart('0');
-        var scale = (parts.Length > 1 ? int.Parse(parts[1], CultureInfo.InvariantCulture) : 0) - fractionLength;
+        Span<byte> buffer = stackalloc byte[MaxTextBytes];
+        ReadOnlySpan<byte> digits = GetShortestDigits(magnitude, buffer, out var scale);
         var exponent = digits.Length + scale - 1;
-
-        if (scale >= 0 && exponent < digits.Length + 7)
+        var zeros = "0000000"u8;
+        var isPositional = scale < 0 ? scale > -7 || Math.Abs(exponent) < 4 : scale <= zeros.Length;
+        int length;
+        if (!isPositional)
         {
-            return digits + new string('0', scale);
+            var point = digits.Length > 1 ? "."u8 : default;
+            Utf8.TryWrite(text, culture, $"{digits[..1]}{point}{digits[1..]}e{exponent:+0;-0}", out length);
+        }
+        else if (scale >= 0)
+        {
+            Utf8.TryWrite(text, culture, $"{digits}{zeros[..scale]}", out length);
+        }
+        else if (exponent < 0)
+        {
+            Utf8.TryWrite(text, culture, $"0.{zeros[..(-exponent - 1)]}{digits}", out length);
+        }
+        else
+        {
+            Utf8.TryWrite(text, culture, $"{digits[..(exponent + 1)]}.{digits[(exponent + 1)..]}", out length);
         }
 
-        if (scale < 0 && (scale > -7 || Math.Abs(exponent) < 4))
+        return length;
+    }
+
+    private static Span<byte> GetShortestDigits(double magnitude, Span<byte> buffer, out int scale)
+    {
+        magnitude.TryFormat(buffer, out var length, provider: CultureInfo.InvariantCulture);
+        var digits = buffer[..length];
+        scale = 0;
+        if (digits.IndexOf((byte)'E') is >= 0 and var exponentIndex)
         {
-            return exponent < 0 ? $"0.{new string('0', -exponent - 1)}{digits}" : digits.Insert(exponent + 1, ".");
+            scale = int.Parse(digits[(exponentIndex + 1)..], CultureInfo.InvariantCulture);
+            digits = digits[..exponentIndex];
         }
 
-        return $"{digits[0]}{(digits.Length > 1 ? "." : "")}{digits[1..]}e{exponent:+0;-0}";
+        if (digits.IndexOf((byte)'.') is >= 0 and var pointIndex)
+        {
+            scale -= digits.Length - pointIndex - 1;
+            digits[(pointIndex + 1)..].CopyTo(digits[pointIndex..]);
+            digits = digits[..^1];
+        }
+
+        return digits.TrimStart((byte)'0');
     }
 }

@@ -10,17 +10,22 @@ internal sealed class StreamEntryRemover(RedisStream stream, StreamDeletePolicy 
     private readonly List<ConsumerGroup> _groups =
         policy == StreamDeletePolicy.KeepReferences ? [] : [.. ConsumerGroup.GetAll(stream)];
 
+    /// <summary>An ID above which the policy keeps every entry, because some group has yet to read it.</summary>
+    public StreamId MaxRemovableId => policy == StreamDeletePolicy.AcknowledgedOnly && _groups.Count > 0
+        ? _groups.Min(group => group.LastDeliveredId)
+        : StreamId.Max;
+
     /// <summary>Returns whether the policy keeps an entry because a group has yet to read or acknowledge it.</summary>
     public bool IsStillReferenced(StreamId id) =>
         policy == StreamDeletePolicy.AcknowledgedOnly
-        && _groups.Exists(group => id > group.LastDeliveredId || group.FindPending(id) is not null);
+        && _groups.Exists(group => id > group.LastDeliveredId || group.Pending.Find(id) is not null);
 
     /// <summary>Removes an entry from all pending entries lists, if the policy asks for that.</summary>
     public void RemoveReferences(StreamId id)
     {
         if (policy == StreamDeletePolicy.DeleteReferences)
         {
-            _groups.ForEach(group => group.Acknowledge(id));
+            _groups.ForEach(group => group.Pending.Remove(id));
         }
     }
 

@@ -7,6 +7,9 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     /// <summary>The size of the big-endian binary form.</summary>
     public const int Bytes = 16;
 
+    /// <summary>The maximum length of the text form: two 64-bit numbers and a dash.</summary>
+    public const int MaxTextBytes = 41;
+
     public static readonly StreamId Min = new(UInt128.MinValue);
     public static readonly StreamId Max = new(UInt128.MaxValue);
 
@@ -56,8 +59,21 @@ internal readonly record struct StreamId(UInt128 Value) : IComparable<StreamId>
     public byte[] ToBytes()
     {
         var bytes = new byte[Bytes];
-        BinaryPrimitives.WriteUInt128BigEndian(bytes, Value);
+        WriteTo(bytes);
         return bytes;
+    }
+
+    /// <summary>Writes the binary form.</summary>
+    public void WriteTo(Span<byte> destination) => BinaryPrimitives.WriteUInt128BigEndian(destination, Value);
+
+    /// <summary>Writes the text form to a buffer of at least <see cref="MaxTextBytes"/>.</summary>
+    /// <returns>The length of the text.</returns>
+    public int Format(Span<byte> destination)
+    {
+        Ms.TryFormat(destination, out var msBytes, provider: CultureInfo.InvariantCulture);
+        destination[msBytes] = (byte)'-';
+        Sequence.TryFormat(destination[(msBytes + 1)..], out var sequenceBytes, provider: CultureInfo.InvariantCulture);
+        return msBytes + 1 + sequenceBytes;
     }
 
     public int CompareTo(StreamId other) => Value.CompareTo(other.Value);

@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using KvStore.Analysis.Bench;
-using KvStore.Analysis.Bench.Workloads;
 using KvStore.Tests.Analysis;
 
 namespace KvStore.SystemTests.Analysis;

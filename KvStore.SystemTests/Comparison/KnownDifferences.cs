@@ -83,7 +83,10 @@ internal static class KnownDifferences
         "SORT" or "SORT_RO" => request.Contains("BY")
             && (request.Contains("ALPHA") || (IsUnordered(request) && request.Contains("LIMIT"))),
         "LSET" => request.Contains("9223372036854775807"), // Redis writes to a different index.
-        "SPOP" or "SCAN" or "SSCAN" or "HSCAN" or "ZSCAN" => request[^1] != "1000",
+        "SPOP" => request[^1] != "1000",
+        // Where a made-up cursor resumes is undefined.
+        "SCAN" => request is not [_, "0", .., "1000"],
+        "SSCAN" or "HSCAN" or "ZSCAN" => request is not [_, _, "0", .., "1000"],
         "HRANDFIELD" or "SRANDMEMBER" or "ZRANDMEMBER" => !request.Contains("1000"),
         // ANY may store different members.
         "GEOSEARCHSTORE" or "GEORADIUS" or "GEORADIUSBYMEMBER" => request.Contains("ANY"),

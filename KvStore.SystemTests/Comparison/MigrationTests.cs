@@ -9,13 +9,16 @@ namespace KvStore.SystemTests.Comparison;
 [Collection(FlushableCluster.Name)]
 public sealed class MigrationTests(FlushableCluster cluster)
 {
+    // MIGRATE sends the remaining TTL, so the expiry shifts by the delay and by the difference between the clocks.
+    private const string ReadExpiry = "EVAL \"return math.floor(redis.call('EXPIRETIME', KEYS[1]) / 100)\" 1 expiring";
+
     // Each data type in its compact encoding, and large enough for the server to use another encoding.
     private static readonly (string Key, string Write, string Read)[] Values =
     [
         ("text", "redis.call('SET', KEYS[1], 'two words')", "GET text"),
         ("number", "redis.call('SET', KEYS[1], -70000)", "GET number"),
         ("long", "redis.call('SET', KEYS[1], string.rep('abc', 10000))", "GET long"),
-        ("expiring", "redis.call('SET', KEYS[1], 1, 'PXAT', '33000000000000')", "EXPIRETIME expiring"),
+        ("expiring", "redis.call('SET', KEYS[1], 1, 'EXAT', '33000000050')", ReadExpiry),
         ("list", "redis.call('RPUSH', KEYS[1], 'a', '', 5000)", "LRANGE list 0 -1"),
         ("list2", "for i = 1, 600 do redis.call('RPUSH', KEYS[1], i, string.rep('x', i)) end", "LRANGE list2 0 -1"),
         ("set", "redis.call('SADD', KEYS[1], 'a', 'b', 5000)", "SORT set ALPHA"),
@@ -73,7 +76,7 @@ public sealed class MigrationTests(FlushableCluster cluster)
             await destination.GetDatabase().KeyRestoreAsync(key, (await source.GetDatabase().KeyDumpAsync(key))!);
         }
 
-        foreach (var read in reads.Except(["EXPIRETIME expiring"]))
+        foreach (var read in reads.Except([ReadExpiry])) // DUMP does not include the TTL.
         {
             Assert.Equal(await kvstore.ExecuteAsync(read), await redis.ExecuteAsync(read));
         }

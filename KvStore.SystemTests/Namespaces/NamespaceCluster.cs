@@ -44,6 +44,7 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
             ["CLUSTER_SECRET"] = Cluster.Secret,
             ["WRITE_QUORUM"] = $"{quorum}",
             ["MAX_DELAY_MS"] = "0",
+            ["ALLOW_FLUSH"] = "true",
             ["WRITE_TIMEOUT_MS"] = $"{Cluster.WriteTimeoutMs}",
         };
     }
@@ -93,6 +94,15 @@ internal sealed class NamespaceCluster : IClusterEndpoints, IAsyncDisposable
             {
                 _log.Add((_clock.Elapsed, line));
             }
+        }
+    }
+
+    /// <summary>Returns whether a line of the test's output, which includes the nodes' logs, contains a text.</summary>
+    public bool HasLogged(string text)
+    {
+        lock (_log)
+        {
+            return _log.Exists(entry => entry.Line.Contains(text, StringComparison.Ordinal));
         }
     }
 

@@ -1,3 +1,5 @@
+using System.Net.Http.Json;
+using System.Text.Json;
 using KvStore.SystemTests.Crash;
 using KvStore.SystemTests.Namespaces;
 using KvStore.Tests.Integration;
@@ -11,20 +13,77 @@ namespace KvStore.SystemTests.Upgrade;
 public sealed class UpgradeTests(ITestOutputHelper output)
 {
     private const int MaxNodesDown = 2; // With W = 3, writes continue without two nodes.
+    private const int CreatedKeyCount = 12;
 
-    // A write for each kind of stored data, and a read that verifies it. "@" stands for a prefix.
-    private static readonly (string Write, string Read, string Reply)[] Samples =
-    [
-        ("SET @text v", "GET @text", "$1 v"),
-        ("HSET @hash a 1", "HGET @hash a", "$1 1"),
-        ("HEXPIREAT @hash 33000000000 FIELDS 1 a", "HEXPIRETIME @hash FIELDS 1 a", "*1 :33000000000"),
-        ("RPUSH @list a", "LLEN @list", ":1"),
-        ($"SADD @set {string.Join(' ', Enumerable.Range(0, 3_000))}", "SCARD @set", ":3000"),
-        ("ZADD @scores 1.5 a", "ZSCORE @scores a", "$3 1.5"),
-        ("XADD @stream 1-1 a 1", "XLEN @stream", ":1"),
-        ("PFADD @estimate a b c", "PFCOUNT @estimate", ":3"),
-        ("ACL SETUSER @user ~k +get", "ACL DRYRUN @user GET k", "+OK"),
-    ];
+    // Three reply tables that cover each kind of stored data. One release creates the data, another modifies it, and
+    // both read it. "@" stands for a key prefix.
+    private static readonly string Create = $"""
+        SET @text v → +OK
+        SET @expiring v EXAT 33000000000 → +OK
+        SETRANGE @large 300000 tail → :300004
+        SETBIT @bits 4000000 1 → :0
+        HSET @hash a 1 b 2 → :2
+        HEXPIREAT @hash 33000000000 FIELDS 1 a → *1 :1
+        RPUSH @list a b c d e → :5
+        LREM @list 1 c → :1
+        SADD @set {string.Join(' ', Enumerable.Range(0, 3_000))} → :3000
+        ZADD @scores 1.5 a 2 b 3 c → :3
+        ZPOPMIN @scores → *2 $1 a $3 1.5
+        XADD @stream 1-1 a 1 → $3 1-1
+        XADD @stream 2-1 a 2 → $3 2-1
+        XGROUP CREATE @stream g 0 → +OK
+        XREADGROUP GROUP g c COUNT 1 STREAMS @stream > → *
+        PFADD @estimate a b c → :1
+        SADD @renamed x → :1
+        SADD @deleted {string.Join(' ', Enumerable.Range(0, 200))} → :200
+        ACL SETUSER @user ~k +get → +OK
+        """;
+
+    private const string Modify = """
+        APPEND @text w → :2
+        EXPIREAT @expiring 34000000000 → :1
+        SETRANGE @large 0 head → :300004
+        APPEND @large ! → :300005
+        SETBIT @bits 7 1 → :0
+        HSET @hash c 3 → :1
+        HEXPIREAT @hash 32000000000 FIELDS 1 b → *1 :1
+        LINSERT @list BEFORE d x → :5
+        LPOP @list → $1 a
+        SREM @set 7 → :1
+        ZADD @scores 0 first 9 last → :2
+        XADD @stream 3-1 a 3 → $3 3-1
+        XREADGROUP GROUP g c STREAMS @stream > → *
+        XACK @stream g 1-1 → :1
+        XDEL @stream 1-1 → :1
+        PFADD @estimate d → :1
+        RENAME @renamed @moved → +OK
+        DEL @deleted → :1
+        """;
+
+    private const string Verify = """
+        GET @text → $2 vw
+        EXPIRETIME @expiring → :34000000000
+        GETRANGE @large 0 3 → $4 head
+        GETRANGE @large -5 -1 → $5 tail!
+        BITCOUNT @bits → :2
+        HEXPIRETIME @hash FIELDS 3 a b c → *3 :33000000000 :32000000000 :-1
+        LRANGE @list 0 -1 → *4 $1 b $1 x $1 d $1 e
+        LINDEX @list 2 → $1 d
+        SCARD @set → :2999
+        ZRANGE @scores 0 -1 → *4 $5 first $1 b $1 c $4 last
+        ZRANK @scores c → :2
+        XLEN @stream → :2
+        XPENDING @stream g → *4 :2 $3 2-1 $3 3-1 *1 *2 $1 c $1 2
+        PFCOUNT @estimate → :4
+        SMEMBERS @moved → *1 $1 x
+        EXISTS @renamed @deleted → :0
+        ACL DRYRUN @user GET k → +OK
+        """;
+
+    private static string PreferredLeader => Cluster.Nodes[0];
+
+    // While the last node runs the last release, the format is not raised.
+    private static IEnumerable<string> MiddleNodes => Cluster.Nodes.Skip(1).SkipLast(1);
 
     [Fact]
     public async Task A_cluster_can_be_upgraded_and_rolled_back_while_clients_write()
@@ -35,59 +94,118 @@ public sealed class UpgradeTests(ITestOutputHelper output)
         await using (history)
         {
             history.Start();
-            await WriteSamplesAsync(cluster, "old-");
+            await RunAsync(cluster, Create, "old-");
 
-            // Upgrade all nodes but the last, and write through a leader of the new release.
-            foreach (var nodes in Cluster.Nodes.SkipLast(1).Reverse().Chunk(MaxNodesDown))
-            {
-                await cluster.ReplaceAsync(NamespaceNode.ThisBuild, nodes);
-            }
+            // A leader of the last release writes to upgraded followers.
+            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, MiddleNodes);
+            await RunAsync(cluster, Create, "old-leader-", "late-");
 
-            await Eventually.IsTrueAsync(
-                "the upgraded preferred leader to lead",
-                async () => await cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == Cluster.Nodes[0]);
-            await WriteSamplesAsync(cluster, "mixed-");
+            // An upgraded leader writes to a follower of the last release.
+            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [PreferredLeader]);
+            await RunAsync(cluster, Create, "new-leader-");
+            await RunAsync(cluster, Modify, "old-", "old-leader-");
 
-            // Roll back. The last release must read what this build wrote.
-            foreach (var nodes in Cluster.Nodes.SkipLast(1).Chunk(MaxNodesDown))
-            {
-                await cluster.ReplaceAsync(lastRelease, nodes);
-            }
+            // Roll back. The last release must read and modify what this build wrote.
+            await ReplaceAsync(cluster, lastRelease, [PreferredLeader, .. MiddleNodes]);
+            await RunAsync(cluster, Modify, "new-leader-");
+            await RunAsync(cluster, Verify, "old-", "old-leader-", "new-leader-");
+            await RunAsync(cluster, """
+                SET @string v EX 20 → +OK
+                HSET @hash a 1 → :1
+                HEXPIRE @hash 20 FIELDS 1 a → *1 :1
+                """, "brief-");
 
-            await AssertSamplesAsync(cluster, "old-", "mixed-");
-
-            // Upgrade every node.
-            foreach (var node in Cluster.Nodes)
-            {
-                await cluster.ReplaceAsync(NamespaceNode.ThisBuild, node);
-            }
-
-            await WriteSamplesAsync(cluster, "new-");
-            await AssertSamplesAsync(cluster, "old-", "mixed-", "new-");
+            await ReplaceAsync(cluster, NamespaceNode.ThisBuild, Cluster.Nodes);
+            await WaitForLatestFormatAsync(cluster);
+            await RunAsync(cluster, Create, "new-");
+            await RunAsync(cluster, Modify, "late-", "new-");
+            await RunAsync(cluster, Verify, "old-", "old-leader-", "new-leader-", "late-", "new-");
         }
 
         output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
+        await Eventually.IsTrueAsync(
+            "the TTLs of the last release to run out",
+            async () => await SendToLeaderAsync(cluster, "EXISTS brief-string brief-hash") == ":0");
+        var keys = await SendToLeaderAsync(cluster, "KEYS *");
+        await WaitForKeyCountAsync(cluster, int.Parse(keys.Split(' ')[0][1..]));
         await cluster.WaitForConvergenceAsync();
     }
 
-    private static async Task WriteSamplesAsync(NamespaceCluster cluster, string prefix)
+    [Fact]
+    public async Task FLUSHALL_empties_every_node_at_each_stage_of_an_upgrade()
     {
-        foreach (var sample in Samples)
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
+        await RunAsync(cluster, Create, "flushed-");
+
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, MiddleNodes);
+        await FlushAndRefillAsync();
+
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [PreferredLeader]);
+        await FlushAndRefillAsync();
+
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [Cluster.Nodes[^1]]);
+        await WaitForLatestFormatAsync(cluster);
+        await FlushAndRefillAsync();
+        await cluster.WaitForConvergenceAsync();
+
+        async Task FlushAndRefillAsync()
         {
-            var reply = await SendToLeaderAsync(cluster, sample.Write.Replace("@", prefix, StringComparison.Ordinal));
-            Assert.False(reply.StartsWith('-'), $"{sample.Write}: {reply}");
+            await WaitForKeyCountAsync(cluster, CreatedKeyCount);
+            Assert.Equal("+OK", await SendToLeaderAsync(cluster, "FLUSHALL"));
+            await WaitForKeyCountAsync(cluster, 0);
+            await RunAsync(cluster, Create, "flushed-");
         }
     }
 
-    private static async Task AssertSamplesAsync(NamespaceCluster cluster, params string[] prefixes)
+    // Restarts nodes from another build, and waits for the preferred leader, so that the leader's release is known.
+    private static async Task ReplaceAsync(NamespaceCluster cluster, string build, IEnumerable<string> nodes)
+    {
+        foreach (var group in nodes.Chunk(MaxNodesDown))
+        {
+            await cluster.ReplaceAsync(build, group);
+        }
+
+        await Eventually.IsTrueAsync(
+            "the preferred leader to lead",
+            async () => await cluster.WaitForStableLeaderAsync(requireCaughtUp: false) == PreferredLeader);
+    }
+
+    private static Task WaitForLatestFormatAsync(NamespaceCluster cluster) => Eventually.IsTrueAsync(
+        "the format to be raised",
+        () => Task.FromResult(cluster.HasLogged($"Upgraded the cluster to format {FormatVersions.Latest}.")));
+
+    // The digest counts the stored keys, so it agrees with DBSIZE only after active expiration has done its work.
+    private static async Task WaitForKeyCountAsync(NamespaceCluster cluster, int expected)
+    {
+        using var http = cluster.CreateClient(Cluster.Deadline);
+        foreach (var node in Cluster.Nodes)
+        {
+            await Eventually.WaitForAsync(
+                () => CountKeysAsync(node),
+                counts => counts == ($":{expected}", expected),
+                counts => $"{counts}",
+                $"{expected} keys on {node}");
+        }
+
+        async Task<(string DbSize, int Stored)> CountKeysAsync(string node)
+        {
+            var url = new Uri(cluster.GetHttpAddress(node), "/replication/digest");
+            var digest = await http.GetFromJsonAsync<JsonElement>(url);
+            return (await cluster.SendAsync(node, "DBSIZE"), digest.GetProperty("count").GetInt32());
+        }
+    }
+
+    // Runs a reply table once for each prefix. The expected reply * accepts anything but an error.
+    private static async Task RunAsync(NamespaceCluster cluster, string table, params string[] prefixes)
     {
         foreach (var prefix in prefixes)
         {
-            foreach (var sample in Samples)
+            foreach (var (command, expected) in ReplyTable.Parse(table.Replace("@", prefix, StringComparison.Ordinal)))
             {
-                var read = sample.Read.Replace("@", prefix, StringComparison.Ordinal);
-                Assert.Equal($"{read}: {sample.Reply}", $"{read}: {await SendToLeaderAsync(cluster, read)}");
+                var reply = await SendToLeaderAsync(cluster, command);
+                var actual = expected == "*" && !reply.StartsWith('-') ? "*" : reply;
+                Assert.Equal($"{command} → {expected}", $"{command} → {actual}");
             }
         }
     }

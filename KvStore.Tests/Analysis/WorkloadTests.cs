@@ -1,4 +1,4 @@
-using KvStore.Analysis.Bench.Workloads;
+using KvStore.Analysis.Bench;
 
 namespace KvStore.Tests.Analysis;
 

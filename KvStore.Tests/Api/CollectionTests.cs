@@ -3,7 +3,7 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
-/// <summary>Reading Redis hashes, lists, sets, sorted sets and streams over HTTP.</summary>
+/// <summary>Reading Redis hashes, lists, sets, sorted sets, streams and chunked strings over HTTP.</summary>
 [Collection(SharedCluster.Name)]
 public sealed class CollectionTests(TestCluster cluster)
 {
@@ -47,6 +47,27 @@ public sealed class CollectionTests(TestCluster cluster)
         var read = (await cluster.Client.GetKeyAsync("some")).AssertOk();
         Assert.Equal((type, value), (read.GetString("type"), $"{read.GetProperty("value")}"));
         (await cluster.Client.DeleteKeyAsync("some")).AssertOk();
+    }
+
+    [Fact]
+    public async Task A_chunked_string_reads_like_any_other_string()
+    {
+        var text = new string('v', 100_000);
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await redis.ExecuteAsync($"MSET chunked:1 {text} chunked:2 small");
+        await redis.ExecuteAsync("APPEND chunked:1 tail");
+        await redis.ExecuteAsync("SETBIT chunked:3 16000 1");
+        var binary = Convert.ToBase64String([.. new byte[2_000], 0x80]);
+
+        var read = (await cluster.Client.GetKeyAsync("chunked:1")).AssertOk();
+        var state = await cluster.Client.GetJsonAsync("/state");
+
+        Assert.Equal($"{text}tail", read.GetString("value"));
+        Assert.False(read.TryGetProperty("type", out _));
+        Assert.Equal($"{text}tail", state.GetProperty("store").GetString("chunked:1"));
+        Assert.Equal("small", state.GetProperty("store").GetString("chunked:2"));
+        Assert.Equal(binary, state.GetProperty("store_base64").GetString("chunked:3"));
+        await redis.ExecuteAsync("DEL chunked:1 chunked:2 chunked:3");
     }
 
     [Fact]

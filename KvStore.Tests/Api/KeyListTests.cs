@@ -1,4 +1,5 @@
 using System.Net;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
@@ -55,6 +56,17 @@ public sealed class KeyListTests(TestCluster cluster)
             (await FetchAsync(node, "/keys?limit=1", "0-1")).AssertProblem(HttpStatusCode.Gone);
             (await FetchAsync(node, "/keys?limit=1", "x")).AssertProblem(HttpStatusCode.UnprocessableEntity);
         }
+    }
+
+    [Theory]
+    [InlineData("FLUSHALL")]
+    [InlineData("EVAL \"return redis.call('FLUSHDB')\" 0")]
+    public async Task A_flush_is_refused_unless_it_is_allowed(string command)
+    {
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        Assert.StartsWith(
+            "-ERR FLUSHALL and FLUSHDB are disabled", await redis.ExecuteAsync(command), StringComparison.Ordinal);
     }
 
     [Theory]

@@ -34,6 +34,7 @@ public sealed class TestNode : IAsyncDisposable
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
         ["ALLOW_FLUSH"] = "",
+        ["CACHE_SIZE_MB"] = "",
         ["SOCKETS"] = "",
         ["OTEL_EXPORTER_OTLP_ENDPOINT"] = "",
         ["OTEL_TRACES_SAMPLER"] = "",

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.ServerSentEvents;
 using System.Text.Json;
 using KvStore.Tests.Cli;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Api;
 
@@ -44,6 +45,25 @@ public sealed class WatchTests(TestCluster cluster)
             Assert.Equal(delete.GetString("token"), deleted.GetString("token"));
             watcher.Dispose();
         }
+    }
+
+    [Fact]
+    public async Task An_event_has_the_value_of_a_large_string_unless_only_a_change_was_logged()
+    {
+        var key = $"{_prefix}large";
+        var value = new string('v', 100_000);
+        using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var watcher = await Watcher.StartAsync(cluster.Followers[0], WatchPath);
+
+        (await cluster.Client.PutKeyAsync(key, value)).AssertOk();
+        await redis.ExecuteAsync($"APPEND \"{key}\" tail");
+        (await cluster.Client.DeleteKeyAsync(key)).AssertOk();
+
+        Assert.Equal(value, (await watcher.ReadEventAsync("put")).GetString("value"));
+        var append = await watcher.ReadEventAsync("put");
+        Assert.Equal(JsonValueKind.Null, append.GetProperty("value").ValueKind);
+        Assert.Equal("string", append.GetString("type"));
+        await watcher.ReadEventAsync("delete");
     }
 
     [Fact]
@@ -108,6 +128,26 @@ public sealed class WatchTests(TestCluster cluster)
         Assert.Equal(410, (await watcher.ReadEventAsync("lost")).GetInt64("status"));
         await watcher.AssertEndOfStreamAsync();
         (await restored.Client.FetchAsync("/watch?from=1")).AssertProblem(HttpStatusCode.Gone);
+    }
+
+    [Fact]
+    public async Task A_flush_ends_a_watch_after_the_changes_before_it()
+    {
+        await using var flushable = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = new() { ["ALLOW_FLUSH"] = "true" } });
+        using var redis = await RedisClient.ConnectAsync(flushable.GetRedisPort("leader"));
+        using var watcher = await Watcher.StartAsync(flushable.Followers[0], "/watch?prefix=k");
+
+        await redis.ExecuteAsync("SET k v");
+        await redis.ExecuteAsync("FLUSHALL");
+
+        var version = await flushable.GetLastIndexAsync();
+        await watcher.ReadEventAsync("put");
+        var lost = await watcher.ReadEventAsync("lost");
+        Assert.StartsWith($"Version {version} deleted all keys.", lost.GetString("detail"), StringComparison.Ordinal);
+        await watcher.AssertEndOfStreamAsync();
+        Assert.Equal("", (await flushable.Client.GetJsonAsync($"/writes/{version}")).GetString("key"));
+        Assert.Empty((await flushable.Client.GetJsonAsync("/keys")).GetStrings("keys"));
     }
 
     [Theory]

@@ -70,6 +70,8 @@ public sealed class NodeOptionsTests
     [InlineData("REDIS_PORT", "65536")]
     [InlineData("REDIS_PUBLIC_PORT", "0")]
     [InlineData("ALLOW_FLUSH", "yes")]
+    [InlineData("CACHE_SIZE_MB", "15")]
+    [InlineData("CACHE_SIZE_MB", "1G")]
     [InlineData("SOCKETS", "epoll")]
     [InlineData("DATA_DIR", "\"/data\"")]
     [InlineData("urls", "\"http://localhost:8000\"")]

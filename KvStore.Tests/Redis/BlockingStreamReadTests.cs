@@ -50,14 +50,16 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
         Assert.Equal(":1", await _writer.ExecuteAsync("XACK s g 1"));
     }
 
-    [Fact]
-    public async Task Deleting_the_stream_unblocks_a_consumer_with_an_error()
+    [Theory]
+    [InlineData("DEL s")]
+    [InlineData("FLUSHALL")]
+    public async Task Deleting_the_stream_unblocks_a_consumer_with_an_error(string deletion)
     {
         await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
         await _reader.SendAsync(RedisClient.Encode("XREADGROUP GROUP g c BLOCK 0 STREAMS s >"));
         await WaitForBlockedClientsAsync(1);
 
-        await _writer.ExecuteAsync("DEL s");
+        await _writer.ExecuteAsync(deletion);
 
         Assert.Equal(
             "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option",

@@ -11,31 +11,66 @@ namespace KvStore.Tests.Redis;
 /// <summary>Executes Redis commands on an in-memory store the way a leader does, but without a cluster.</summary>
 /// <remarks>
 /// At random, writes are logged in the packed form and applied to the state machine, so tests read from unapplied log
-/// entries, from the state machine, and from a mix of both.
+/// entries, from the state machine, and from a mix of both. With most seeds the cache is so small that it evicts all
+/// the time.
 /// </remarks>
 internal sealed class CommandHarness : IDisposable
 {
-    private readonly NodeStore _store;
+    private const int MaxKeysPerSweep = 1_000;
+
+    private static readonly long[] CacheBytesBySeed = [32 << 10, 1 << 10, NodeStore.DefaultCacheBytes];
+
+    private readonly MemoryDisk _disk = new();
     private readonly Random _random;
+    private NodeStore _store;
+    private long _cacheBytes;
 
     /// <summary>Creates an empty store.</summary>
-    /// <param name="seed">Determines when writes are packed and applied.</param>
+    /// <param name="seed">Determines when writes are packed and applied, and the size of the cache.</param>
     /// <param name="format">The newest format version that every node of the simulated cluster supports.</param>
-    public CommandHarness(int seed = 1, int format = FormatVersions.Latest)
+    /// <param name="cacheBytes">The size of the cache, for a test that depends on it.</param>
+    public CommandHarness(int seed = 1, int format = FormatVersions.Latest, long? cacheBytes = null)
     {
         _random = new Random(seed);
-        _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", _random);
-        _store.Commit(new HardState(Format: format));
+        _cacheBytes = cacheBytes ?? CacheBytesBySeed[seed % CacheBytesBySeed.Length];
+        _store = OpenStore();
+        _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
     }
 
     /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
     public long NowMs { get; set; } = 1_000_000_000;
 
     /// <summary>The rows that the last command wrote or deleted.</summary>
-    public IReadOnlyCollection<Entry> Changes { get; private set; } = [];
+    public IReadOnlyCollection<Entry> Changes => [.. LastEntry?.Writes ?? []];
 
-    /// <summary>The cost of the last command; see <see cref="Transaction.Steps"/>.</summary>
+    /// <summary>The log entry of the last command, or null if it wrote nothing.</summary>
+    public Entry? LastEntry { get; private set; }
+
+    /// <summary>The encoded size of <see cref="LastEntry"/>, or 0 if there is none.</summary>
+    public int EntryBytes => LastEntry?.CalculateSize() ?? 0;
+
+    /// <summary>
+    /// The cost of the last command; see <see cref="Transaction.Steps"/>. It includes the rows loaded from disk, and so
+    /// depends on the size of the cache.
+    /// </summary>
     public long Steps { get; private set; }
+
+    /// <summary>The number of rows that the last command looked up or scanned, whether cached or not.</summary>
+    public long RowsRead { get; private set; }
+
+    /// <summary>How much of its read limit the last command left unused.</summary>
+    public long RemainingReadBytes { get; private set; }
+
+    /// <summary>The number of rows that the last command loaded from disk into the cache.</summary>
+    public long RowsLoaded { get; private set; }
+
+    /// <summary>The number of rows that the last command read, loaded or wrote.</summary>
+    public long RowsTouched => RowsRead + RowsLoaded + Changes.Count;
+
+    /// <summary>Whether commands are executed without logging their writes, so that the data stays as it is.</summary>
+    public bool DiscardsWrites { get; set; }
+
+    public CacheUsage CacheUsage => _store.CacheUsage;
 
     /// <summary>Runs a <see cref="ReplyTable"/> with several seeds, and asserts every reply.</summary>
     public static void AssertReplies(string subject, string table)
@@ -90,16 +125,49 @@ internal sealed class CommandHarness : IDisposable
             : RunAndLog((txn, _) => multi.Execute(txn), request: default);
     }
 
+    /// <summary>Starts a transaction on the log tail. Its writes are not logged.</summary>
+    public Transaction BeginTransaction()
+    {
+        var txn = new Transaction(_store.LogTail) { Caller = UnrestrictedCaller.Instance };
+        txn.Begin(NowMs);
+        return txn;
+    }
+
+    /// <summary>Executes a command without logging it, and returns its transaction for later validation.</summary>
+    public Transaction Prepare(params string[] arguments)
+    {
+        var txn = BeginTransaction();
+        var request = CreateRequest([.. arguments.Select(Encoding.UTF8.GetBytes)]);
+        ((DataCommand)UnrestrictedCaller.Resolve(request)).Handler(txn, request);
+        return txn;
+    }
+
     /// <summary>Deletes one batch of expired keys and fields, as the leader does periodically.</summary>
     /// <returns>Whether more expired data remains.</returns>
     public bool SweepExpired()
     {
         ApplyAll();
         var txn = BeginTransaction();
-        var hasMoreExpired = ActiveExpiration.DeleteExpired(txn, _store.FindExpired(NowMs, maxCount: 1_000));
+        var keys = ActiveExpiration.FindExpired(_store.LogTail, NowMs, MaxKeysPerSweep);
+        var hasMoreFields = ActiveExpiration.DeleteExpired(txn, keys);
         AppendToLog(txn);
-        return hasMoreExpired;
+        return hasMoreFields || keys.Count == MaxKeysPerSweep;
     }
+
+    /// <summary>Applies all writes and restarts the store, which leaves its cache empty.</summary>
+    /// <param name="cacheBytes">The new size of the cache, or null to keep it.</param>
+    public void Reopen(long? cacheBytes = null)
+    {
+        ApplyAll();
+        _store.Commit(_store.HardState);
+        _store.Compact(_store.AppliedIndex + 1); // Opening a store reads its whole log.
+        _store.Dispose();
+        _cacheBytes = cacheBytes ?? _cacheBytes;
+        _store = OpenStore();
+    }
+
+    /// <summary>Raises the cluster's format version, as when the last node has been upgraded.</summary>
+    public void RaiseFormat(int format) => _store.Commit(_store.HardState with { Format = format });
 
     /// <summary>Counts all stored rows: those of keys and those of collection elements.</summary>
     public int CountRows()
@@ -108,6 +176,9 @@ internal sealed class CommandHarness : IDisposable
         using var view = _store.OpenAppliedView();
         return view.AllRows().Count();
     }
+
+    /// <summary>Opens the view from which the HTTP API lists keys.</summary>
+    public StateView OpenView() => _store.OpenView(_store.LastIndex, prefixOnly: false, NowMs);
 
     public void Dispose() => _store.Dispose();
 
@@ -119,16 +190,13 @@ internal sealed class CommandHarness : IDisposable
         return request;
     }
 
-    private Transaction BeginTransaction()
-    {
-        var txn = new Transaction(_store.LogTail) { Caller = UnrestrictedCaller.Instance };
-        txn.Begin(NowMs);
-        return txn;
-    }
+    private NodeStore OpenStore() =>
+        NodeStore.Open(new MemoryEngine(_disk), "leader", _random, cacheBytes: _cacheBytes);
 
     private Reply RunAndLog(DataHandler handler, Arguments request)
     {
         var txn = BeginTransaction();
+        var rowsLoadedBefore = CacheUsage.RowsLoaded;
         Reply reply;
         try
         {
@@ -139,40 +207,25 @@ internal sealed class CommandHarness : IDisposable
             reply = e.Reply;
         }
 
-        Changes = [.. txn.Writes];
         Steps = txn.Steps;
+        RowsRead = txn.RowsRead;
+        RemainingReadBytes = txn.RemainingReadBytes;
+        RowsLoaded = CacheUsage.RowsLoaded - rowsLoadedBefore;
         AppendToLog(txn);
+        LastEntry = txn.Entry;
         return reply;
     }
 
     private void AppendToLog(Transaction txn)
     {
-        if (txn.Writes.Count == 0)
+        // A real leader packs only large writes to several keys.
+        txn.CreateEntry(txn.WriteCount > 0 && _random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
+        if (txn.Entry is not { } entry || DiscardsWrites)
         {
             return;
         }
 
-        var entry = new Entry
-        {
-            Index = _store.LastIndex + 1,
-            Term = 1,
-            DroppedCollectionIds = { txn.DroppedCollectionIds },
-        };
-        if (_random.Next(3) == 0)
-        {
-            entry.PackedRows = RowBlock.Pack(txn.Writes); // A real leader packs only large writes.
-        }
-        else
-        {
-            entry.Mutations.AddRange(txn.Writes);
-        }
-
-        foreach (var mutation in entry.Mutations)
-        {
-            mutation.Index = entry.Index;
-            mutation.Term = entry.Term;
-        }
-
+        entry.SetPosition(term: 1, _store.LastIndex + 1);
         _store.Add(entry);
         _store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         _store.Commit(null);
@@ -185,7 +238,7 @@ internal sealed class CommandHarness : IDisposable
 
     private void ApplyAll()
     {
-        if (_store.AppliedIndex < _store.LastIndex)
+        while (_store.AppliedIndex < _store.LastIndex)
         {
             _store.Apply(_store.LastIndex, int.MaxValue);
         }

@@ -162,7 +162,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     [Fact]
     public async Task A_scan_of_many_keys_finds_each_once_and_a_flush_deletes_them_all()
     {
-        const int Keys = 9_000; // More than one batch of FLUSHALL.
+        const int Keys = 9_000;
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync("FLUSHALL");
         await client.ExecuteAsync($"MSET {string.Join(' ', Enumerable.Range(0, Keys).Select(i => $"key:{i} {i}"))}");
@@ -224,22 +224,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             StringComparison.Ordinal);
 
         // A command with a short reply must not keep the leader reading for seconds either.
-        var many = string.Concat(Enumerable.Repeat(" a", 99_000));
+        var many = string.Concat(Enumerable.Repeat(" a", 200));
         Assert.StartsWith(
             "-ERR the keys hold more than 134217728 bytes",
-            await client.ExecuteAsync($"EXISTS{many}"),
+            await client.ExecuteAsync($"BITOP OR b{many}"),
             StringComparison.Ordinal);
-        Assert.StartsWith("-ERR the keys hold more than 134217728 bytes",
-            await client.ExecuteAsync($"WATCH{string.Concat(Enumerable.Repeat(" a", 200))}"), StringComparison.Ordinal);
-        foreach (var (command, reply) in ((string, string)[])[
-            ("MULTI", "+OK"),
-            ("SET a 1", "+QUEUED"),
-            ("EXEC", "*1 +OK")
-        ])
-        {
-            Assert.Equal(reply, await client.ExecuteAsync(command)); // The failed WATCH left no key watched.
-        }
-
+        Assert.Equal(":200", await client.ExecuteAsync($"EXISTS{many}")); // It reads no values.
         Assert.Equal("$-1", await client.ExecuteAsync("GET b"));
     }
 

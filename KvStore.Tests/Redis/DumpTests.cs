@@ -1,3 +1,7 @@
+using System.IO.Hashing;
+using Google.Protobuf;
+using KvStore.Storage;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary><c>DUMP</c> and <c>RESTORE</c>.</summary>
@@ -83,5 +87,29 @@ public sealed class DumpTests
         Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "c", "0"));
         Assert.Equal(":1048576", store.Run("STRLEN", "c"));
         Assert.StartsWith("-ERR the DUMP payload would exceed", store.Run("DUMP", "b"));
+    }
+
+    [Fact]
+    public void A_legacy_payload_is_refused_if_its_metadata_refers_to_stored_rows()
+    {
+        using var store = new CommandHarness();
+        var id = ByteString.CopyFrom([.. Enumerable.Repeat((byte)1, ElementRow.IdBytes)]);
+
+        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, Id = id }));
+        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, ExpiryIndexId = id }));
+        Assert.Equal("ERR Bad data format", Restore(new() { Count = 1, NextFieldExpiryMs = 1 }));
+        Assert.Equal(0, store.CountRows());
+
+        Assert.Equal("OK", Restore(new() { Count = 1 }));
+        Assert.Equal("*2 $1 a $0", store.Run("HGETALL", "hash"));
+
+        string Restore(CollectionMetadata metadata)
+        {
+            var keyRow = new SnapshotRow { Type = DataType.Hash, Value = metadata.ToByteString() };
+            var fieldRow = new SnapshotRow { Key = ByteString.CopyFromUtf8("a") };
+            byte[] versioned = [.. new SnapshotChunk { Rows = { keyRow, fieldRow } }.ToByteArray(), 1];
+            byte[] payload = [.. versioned, .. XxHash3.Hash(versioned)];
+            return store.Execute("RESTORE"u8.ToArray(), "hash"u8.ToArray(), "0"u8.ToArray(), payload).ToText();
+        }
     }
 }

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Redis;
 
@@ -46,6 +47,86 @@ public sealed class FieldExpiryTests
 
         Assert.Equal(":0", store.Run("EXISTS", "h"));
         Assert.Equal(0, store.CountRows());
+    }
+
+    [Fact]
+    public void A_hash_whose_fields_have_all_expired_is_missing_before_the_sweep_and_passes_on_no_TTL()
+    {
+        using var store = new CommandHarness();
+        store.Run("HSET", "h", "old", "1");
+        store.Run("EXPIRE", "h", "60");
+        store.Run("HPEXPIRE", "h", "50", "FIELDS", "1", "old");
+        store.NowMs += 300;
+
+        Assert.Equal(":0", store.Run("EXISTS", "h"));
+        Assert.Equal(":1", store.Run("HSET", "h", "new", "1"));
+        Assert.Equal(":-1", store.Run("TTL", "h"));
+        Assert.Equal(2, store.CountRows());
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(500)]
+    public void Deleting_the_last_live_field_deletes_the_key_with_its_expired_fields(int expiredCount)
+    {
+        using var store = new CommandHarness();
+        var fieldsAndValues = Enumerable.Range(0, expiredCount).SelectMany(i => new[] { $"{i}", "v" });
+        store.Run(["HSETEX", "h", "PX", "10", "FIELDS", $"{expiredCount}", .. fieldsAndValues]);
+        store.Run("HSET", "h", "live", "1");
+        store.NowMs += 10;
+
+        Assert.Equal(":1", store.Run("HDEL", "h", "live", "0"));
+
+        Assert.Equal(0, store.CountRows());
+    }
+
+    [Theory]
+    [InlineData("HPERSIST h FIELDS 1 a")]
+    [InlineData("HEXPIRE h 60 FIELDS 1 a")]
+    [InlineData("HSET h a 3")]
+    [InlineData("HDEL h a")]
+    public void The_sweep_does_not_rewrite_a_hash_whose_earliest_TTL_was_removed(string command)
+    {
+        using var store = new CommandHarness();
+        store.Run("HSETEX", "h", "PX", "10", "FIELDS", "1", "a", "1");
+        store.Run("HSETEX", "h", "PX", "20", "FIELDS", "1", "b", "2");
+
+        store.Run(command.Split(' '));
+
+        var metadata = store.Changes.Single(row => row.Type == DataType.Hash).Value;
+        Assert.Equal(store.NowMs + 20, CollectionMetadata.Parser.ParseFrom(metadata).NextFieldExpiryMs);
+    }
+
+    [Fact]
+    public void Replies_do_not_depend_on_whether_the_sweep_has_run()
+    {
+        for (var seed = 1; seed <= 12; seed++)
+        {
+            using var swept = new CommandHarness(seed);
+            using var neverSwept = new CommandHarness(seed + 1);
+            var random = new Random(seed);
+            for (var step = 0; step < 600; step++)
+            {
+                swept.NowMs += random.Next(8);
+                neverSwept.NowMs = swept.NowMs;
+                swept.SweepExpired();
+
+                var lines = Enumerable.Range(0, random.Next(1, 4)).Select(_ => CreateRandomCommand(random)).ToList();
+                var commands = lines.ConvertAll(line => line.Split(' '));
+                var context = $"seed {seed}, step {step}: {string.Join("; ", lines)}";
+                Assert.Equal(
+                    $"{context} → {Describe(swept.ExecuteTransaction(commands))}",
+                    $"{context} → {Describe(neverSwept.ExecuteTransaction(commands))}");
+            }
+
+            neverSwept.SweepExpired();
+            swept.SweepExpired();
+            Assert.Equal(swept.CountRows(), neverSwept.CountRows());
+        }
+
+        static string Describe(Reply reply) => reply.Items is { } items
+            ? $"[{string.Join(' ', items.Select(Describe))}]"
+            : $"{reply.Kind}:{reply.Number}:{reply.ToText()}";
     }
 
     [Fact]
@@ -193,5 +274,35 @@ public sealed class FieldExpiryTests
             store.SweepExpired();
             Assert.Equal(0, store.CountRows());
         }
+    }
+
+    private static string CreateRandomCommand(Random random)
+    {
+        var key = $"k{random.Next(2)}";
+        var otherKey = $"k{random.Next(3)}";
+        var field = $"f{random.Next(4)}";
+        var fields = $"FIELDS 2 {field} f{random.Next(4)}";
+        var ttl = random.Next(1, 80);
+        string[] writes =
+        [
+            $"HSETEX {key} PX {ttl} FIELDS 1 {field} 1", $"HSETEX {key} PX {ttl} FIELDS 2 f0 2 {field} 3",
+            $"HSETEX {key} PX {ttl} FIELDS 1 {field} {new string('v', 70)}", $"HPEXPIRE {key} {ttl} {fields}",
+            $"HSETEX {key} KEEPTTL FIELDS 1 {field} 4", $"HSETEX {key} FXX FIELDS 1 {field} 5",
+            $"HSETEX {key} PXAT 1 FIELDS 1 {field} 6", $"HSET {key} {field} 7", $"HSETNX {key} {field} 8",
+            $"HINCRBY {key} {field} 1", $"HINCRBYFLOAT {key} {field} 1", $"HDEL {key} {field} f0",
+            $"HGETDEL {key} {fields}", $"HGETEX {key} PX {ttl} {fields}", $"HGETEX {key} PERSIST {fields}",
+            $"HPEXPIRE {key} {ttl} NX {fields}", $"HPEXPIRE {key} 0 {fields}", $"HPERSIST {key} {fields}",
+            $"PEXPIRE {key} {3 * ttl}", $"PERSIST {key}", $"DEL {otherKey}", $"COPY {key} {otherKey}",
+            $"COPY {key} {otherKey} REPLACE", $"RENAME {key} {otherKey}", $"RENAMENX {key} {otherKey}",
+            $"SET {key} v NX PX 5", $"SINTERSTORE {otherKey} {key}",
+        ];
+        string[] reads =
+        [
+            $"HGETALL {key}", $"HKEYS {key}", $"HVALS {key}", $"HLEN {key}", $"HMGET {key} {field} f0",
+            $"HEXISTS {key} {field}", $"HSTRLEN {key} {field}", $"HPTTL {key} {fields}", $"HRANDFIELD {key} 9",
+            $"HSCAN {key} 0", $"EXISTS {key}", $"TYPE {key}", $"PTTL {key}", $"DUMP {key}", $"GET {key}",
+            $"MEMORY USAGE {key}", $"OBJECT ENCODING {key}", "DBSIZE", "KEYS *", "SCAN 0",
+        ];
+        return random.GetItems(random.Next(2) == 0 ? writes : reads, 1)[0];
     }
 }

@@ -7,8 +7,10 @@ namespace KvStore.Tests.Redis;
 public sealed class FlushableCluster : ICollectionFixture<FlushableCluster>, IAsyncLifetime
 {
     public const string Name = "flushable cluster";
+    public const int CacheMb = 32;
 
-    public TestCluster Nodes { get; } = new() { Settings = new() { ["ALLOW_FLUSH"] = "true" } };
+    public TestCluster Nodes { get; } =
+        new() { Settings = new() { ["ALLOW_FLUSH"] = "true", ["CACHE_SIZE_MB"] = $"{CacheMb}" } };
 
     public int GetRedisPort(string node) => Nodes.GetRedisPort(node);
 

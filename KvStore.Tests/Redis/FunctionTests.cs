@@ -62,8 +62,7 @@ public sealed class FunctionTests
     {
         using var store = new CommandHarness();
 
-        // The harness runs only data commands, so it skips FLUSHALL.
-        foreach (var (command, reply) in Table.Where(row => row.Command != "FLUSHALL"))
+        foreach (var (command, reply) in Table)
         {
             Assert.Equal(
                 $"{command} → {reply.ReplaceLineEndings(" ")}",

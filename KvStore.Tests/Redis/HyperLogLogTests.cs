@@ -61,8 +61,62 @@ public sealed class HyperLogLogTests
 
             // 3% is nearly four times the standard error.
             Assert.InRange(sketch.Estimate(), cardinality * 0.97, cardinality * 1.03);
-            Assert.InRange(stored.Length, 1, 18 + Math.Min(3 * cardinality, 12_288));
+            Assert.InRange(stored.Length, 1, cardinality <= 100 ? 18 + (3 * cardinality) : 12_304);
         }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    public void A_stored_value_keeps_the_bytes_and_the_estimate_of_one_in_memory(int format)
+    {
+        using var store = new CommandHarness(seed: 2, format);
+        var sketch = new HyperLogLog();
+        for (var i = 0; i < 800; i++)
+        {
+            // Late in the run, many elements per call make sure that registers are raised a second time.
+            string[] elements = [.. Enumerable.Range(0, i < 750 ? 1 : 500).Select(j => $"{i}:{j}")];
+            var isChanged = elements
+                .Select(element => sketch.Add(Encoding.UTF8.GetBytes(element)))
+                .ToList()
+                .Contains(true);
+
+            Assert.Equal(isChanged ? 1 : 0, store.Execute(["PFADD", "k", .. elements]).Number);
+            if (i % 50 == 49)
+            {
+                Assert.Equal(sketch.Estimate(), store.Execute("PFCOUNT", "k").Number);
+                Assert.Equal(sketch.ToBytes(), store.Execute("GET", "k").Text.ToArray());
+            }
+        }
+    }
+
+    [Fact]
+    public void Adding_an_element_logs_little_and_counting_a_dense_value_reads_one_row()
+    {
+        using var store = new CommandHarness();
+        var largeEntries = 0;
+        for (var i = 0; i < 800; i++)
+        {
+            store.Run("PFADD", "k", $"{i}");
+            largeEntries += store.EntryBytes > 1_100 ? 1 : 0;
+        }
+
+        Assert.Equal(1, largeEntries); // The switch to the dense encoding.
+        store.Run("PFCOUNT", "k");
+        Assert.Equal(1, store.RowsRead);
+    }
+
+    [Fact]
+    public void The_estimate_follows_changes_that_string_commands_make()
+    {
+        using var store = new CommandHarness();
+        store.Execute(["PFADD", "k", .. Enumerable.Range(0, 5_000).Select(i => $"{i}")]);
+
+        store.Run("SETRANGE", "k", "16", new string('\0', 12_288));
+        Assert.Equal(":0", store.Run("PFCOUNT", "k"));
+
+        store.Run("APPEND", "k", "x");
+        Assert.StartsWith("-WRONGTYPE", store.Run("PFADD", "k", "1"));
     }
 
     [Fact]

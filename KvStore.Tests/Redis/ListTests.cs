@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>How a list is stored, and how many rows its commands read and write.</summary>
@@ -11,11 +13,11 @@ public sealed class ListTests
 
         Assert.Equal(":1001", store.Run("LPUSH", "l", "first"));
         Assert.Equal(2, store.Changes.Count); // The element, and the metadata.
-        Assert.Equal(0, store.Steps);
+        Assert.InRange(store.RowsRead, 1, 2); // Only the key.
         Assert.Equal("$3 999", store.Run("RPOP", "l"));
         Assert.Equal(2, store.Changes.Count);
         Assert.Equal("$1 4", store.Run("LINDEX", "l", "5"));
-        Assert.Equal(0, store.Steps); // The index maps directly to a row, without a scan.
+        Assert.Equal(2, store.RowsRead); // The index maps directly to a row, without a scan.
         Assert.Equal("+OK", store.Run("LTRIM", "l", "-1", "-1"));
         Assert.Equal("$3 998", store.Run("LPOP", "l"));
         Assert.Equal("+none", store.Run("TYPE", "l"));
@@ -39,6 +41,44 @@ public sealed class ListTests
             Assert.Equal(ToArrayReply(expected), store.Run("LRANGE", "l", "0", "-1"));
             Assert.Equal(expected.Count + 1, store.CountRows());
         }
+    }
+
+    [Theory]
+    [InlineData("BEFORE")]
+    [InlineData("AFTER")]
+    public void Insertions_at_one_pivot_move_only_nearby_elements(string side)
+    {
+        const int Insertions = 500;
+        using var store = new CommandHarness(cacheBytes: NodeStore.DefaultCacheBytes);
+        var expected = Enumerable.Range(0, 2_000).Select(Format).ToList();
+        store.Run(["RPUSH", "l", .. expected]);
+        var writtenRows = 0;
+        for (var i = 0; i < Insertions; i++)
+        {
+            store.Run("LINSERT", "l", side, "1000", $"new{i}");
+            writtenRows += store.Changes.Count;
+            expected.Insert(expected.IndexOf("1000") + (side == "AFTER" ? 1 : 0), $"new{i}");
+        }
+
+        Assert.Equal(expected, store.Execute("LRANGE", "l", "0", "-1").AsStrings());
+        Assert.InRange(writtenRows, 2 * Insertions, 30 * Insertions);
+    }
+
+    [Theory]
+    [InlineData("a", false)]
+    [InlineData("b", true)]
+    [InlineData("d", false)]
+    [InlineData("missing", false)]
+    public void Only_a_removal_from_the_middle_makes_a_list_sparse(string removed, bool isSparse)
+    {
+        using var store = new CommandHarness();
+        store.Run("RPUSH", "l", "a", "b", "c", "d");
+
+        store.Run("LREM", "l", "0", removed);
+        store.Run("RPUSH", "l", "e");
+
+        var metadata = store.Changes.Single(row => row.Type == DataType.List).Value;
+        Assert.Equal(isSparse, CollectionMetadata.Parser.ParseFrom(metadata).IsSparse);
     }
 
     [Fact]

@@ -1,9 +1,3 @@
-using KvStore.Node.Redis.Connection;
-using KvStore.Storage;
-using KvStore.Storage.Transactions;
-using KvStore.Tests.Simulation;
-using Microsoft.Extensions.DependencyInjection;
-
 namespace KvStore.Tests.Redis;
 
 /// <summary>Tests <c>INFO</c>, <c>MONITOR</c> and the slow log.</summary>
@@ -26,7 +20,7 @@ public sealed class MonitoringTests(FlushableCluster cluster)
             .Where(line => line.Contains(':', StringComparison.Ordinal))
             .Select(line => line.Split(':', 2)).ToDictionary(line => line[0], line => line[1]);
 
-        Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000000|99[0-9]{7})$", info["db0"]);
+        Assert.Matches("^keys=2,expires=1,avg_ttl=(1000000000|99[0-9]{7}),subexpiry=0$", info["db0"]);
         Assert.Equal(("2", "1"), (info["keyspace_hits"], info["keyspace_misses"]));
         Assert.StartsWith("calls=3,usec=", info["cmdstat_get"], StringComparison.Ordinal);
         Assert.Equal(
@@ -47,21 +41,20 @@ public sealed class MonitoringTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public void INFO_does_not_charge_the_caller_for_counting_every_key()
+    public async Task INFO_and_the_metrics_report_on_the_cache()
     {
-        const int Keys = 30_000;
-        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
-        var txn = new Transaction(store.LogTail);
-        for (var i = 0; i < Keys; i++)
-        {
-            txn.Put(Encoding.UTF8.GetBytes($"{i}"), "v"u8.ToArray());
-        }
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("SET cached 1");
+        await client.ExecuteAsync("GET cached");
 
-        txn.Steps = 0;
-        var info = new InfoReport(cluster.Nodes.Leader.Services.GetRequiredService<RedisListener>());
+        var info = await client.ExecuteAsync("INFO cache");
+        var metrics = await cluster.Nodes.Client.GetStringAsync(new Uri("/metrics", UriKind.Relative));
 
-        Assert.Contains($"keys={Keys},", info.GetKeyspaceLine(txn), StringComparison.Ordinal);
-        Assert.InRange(txn.Steps, 1, Keys / 2);
+        Assert.Contains($"cache_budget:{FlushableCluster.CacheMb << 20}\r\n", info, StringComparison.Ordinal);
+        Assert.Matches(@"(?s)cache_used:[1-9].*cache_hits:[1-9].*cache_misses:\d.*cache_evictions:\d", info);
+        Assert.All(
+            ["budget_bytes", "used_bytes", "hits_total", "misses_total", "evictions_total"],
+            name => Assert.Contains($"\nkvstore_cache_{name}", metrics, StringComparison.Ordinal));
     }
 
     [Fact]

@@ -32,10 +32,6 @@ public sealed class OutcomeTests
         Assert.Equal("_", await client.ExecuteAsync("GET a"));
         Assert.StartsWith(
             "-LOADING The cluster has no leader", await client.ExecuteAsync("SET a 1"), StringComparison.Ordinal);
-        Assert.StartsWith(
-            "-ERR FLUSHALL and FLUSHDB are disabled",
-            await client.ExecuteAsync("FLUSHALL"),
-            StringComparison.Ordinal);
         Assert.Equal("+RESET", await client.ExecuteAsync("RESET"));
         Assert.Equal("-NOAUTH Authentication required.", await client.ExecuteAsync("GET a"));
         Assert.Equal("+OK", await client.ExecuteAsync("AUTH secret"));

@@ -34,4 +34,61 @@ public sealed class ReplyTests
         Assert.Equal(ReplyKind.Error, Reply.Array(entries.ToArray()).Kind);
         Assert.Equal(63, Reply.Array(entries.Take(63)).Items!.Length);
     }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(true, 0, 0)]
+    [InlineData(true, 0, 1, 9, 10, 100, 1_000)]
+    [InlineData(true, 30_000, 30_000)]
+    [InlineData(false, 1, 30_000, 40_000, 0)]
+    [InlineData(false, 64 << 10, 1)]
+    public void A_bulk_array_equals_an_ordinary_array_and_is_encoded_unless_it_is_large(
+        bool isEncoded, params int[] lengths)
+    {
+        // The strings look like RESP, which decoding must not mistake for framing.
+        var random = new Random(1);
+        var strings = lengths.Select(length => random.GetItems("$1\r\n"u8, length)).ToList();
+        var ordinary = Reply.Array(strings.Select(text => (Reply)text));
+        ReplyKind[] kinds = [ReplyKind.Array, ReplyKind.Map, ReplyKind.Set, ReplyKind.Pairs, ReplyKind.MapOrPairs];
+        foreach (var kind in kinds)
+        {
+            var reply = BuildBulkArray(strings, kind);
+
+            Assert.Equal(isEncoded, reply.HasEncodedItems);
+            Assert.Equal(ordinary.AsStrings(), reply.AsStrings());
+            Assert.Equal(Serialize(ordinary.As(kind), isResp3: false), Serialize(reply, isResp3: false));
+            Assert.Equal(Serialize(ordinary.As(kind), isResp3: true), Serialize(reply, isResp3: true));
+        }
+    }
+
+    [Fact]
+    public void Bulk_arrays_that_are_built_on_one_thread_do_not_overwrite_each_other()
+    {
+        var first = BuildBulkArray(["a"u8.ToArray()]);
+        var outer = new BulkArrayBuilder();
+        outer.Add("b"u8.ToArray());
+        var inner = BuildBulkArray(["c"u8.ToArray()]);
+
+        Assert.Equal(
+            "*3\r\n*1\r\n$1\r\na\r\n*1\r\n$1\r\nb\r\n*1\r\n$1\r\nc\r\n",
+            Serialize(new[] { first, outer.Build(), inner }, isResp3: false));
+    }
+
+    private static Reply BuildBulkArray(List<byte[]> strings, ReplyKind kind = ReplyKind.Array)
+    {
+        var builder = new BulkArrayBuilder();
+        foreach (var text in strings)
+        {
+            builder.Add(text);
+        }
+
+        return builder.Build(kind);
+    }
+
+    private static string Serialize(Reply reply, bool isResp3)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        reply.WriteTo(output, isResp3);
+        return Encoding.UTF8.GetString(output.WrittenSpan);
+    }
 }

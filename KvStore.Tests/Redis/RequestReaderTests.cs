@@ -70,6 +70,33 @@ public sealed class RequestReaderTests
     }
 
     [Fact]
+    public void Peeking_at_a_truncated_pipeline_finds_the_first_argument_of_each_complete_request()
+    {
+        string[][] requests = [["GET", "a"], ["SET", "", "*2\r\n$1\r\n"], ["MGET", "a longer key", "b", "c"]];
+        var pipeline = requests.SelectMany(Encode).ToArray();
+        for (var length = 0; length <= pipeline.Length; length++)
+        {
+            var sent = pipeline[..length];
+
+            Assert.Equal(requests.Take(Read(sent, []).Count).Select(request => request[1]), Peek(sent, maxCount: 4));
+        }
+
+        Assert.Equal(["a", ""], Peek(pipeline, maxCount: 2));
+    }
+
+    [Theory]
+    [InlineData("*1\r\n$4\r\nPING\r\n")]
+    [InlineData("GET b\r\n")]
+    [InlineData("*2\r\n$3\r\nGET\r\n$-1\r\n")]
+    [InlineData("*2\r\n$3\r\nGET\r\n$2147483647\r\n")]
+    public void Peeking_stops_at_a_request_that_has_no_argument_or_is_inline_or_malformed(string request)
+    {
+        var get = Encode(["GET", "a"]);
+
+        Assert.Equal(["a"], Peek([.. get, .. Encoding.UTF8.GetBytes(request), .. get], maxCount: 4));
+    }
+
+    [Fact]
     public void No_command_throws_on_random_arguments()
     {
         // Invalid arguments must produce an error reply, never an unhandled exception.
@@ -110,6 +137,13 @@ public sealed class RequestReaderTests
         var isInline = random.Next(4) == 0;
         var words = RandomWords(random, maxCount: 3);
         return isInline ? Encoding.UTF8.GetBytes(string.Join(' ', words) + "\r\n") : Encode(words);
+    }
+
+    private static IEnumerable<string> Peek(byte[] sent, int maxCount)
+    {
+        var arguments = new Range[maxCount];
+        var count = RequestReader.PeekFirstArguments(sent, arguments);
+        return arguments.Take(count).Select(range => Encoding.UTF8.GetString(sent[range]));
     }
 
     // Returns the parsed requests, followed by the protocol error if there is one. The input arrives in fragments, as

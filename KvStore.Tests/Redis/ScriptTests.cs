@@ -299,6 +299,34 @@ public sealed class ScriptTests
     }
 
     [Fact]
+    public void Evalsha_conflicts_with_a_script_flush_but_not_with_the_caching_of_another_script()
+    {
+        using var store = new CommandHarness();
+        var sha1 = store.Execute("SCRIPT", "LOAD", "return 1").ToText();
+        var txn = store.Prepare("EVALSHA", sha1, "0");
+
+        store.Run("SCRIPT", "LOAD", "return 2");
+        Assert.True(txn.Validate(store.NowMs));
+
+        store.Run("SCRIPT", "FLUSH");
+        Assert.False(txn.Validate(store.NowMs));
+    }
+
+    [Fact]
+    public void A_noscript_error_conflicts_with_the_loading_of_the_script()
+    {
+        using var store = new CommandHarness();
+        var sha1 = store.Execute("SCRIPT", "LOAD", "return 1").ToText();
+        store.Run("SCRIPT", "FLUSH");
+        var txn = store.Prepare("EVALSHA", sha1, "0");
+        Assert.True(txn.Validate(store.NowMs));
+
+        store.Run("SCRIPT", "LOAD", "return 1");
+
+        Assert.False(txn.Validate(store.NowMs));
+    }
+
+    [Fact]
     public void A_read_only_script_cannot_write()
     {
         using var store = new CommandHarness();

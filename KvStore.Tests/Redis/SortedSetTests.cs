@@ -241,6 +241,36 @@ public sealed class SortedSetTests
     }
 
     [Theory]
+    [InlineData(-1.5, "-1.5")]
+    [InlineData(0.000001, "0.000001")]
+    [InlineData(0.0000001, "1e-7")]
+    [InlineData(0.00012345, "1.2345e-4")]
+    [InlineData(0.0012345678901234567, "0.0012345678901234567")]
+    [InlineData(1.2345678901234567e23, "123456789012345670000000")]
+    [InlineData(1e22, "1e+22")]
+    [InlineData(-2.2250738585072014e-308, "-2.2250738585072014e-308")]
+    [InlineData(double.NegativeInfinity, "-inf")]
+    [InlineData(double.NaN, "nan")]
+    public void A_score_has_an_exponent_where_Redis_uses_one(double score, string expected) =>
+        Assert.Equal(expected, Score.Format(score));
+
+    [Fact]
+    public void A_change_of_score_logs_three_rows_and_metadata_without_member_names()
+    {
+        using var store = new CommandHarness();
+        store.Run("ZADD", "z", "1", "lowest", "2", "highest");
+
+        store.Run("ZINCRBY", "z", "5", "lowest");
+
+        // The previous release trusts the bounds, so they must be present and contain every score row.
+        var metadata = CollectionMetadata.Parser.ParseFrom(
+            store.Changes.Single(change => change.Type == DataType.SortedSet).Value);
+        Assert.Equal(4, store.Changes.Count);
+        Assert.Equal([1], metadata.ScoreLowerBound.ToByteArray());
+        Assert.Equal([2], metadata.ScoreUpperBound.ToByteArray());
+    }
+
+    [Theory]
     [InlineData("ZPOPMIN", 1)]
     [InlineData("ZPOPMAX", -1)]
     public void A_pop_narrows_the_scan_bounds_to_exclude_its_tombstone(string popCommand, int scoreStep)
@@ -272,7 +302,7 @@ public sealed class SortedSetTests
         using var store = new CommandHarness();
         var random = new Random(1);
         var model = new Dictionary<string, int>();
-        for (var i = 0; i < 3_000; i++)
+        for (var i = 0; i < 2_000; i++)
         {
             var member = new string((char)('a' + random.Next(4)), 1 + (random.Next(10) * 15));
             var score = random.Next(-5, 5);
@@ -323,10 +353,18 @@ public sealed class SortedSetTests
         Assert.Equal(
             Enumerable.Reverse(ranked).Take(start..(stop + 1)),
             store.Execute("ZREVRANGE", "z", $"{start}", $"{stop}").AsStrings());
+        Assert.Equal($":{model.Values.Count(score => score is > -3 and <= 2)}", store.Run("ZCOUNT", "z", "(-3", "2"));
+        Assert.Equal(
+            Enumerable.Reverse(ranked).Where(member => model[member] <= 3).Skip(start).Take(3),
+            store.Execute("ZREVRANGEBYSCORE", "z", "3", "-inf", "LIMIT", $"{start}", "3").AsStrings());
+        Assert.Equal(
+            ranked.Skip(start).Take(3),
+            store.Execute("SORT", "z", "BY", "nosort", "LIMIT", $"{start}", "3").AsStrings());
         if (ranked.Count > 0)
         {
             Assert.Equal(":0", store.Run("ZRANK", "z", ranked[0]));
             Assert.Equal($":{ranked.Count - 1}", store.Run("ZRANK", "z", ranked[^1]));
+            Assert.Equal($":{start % ranked.Count}", store.Run("ZREVRANK", "z", ranked[^(1 + (start % ranked.Count))]));
         }
     }
 

@@ -1,3 +1,6 @@
+using Google.Protobuf;
+using KvStore.Storage;
+
 namespace KvStore.Tests.Redis;
 
 /// <summary>The stream and consumer group commands.</summary>
@@ -207,6 +210,63 @@ public sealed class StreamTests
     }
 
     [Fact]
+    public void A_trim_does_not_scan_entries_that_it_cannot_remove()
+    {
+        using var store = new CommandHarness();
+        store.Run("XGROUP", "CREATE", "s", "g", "0", "MKSTREAM");
+        for (var i = 1; i <= 99; i++)
+        {
+            store.Run("XADD", "s", $"{i}", "a", "1");
+        }
+
+        Assert.Equal(":0", store.Run("XTRIM", "s", "MAXLEN", "~", "1"));
+        Assert.InRange(store.RowsRead, 1, 5);
+        Assert.Equal(":0", store.Run("XTRIM", "s", "MAXLEN", "1", "ACKED"));
+        Assert.InRange(store.RowsRead, 1, 5);
+    }
+
+    [Theory]
+    [InlineData("XTRIM s MAXLEN 0")]
+    [InlineData("XDEL s 1")]
+    public void Deleted_entries_do_not_count_toward_the_read_limit(string command)
+    {
+        using var store = new CommandHarness();
+        store.Run("XADD", "s", "1", "a", new string('v', 10_000));
+        store.Run("XLEN", "s");
+        var remainingAfterMetadata = store.RemainingReadBytes;
+
+        Assert.Equal(":1", store.Run(RedisClient.SplitArguments(command)));
+
+        Assert.InRange(remainingAfterMetadata - store.RemainingReadBytes, 0, 100);
+    }
+
+    [Fact]
+    public void Fields_of_every_length_are_stored_as_a_protobuf_message()
+    {
+        using var store = new CommandHarness();
+        string[] items = [.. ((int[])[0, 1, 127, 128, 16_383, 16_384]).Select(length => new string('v', length))];
+        var expected = new StreamEntry { FieldsAndValues = { items.Select(ByteString.CopyFromUtf8) } };
+
+        store.Run(["XADD", "s", "1", .. items]);
+
+        Assert.Contains(store.Changes, write => write.Value == expected.ToByteString());
+        var entry = Assert.Single(store.Execute("XRANGE", "s", "-", "+").Items!);
+        Assert.Equal(items, entry.Items![1].Items!.Select(item => item.ToText()));
+    }
+
+    [Fact]
+    public void A_long_range_of_long_IDs_is_returned_in_full()
+    {
+        using var store = new CommandHarness();
+        string[] ids = [.. Enumerable.Range(1, 150).Select(i => $"{ulong.MaxValue}-{long.MaxValue + (ulong)i}")];
+        store.ExecuteTransaction(ids.Select(id => (string[])["XADD", "s", id, "a", "1"]));
+
+        var entries = store.Execute("XRANGE", "s", "-", "+").Items!;
+
+        Assert.Equal(ids, entries.Select(entry => entry.Items![0].ToText()));
+    }
+
+    [Fact]
     public void A_read_with_CLAIM_returns_idle_pending_entries_before_new_ones()
     {
         using var store = new CommandHarness();
@@ -260,6 +320,24 @@ public sealed class StreamTests
             store.Run("XINFO", "STREAM", "s"));
         store.NowMs += 5_001;
         Assert.Contains("$12 pids-tracked :1 $12 iids-tracked :2", store.Run("XINFO", "STREAM", "s"));
+    }
+
+    [Fact]
+    public void Stream_info_counts_idempotent_IDs_without_scanning_them()
+    {
+        using var store = new CommandHarness();
+        store.Run("XADD", "s", "*", "a", "1");
+        store.Run("XCFGSET", "s", "IDMP-DURATION", "1", "IDMP-MAXSIZE", "1000");
+        for (var i = 0; i < 300; i++)
+        {
+            store.Run("XADD", "s", "IDMP", "p", $"{i}", "*", "a", "1");
+            store.NowMs++;
+        }
+
+        store.NowMs += 800;
+
+        Assert.Contains("$12 pids-tracked :1 $12 iids-tracked :200", store.Run("XINFO", "STREAM", "s"));
+        Assert.InRange(store.RowsRead, 1, 40);
     }
 
     [Fact]

@@ -11,6 +11,15 @@ public sealed class TrackingTests(FlushableCluster cluster)
     public static TheoryData<string, string> Scenarios { get; } = new()
     {
         {
+            "a flush invalidates everything", """
+            a HELLO 3 → *
+            a CLIENT TRACKING ON → +OK
+            a GET k → _
+            b FLUSHALL → +OK
+            a < >2 $10 invalidate _
+            """
+        },
+        {
             "default mode", """
             a HELLO 3 → *
             a CLIENT TRACKING ON → +OK

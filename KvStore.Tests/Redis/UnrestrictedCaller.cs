@@ -16,6 +16,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public bool CanReadAllKeys => true;
 
+    public bool CanFlush => true;
+
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
     /// <exception cref="CommandException">The request is invalid.</exception>
     public static ExecutableCommand Resolve(Arguments request)
@@ -29,5 +31,6 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     {
     }
 
-    public string GetInfo(Transaction txn, IReadOnlySet<string> sections) => "";
+    public string GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
+        sections.Contains("keyspace") ? InfoReport.GetKeyspaceLine(txn) : "";
 }

@@ -13,7 +13,8 @@ public sealed class BlockedCommandsTests
     private readonly BlockedCommands _blocked;
 
     public BlockedCommandsTests() => _blocked = new BlockedCommands(
-        key => _logTail.TryGetValue(key, out var entry) ? ReadResult.FromWrite(entry) : default, TimeProvider.System);
+        key => _logTail.TryGetValue(key, out var entry) ? ReadResult.FromRow(entry.GetRow(0), default) : default,
+        TimeProvider.System);
 
     [Fact]
     public void A_write_retries_each_command_blocked_on_its_type_once_in_order()
@@ -61,7 +62,7 @@ public sealed class BlockedCommandsTests
         var anyChange = Block(type: null);
         Block(DataType.Stream);
 
-        _blocked.SignalKeys([new Entry { Key = Key, IsDelete = true }]);
+        _blocked.SignalKeys(new Entry { Key = Key, IsDelete = true });
 
         Assert.Same(anyChange, _blocked.DequeueReady());
         Assert.Null(_blocked.DequeueReady());
@@ -81,6 +82,6 @@ public sealed class BlockedCommandsTests
     private void Write(DataType type)
     {
         _logTail[Key] = new Entry { Key = Key, Type = type, Value = Key };
-        _blocked.SignalKeys([_logTail[Key]]);
+        _blocked.SignalKeys(_logTail[Key]);
     }
 }

@@ -1,23 +1,30 @@
+using Google.Protobuf;
+using KvStore.Node.Redis.Connection;
 using KvStore.Node.Replication;
+using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using KvStore.Tests.Simulation;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace KvStore.Tests.Replication;
 
-/// <summary>Tests which threads run a command's handler, and the outcome of each run.</summary>
+/// <summary>Tests which threads run a command's handler, the outcome of each run, and how commands queue.</summary>
 public sealed class CommandExecutorTests : IDisposable
 {
+    // MemoryEngine reports a cache miss for every key of even length.
+    private static readonly ByteString UncachedKey = ByteString.CopyFromUtf8("disk");
+
     private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
     private readonly RecordingOutput _output = new();
+    private readonly ClusterTime _clock = new(TimeProvider.System);
     private readonly CommandQueue _queue;
     private readonly CommandExecutor _executor;
 
     public CommandExecutorTests()
     {
-        var clock = new ClusterTime(TimeProvider.System);
-        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, clock, TimeProvider.System, _output);
-        _executor = new CommandExecutor(_store.LogTail, _queue, clock, _output, NullLogger.Instance);
+        _queue = new CommandQueue(new RaftLimits(), _store.LogTail, _clock, TimeProvider.System, _output);
+        _executor = new CommandExecutor(_store.LogTail, _queue, _clock, _output, NullLogger.Instance);
     }
 
     public void Dispose() => _store.Dispose();
@@ -108,6 +115,104 @@ public sealed class CommandExecutorTests : IDisposable
         var outcome = _executor.Execute(command, ExecutionThread.Loop);
 
         Assert.Equal(completes ? ExecutionOutcome.Completed : ExecutionOutcome.NeedsOffload, outcome);
+    }
+
+    // XREAD BLOCK resolves "$" once. If it saw no stream, it would go on to return all existing entries.
+    [Fact]
+    public async Task A_blocking_command_never_sees_an_uncached_key_as_missing()
+    {
+        StoreUncachedKey();
+        var wasFound = new List<bool>();
+
+        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = txn => wasFound.Add(txn.Read(UncachedKey.Span).Value is not null),
+            BlockingKeys = [UncachedKey],
+        });
+
+        Assert.Equal([ExecutionThread.ThreadPool], _output.Workers);
+        Assert.Equal([true], wasFound);
+    }
+
+    [Theory]
+    [InlineData(Transaction.MaxWrittenBytes + 1, 0)]
+    [InlineData(0, FormatVersions.Latest + 1)]
+    public async Task A_limit_or_format_error_after_a_cache_miss_leads_to_reexecution(int writtenBytes, int format)
+    {
+        StoreUncachedKey();
+        var replies = new List<ReplyKind>();
+
+        await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
+        {
+            Execute = txn => replies.Add(DataCommand.RunWithinLimits(WriteIfMissing, txn, request: default).Kind),
+        });
+
+        Assert.Equal([ReplyKind.Error, ReplyKind.Status], replies);
+
+        Reply WriteIfMissing(Transaction txn, Arguments request)
+        {
+            if (txn.Read(UncachedKey.Span).Value is null)
+            {
+                txn.TryChargeWrite(writtenBytes);
+                txn.RequireFormat(format);
+            }
+
+            return Reply.Ok;
+        }
+    }
+
+    [Fact]
+    public async Task A_deferred_command_counts_toward_the_byte_limit_while_it_is_queued()
+    {
+        await SubmitAsync("hot");
+        var deferred = await SubmitAsync("hot", requestBytes: 1 << 30);
+        Assert.Null(deferred.Outcome);
+
+        Assert.IsType<WriteResult.Rejected>((await SubmitAsync("cold")).Result);
+
+        _queue.Dequeue(allowSettingsChange: true);
+        Assert.Same(deferred, _queue.Dequeue(allowSettingsChange: true));
+        Assert.Null((await SubmitAsync("cold")).Result);
+    }
+
+    [Fact]
+    public async Task The_commands_that_an_exclusive_execution_held_back_go_before_the_next_one()
+    {
+        var scheduler = new CommandScheduler(_queue, _executor, _clock, _output);
+        var nextExclusive = await SubmitAsync("next exclusive");
+        var exclusive = await SubmitAsync("exclusive");
+        Assert.Same(nextExclusive, Dequeue());
+        Assert.Same(exclusive, Dequeue());
+        scheduler.Offload(nextExclusive, isExclusive: false);
+        scheduler.Offload(exclusive, isExclusive: true);
+        var held = await SubmitAsync("held");
+        Assert.Same(exclusive, Dequeue());
+        var later = await SubmitAsync("later");
+
+        Assert.Same(held, Dequeue());
+        Assert.Same(nextExclusive, Dequeue());
+        Assert.Same(later, Dequeue());
+
+        PendingCommand? Dequeue() => scheduler.Dequeue(allowBlocked: true, allowSettingsChange: true);
+    }
+
+    private async Task<PendingCommand> SubmitAsync(string key, long requestBytes = 0)
+    {
+        var command = new PendingCommand(Encoding.UTF8.GetBytes(key), arrivedAt: 1)
+        {
+            Execute = _ => { },
+            RequestBytes = requestBytes,
+        };
+        await _executor.SubmitAsync(command);
+        return command;
+    }
+
+    // A key that has not been read leaves the cache when its entry is applied.
+    private void StoreUncachedKey()
+    {
+        _store.Add(new Entry { Index = 1, Term = 1, Key = UncachedKey, Replaced = KeySummary.Missing.Encode() });
+        _store.MakeVisible(1);
+        _store.Apply(1, maxEntries: 1);
     }
 
     /// <summary>Runs work synchronously, and records the kind of worker thread that was requested.</summary>

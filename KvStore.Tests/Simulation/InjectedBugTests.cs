@@ -39,6 +39,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
         [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,
         [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,
+        [InjectedBug.EvictsUnappliedKey] = UpdateKeyWhileOthersFillTheCache,
+        [InjectedBug.EvictsUnappliedLeaf] = cluster => cluster.Update("leader", KeyOperation.ChangeScores, count: 40),
     };
 
     public static TheoryData<InjectedBug> Bugs =>
@@ -261,6 +263,23 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.AssertAllWritesComplete();
     }
 
+    // Between two increments, a command reads so many other keys that the cache has to evict.
+    private static void UpdateKeyWhileOthersFillTheCache(Scenario cluster)
+    {
+        var reads = Enumerable.Range(0, 200).Select(i => ($"other{i}", KeyOperation.PutIfExists));
+        cluster.Update("leader", KeyOperation.Increment, count: 1); // Applied at once; the next waits for an interval.
+        cluster.Wait(0.02);
+        cluster.Update("leader", KeyOperation.Increment, count: 1);
+        foreach (var (number, keys) in reads.Chunk(10).Index()) // A write with many keys would bypass the cache.
+        {
+            cluster.Submit("leader", new SimulatedCommand(Id: 100 + (ulong)number, keys));
+        }
+
+        cluster.Wait(0.03);
+        cluster.Update("leader", KeyOperation.Increment, count: 1);
+        cluster.Wait(0.1);
+    }
+
     // Returns the description of the violated guarantee, or null if there is none.
     private string? RunScenario(InjectedBug scenarioBug, InjectedBug activeBug, Action<Scenario> afterwards)
     {
@@ -269,7 +288,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         {
             cluster = scenarioBug == InjectedBug.LagOutlivesEntry
                 ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario();
+                : new Scenario(cacheBytes: 4_000);
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });

@@ -11,4 +11,10 @@ internal enum KeyOperation
     Push,
     Pop,
     SetField,
+
+    /// <summary>Adds a few members to a sorted set, or raises their scores.</summary>
+    ChangeScores,
+
+    /// <summary>Deletes all keys, not only the given one. It must be the only operation of its command.</summary>
+    DeleteAll,
 }

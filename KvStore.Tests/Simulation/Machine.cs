@@ -81,7 +81,8 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         };
         try
         {
-            Store = NodeStore.Open(new MemoryEngine(Disk), Name, new Random(world.Random.Next()));
+            var random = new Random(world.Random.Next());
+            Store = NodeStore.Open(new MemoryEngine(Disk), Name, random, cacheBytes: world.CacheBytes);
             Store.MinIngestRows = 3;
             var options = world.Options with { NodeId = Name, Format = Format };
             Replica = new Replica(options, Store, this, _time, new Random(world.Random.Next()), this);
@@ -104,6 +105,12 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     {
         world.Trace($"{Name} crashes");
         world.Count("crash");
+        if (IsRunning)
+        {
+            world.Counts.Increment("cache eviction", Store!.CacheUsage.Evictions);
+            world.Counts.Increment("row loaded", Store.CacheUsage.RowsLoaded);
+        }
+
         Replica = null;
         _time.SyncDelay = TimeSpan.Zero;
         _pendingWrites.Clear();

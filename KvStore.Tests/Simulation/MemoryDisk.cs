@@ -17,6 +17,9 @@ internal sealed class MemoryDisk
     /// <summary>Called before each blocking point lookup.</summary>
     public Action OnRead { get; set; } = () => { };
 
+    /// <summary>Called when a blocking point lookup has its result, before it returns.</summary>
+    public Action OnReadCompleted { get; set; } = () => { };
+
     /// <summary>The number of fsyncs, including failed ones.</summary>
     public long SyncCount { get; private set; }
 

@@ -10,7 +10,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     {
         disk.OnRead();
         disk.ReadCount++;
-        return disk[family].Get(key);
+        var value = disk[family].Get(key);
+        disk.OnReadCompleted();
+        return value;
     }
 
     /// <inheritdoc />
@@ -18,6 +20,33 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     {
         value = disk[family].Get(key);
         return key.Length % 2 != 0; // Simulates a cache miss for half of the keys.
+    }
+
+    /// <inheritdoc />
+    public void Scan(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    {
+        var rows = disk[family];
+        var first = rows.LowerBound(start);
+        var count = rows.LowerBound(end) - first;
+        if (cacheOnly && count % 2 != 0)
+        {
+            throw new OffloadRequiredException(); // Simulates a cache miss for half of the ranges.
+        }
+
+        for (var i = 0; i < count; i++)
+        {
+            var (key, value) = rows[first + (isReverse ? count - 1 - i : i)];
+            if (!visit(key, value))
+            {
+                return;
+            }
+        }
     }
 
     /// <inheritdoc />
@@ -44,7 +73,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end) => disk[family].DeleteBefore(end);
 
     /// <inheritdoc />
-    public IStorageView OpenView(ColumnFamily family, bool fillCache, bool cacheOnly)
+    public IStorageView OpenView(ColumnFamily family)
     {
         disk.OpenViewCount++;
         return new View(disk[family].Copy(), disk);
@@ -87,7 +116,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 
     private sealed class View(SortedRows rows, MemoryDisk disk) : IStorageView
     {
-        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from, int maxValueBytes)
+        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from)
         {
             for (var i = rows.LowerBound(from.Span); i < rows.Count; i++)
             {
@@ -106,14 +135,6 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
             }
 
             return null;
-        }
-
-        public IEnumerable<(byte[] Key, byte[] Value)> RowsBefore(ReadOnlyMemory<byte> end)
-        {
-            for (var i = rows.LowerBound(end.Span) - 1; i >= 0; i--)
-            {
-                yield return (rows[i].Key, rows[i].Value);
-            }
         }
 
         public void Dispose() => disk.OpenViewCount--;

@@ -68,6 +68,32 @@ internal sealed partial class Oracle
         return newToken;
     }
 
+    /// <summary>Checks that elements were read as of a log position.</summary>
+    public void CheckElements(ElementRead read, LogPosition position, string guarantee)
+    {
+        world.Count("elements read");
+        if (!read.Matches(GetState(position)))
+        {
+            Fail($"{guarantee}: the collection {Convert.ToHexString(read.Id.Span)} was read as {read}, "
+                + $"but at {position} it has {GetState(position).GetElements(read.Id.Span).Count} rows or other ones.");
+        }
+    }
+
+    /// <summary>Checks that a scan and a count of the keys reflect exactly the entries visible on a node.</summary>
+    /// <param name="readAtMs">The cluster time of the read.</param>
+    public void OnKeyspaceRead(Machine machine, long readAtMs, List<string> keys, KeyCounts counts)
+    {
+        world.Count("keyspace read");
+        var expected = GetVisibleState(machine).StoredKeys.Where(key => !key.Value.IsExpired(readAtMs)).ToList();
+        if (!keys.SequenceEqual(expected.Select(key => key.Key))
+            || counts.Keys != expected.Count
+            || counts.KeysWithExpiry != expected.Count(key => key.Value.ExpiresAtMs > 0))
+        {
+            Fail($"Session Consistency: {machine.Name} has listed the keys [{string.Join(", ", keys)}] and {counts}, "
+                + $"but its visible entries give [{string.Join(", ", expected)}].");
+        }
+    }
+
     /// <summary>Checks that an entry reported to a session as lost is not committed, now or later.</summary>
     public void OnSessionLost(LogPosition token)
     {
@@ -79,6 +105,20 @@ internal sealed partial class Oracle
     }
 
     private static LogPosition GetPosition(WriteResult.Success success) => new(success.Term, success.Index);
+
+    // Lag makes entries visible out of order, so the state may be one that no log position has.
+    private ExpectedState GetVisibleState(Machine machine)
+    {
+        var cache = machine.Store!.Cache;
+        var appliedIndex = (int)cache.AppliedIndex;
+        var state = GetState(new LogPosition(_committedTerms[appliedIndex], appliedIndex));
+        foreach (var entry in cache.Entries)
+        {
+            state = entry.IsVisible ? state.Apply(entry.Entry) : state;
+        }
+
+        return state;
+    }
 
     // Checks an entry when it first reaches any disk.
     private void CheckNewEntry(Machine machine, DurableEntry durable)
@@ -185,6 +225,18 @@ internal sealed partial class Oracle
             CheckValue(key, durable.Previous, command.ExecutedAtMs, read, "Isolation");
         }
 
+        command.ElementReads.ForEach(read => CheckElements(read, durable.Previous, "Isolation"));
+        if (command.DeletesAll)
+        {
+            world.Count("all keys deleted");
+            if (durable.State.StoredKeys.Any())
+            {
+                Fail($"Isolation: {durable.Entry} should delete all keys, but some remain.");
+            }
+
+            return;
+        }
+
         var logged = durable.Writes.ToDictionary(
             write => write.Key, write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
         if (!logged.ToHashSet().SetEquals(command.Changes))
@@ -218,7 +270,7 @@ internal sealed partial class Oracle
                 + "had been reported as committed.");
         }
 
-        foreach (var key in _entries[position].Writes.Keys)
+        foreach (var (key, _) in _entries[position].State.Keys.Where(key => key.Value.Index == position.Index))
         {
             RecordObserved(key, position.Index);
         }
@@ -246,40 +298,24 @@ internal sealed partial class Oracle
     // Returns the index of that write, or 0 if there is none.
     private long CheckValue(string key, LogPosition position, long readAtMs, ReadResult read, string guarantee)
     {
-        var write = FindLastWrite(key, position);
-        var isExpired = write is { ExpiresAtMs: > 0 } && write.ExpiresAtMs <= readAtMs;
+        var write = GetState(position).Keys.GetValueOrDefault(key);
+        var isExpired = write?.IsExpired(readAtMs) == true;
         if (isExpired)
         {
             world.Count("expired key read");
         }
 
-        var isCorrect = write is null || write.IsDelete || isExpired
+        var isCorrect = write?.Value is not { } written || isExpired
             ? read.Value is null
             : read.Value is { } value
                 && write.Index == read.Position.Index
-                && write.Value.Span.SequenceEqual(value.Span);
+                && written.Span.SequenceEqual(value.Span);
         if (!isCorrect)
         {
             Fail($"{guarantee}: {key} was read as {read}, but its last write up to {position} is {write}.");
         }
 
         return write?.Index ?? 0;
-    }
-
-    private Entry? FindLastWrite(string key, LogPosition position)
-    {
-        while (position.Index > 0)
-        {
-            var entry = _entries[position];
-            if (entry.Writes.TryGetValue(key, out var write))
-            {
-                return write;
-            }
-
-            position = entry.Previous;
-        }
-
-        return null;
     }
 
     private bool IsPrefixOf(LogPosition prefix, LogPosition position)

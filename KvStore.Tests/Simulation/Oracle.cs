@@ -21,32 +21,13 @@ internal sealed partial class Oracle(World world)
     private readonly List<long> _committedInTerms = [0]; // The term in which each entry was committed, by index.
     private readonly Dictionary<Machine, (int Incarnation, long CommitIndex)> _lastChecked = [];
     private long _restoredIndex;
-    private Dictionary<string, (long Index, string Value)> _restoredState = [];
+    private ExpectedState _initialState = ExpectedState.Empty; // At the restored index.
 
     /// <summary>The highest index that any node has committed.</summary>
     public long CommitIndex => _committedTerms.Count - 1;
 
-    /// <summary>Computes the state machine that results from applying all committed entries.</summary>
-    public SortedDictionary<string, (long Index, string Value)> ExpectedState()
-    {
-        var state = new SortedDictionary<string, (long, string)>(_restoredState, StringComparer.Ordinal);
-        for (var index = (int)_restoredIndex + 1; index <= CommitIndex; index++)
-        {
-            foreach (var (key, write) in _entries[new LogPosition(_committedTerms[index], index)].Writes)
-            {
-                if (write.IsDelete)
-                {
-                    state.Remove(key);
-                }
-                else
-                {
-                    state[key] = (index, write.Value.ToStringUtf8());
-                }
-            }
-        }
-
-        return state;
-    }
+    /// <summary>The state machine that results from applying all committed entries.</summary>
+    public ExpectedState CommittedState => GetState(new LogPosition(_committedTerms[^1], CommitIndex));
 
     /// <summary>Stops the simulation because of a violated guarantee, whose name starts the message.</summary>
     [DoesNotReturn]
@@ -68,8 +49,9 @@ internal sealed partial class Oracle(World world)
 
         GetDurableTerms(machine).AddRange(_committedTerms.Skip(1));
         _restoredIndex = snapshotIndex;
-        _restoredState = state.ToDictionary(
-            row => Encoding.UTF8.GetString(row.Key.Span), row => (row.Index, Encoding.UTF8.GetString(row.Value.Span)));
+        _initialState = state.Aggregate(
+            ExpectedState.Empty,
+            (expected, row) => expected.With(row.Key.Span, new ExpectedWrite(row.Index, row.Value, row.ExpiresAtMs)));
     }
 
     /// <summary>Tracks the log on a machine's disk, and checks Log Matching for every new entry.</summary>
@@ -174,7 +156,8 @@ internal sealed partial class Oracle(World world)
         var position = new LogPosition(entry.Term, entry.Index);
         if (!_entries.TryGetValue(position, out var known))
         {
-            var durable = new DurableEntry(entry, new LogPosition(previousTerm, entry.Index - 1));
+            var previous = new LogPosition(previousTerm, entry.Index - 1);
+            var durable = new DurableEntry(entry, previous, GetState(previous).Apply(entry));
             _entries[position] = durable;
             _holders[position] = [];
             CheckNewEntry(machine, durable);
@@ -287,6 +270,9 @@ internal sealed partial class Oracle(World world)
         }
     }
 
+    private ExpectedState GetState(LogPosition position) =>
+        position.Index <= _restoredIndex ? _initialState : _entries[position].State;
+
     private bool IsCommitted(LogPosition position) =>
         position.Index <= CommitIndex && _committedTerms[(int)position.Index] == position.Term;
 
@@ -305,7 +291,8 @@ internal sealed partial class Oracle(World world)
     private sealed record ElectedLeader(string Name, int Incarnation, long Term, LogTerms Terms, long LastIndex);
 
     /// <summary>An entry, linked to its predecessor so that uncommitted branches of the log can be traversed.</summary>
-    private sealed record DurableEntry(Entry Entry, LogPosition Previous)
+    /// <param name="State">The state machine after the entry.</param>
+    private sealed record DurableEntry(Entry Entry, LogPosition Previous, ExpectedState State)
     {
         /// <summary>
         /// The entry's writes by key. Collection elements are left out, because their key's metadata changes with them.

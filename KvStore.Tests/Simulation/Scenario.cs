@@ -18,15 +18,17 @@ internal sealed class Scenario
     /// <param name="seed">The seed for IDs, timeouts and latencies.</param>
     /// <param name="format">The latest format that the nodes can read.</param>
     /// <param name="retainedLogBytes">The size of the log that compaction leaves in place.</param>
+    /// <param name="cacheBytes">The size of each node's cache.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
         MemoryDisk? restored = null,
         int seed = 1,
         int format = FormatVersions.Latest,
-        int retainedLogBytes = 4_000)
+        int retainedLogBytes = 4_000,
+        long cacheBytes = NodeStore.DefaultCacheBytes)
     {
-        World = new World(seed, isTracing: true);
+        World = new World(seed, isTracing: true) { CacheBytes = cacheBytes };
         World.Options = World.Options with
         {
             WriteQuorum = writeQuorum,
@@ -42,7 +44,7 @@ internal sealed class Scenario
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));
             using var view = store.OpenAppliedView();
             var terms = LogTerms.From(store.HardState.Terms);
-            World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, terms, view.Rows());
+            World.Oracle.OnRestored(World.Machines[0], store.AppliedIndex, terms, view.AllRows());
             World.Machines[0].Disk = restored;
         }
 
@@ -128,6 +130,16 @@ internal sealed class Scenario
         }
 
         Wait(1);
+    }
+
+    /// <summary>Sends a series of commands that read a key and change it, and waits for 10 ms after each.</summary>
+    public void Update(string to, KeyOperation operation, int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            Submit(to, CreateCommand(DefaultKey, operation) with { MemberBytes = 200 });
+            Wait(0.01);
+        }
     }
 
     /// <summary>Sends a command to a node, and has the oracle check its result.</summary>

@@ -1,4 +1,6 @@
 using KvStore.Node.Replication;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Tests.Simulation;
 
@@ -10,9 +12,13 @@ internal sealed class SimulatedClient(World world, int clientId)
 {
     private const int MaxAttempts = 5;
 
+    // Other operations rarely use this key, so that its set can grow.
+    private const string SortedSetKey = "scores";
+
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
     private static readonly TimeSpan ResponseLatency = TimeSpan.FromMilliseconds(1);
-    private static readonly KeyOperation[] AllOperations = Enum.GetValues<KeyOperation>();
+    private static readonly KeyOperation[] CommonOperations =
+        [.. Enum.GetValues<KeyOperation>().Except([KeyOperation.ChangeScores, KeyOperation.DeleteAll])];
 
     private uint _writeCount;
     private string? _leaderId;
@@ -32,7 +38,7 @@ internal sealed class SimulatedClient(World world, int clientId)
                 Read(PickKey(), isLinearizable: true);
                 break;
             case 1:
-                Read(PickKey(), isLinearizable: false);
+                Read(world.OneIn(3) ? SortedSetKey : PickKey(), isLinearizable: false);
                 break;
             default:
                 Write(CreateRandomCommand(), attempt: 1);
@@ -43,15 +49,27 @@ internal sealed class SimulatedClient(World world, int clientId)
     private SimulatedCommand CreateRandomCommand()
     {
         _writeCount++;
-        var maxKeyCount = world.Pick(1, 1, 1, 2, 4);
-        var keys = Enumerable.Range(0, maxKeyCount).Select(_ => PickKey()).Distinct();
+        var operations = PickOperations();
         return new SimulatedCommand(
             Id: ((ulong)clientId << 32) + _writeCount,
-            Operations: [.. keys.Select(key => (key, world.Pick(AllOperations)))],
-            TtlMs: world.Pick(0, 0, 0, 50, 2_000, 15_000),
+            operations,
+            TtlMs: operations[0].Key == SortedSetKey && !world.OneIn(50) ? 0 : world.Pick(0, 0, 0, 50, 2_000, 15_000),
             IsIdempotent: world.OneIn(4),
             RequiresCommit: world.OneIn(3),
-            IsExpensive: world.OneIn(8));
+            IsExpensive: world.OneIn(8),
+            world.MemberBytes);
+    }
+
+    private List<(string Key, KeyOperation Operation)> PickOperations()
+    {
+        if (world.OneIn(6))
+        {
+            var rare = world.Pick(KeyOperation.Delete, KeyOperation.DeleteAll, KeyOperation.DeleteAll);
+            return [(SortedSetKey, world.OneIn(25) ? rare : KeyOperation.ChangeScores)];
+        }
+
+        var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => PickKey()).Distinct();
+        return [.. keys.Select(key => (key, world.Pick(CommonOperations)))];
     }
 
     private void Write(SimulatedCommand command, int attempt)
@@ -146,8 +164,7 @@ internal sealed class SimulatedClient(World world, int clientId)
             var newToken = token;
             if (outcome == ReadOutcome.Ready)
             {
-                var read = machine.Store!.Visible.Read(keyBytes).AsOf(replica.NowMs);
-                newToken = world.Oracle.OnSessionRead(token, key, replica.NowMs, read);
+                newToken = ReadVisible(machine, key, token);
             }
 
             OnResponse(outcome, newToken);
@@ -189,6 +206,27 @@ internal sealed class SimulatedClient(World world, int clientId)
                 ScheduleNextRequest();
             }
         }
+    }
+
+    // Reads a key and its elements and, now and then, the keyspace. Returns the session's new token.
+    private LogPosition ReadVisible(Machine machine, string key, LogPosition token)
+    {
+        var txn = new Transaction(machine.Store!.Visible);
+        txn.Begin(machine.Replica!.NowMs);
+        var read = txn.Read(Encoding.UTF8.GetBytes(key));
+        var newToken = world.Oracle.OnSessionRead(token, key, txn.NowMs, read);
+        if (ElementRead.Execute(txn, read, world.Random.Next()) is { } elements)
+        {
+            world.Oracle.CheckElements(elements, read.Position, "Session Consistency");
+        }
+
+        if (world.OneIn(3))
+        {
+            var keys = txn.Keyspace.Scan(KeyRange.All).Select(row => Encoding.UTF8.GetString(row.Key.Span));
+            world.Oracle.OnKeyspaceRead(machine, txn.NowMs, [.. keys], txn.Keyspace.Count());
+        }
+
+        return newToken;
     }
 
     private string PickKey() => $"k{world.Random.Next(world.KeyCount)}";

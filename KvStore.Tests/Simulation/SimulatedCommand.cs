@@ -12,16 +12,24 @@ namespace KvStore.Tests.Simulation;
 /// <param name="IsIdempotent">Whether the write has an idempotency key, so that the client may retry it.</param>
 /// <param name="RequiresCommit">Whether only a committed write counts as a success.</param>
 /// <param name="IsExpensive">Whether the command is too expensive to execute on the replication loop.</param>
+/// <param name="MemberBytes">The length of the members of sorted sets.</param>
 internal sealed record SimulatedCommand(
     ulong Id,
     IReadOnlyList<(string Key, KeyOperation Operation)> Operations,
     long TtlMs = 0,
     bool IsIdempotent = false,
     bool RequiresCommit = false,
-    bool IsExpensive = false)
+    bool IsExpensive = false,
+    int MemberBytes = 1)
 {
+    private const int MemberCount = 32;
+    private const int MembersPerChange = 3;
+
     /// <summary>What the last execution read, by key; null before the first execution.</summary>
     public Dictionary<string, ReadResult>? Reads { get; private set; }
+
+    /// <summary>What the last execution read from collections before it changed them.</summary>
+    public List<ElementRead> ElementReads { get; private set; } = [];
 
     /// <summary>The cluster time of the last execution.</summary>
     public long ExecutedAtMs { get; private set; }
@@ -29,8 +37,10 @@ internal sealed record SimulatedCommand(
     /// <summary>What the last execution wrote, by key. A null value is a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
+    public bool DeletesAll => Operations is [(_, KeyOperation.DeleteAll)];
+
     /// <summary>Creates the same write without the recorded results.</summary>
-    public SimulatedCommand CreateRetry() => new(Id, Operations, TtlMs, IsIdempotent, RequiresCommit, IsExpensive);
+    public SimulatedCommand CreateRetry() => this with { Reads = null };
 
     /// <summary>
     /// Creates the command to submit. Every other one declares no key, as a script might, so that it is executed
@@ -52,6 +62,7 @@ internal sealed record SimulatedCommand(
     private void Execute(Transaction txn)
     {
         Reads = [];
+        ElementReads = [];
         Changes = [];
         ExecutedAtMs = txn.NowMs;
         if (IsExpensive)
@@ -66,7 +77,7 @@ internal sealed record SimulatedCommand(
 
         if (Id % 3 == 0)
         {
-            txn.PackWrites(minRows: 1); // Exercises the block format, which normally takes many rows.
+            txn.CreateEntry(minPackedRows: 1); // Exercises the block format, which normally takes many rows.
         }
     }
 
@@ -74,10 +85,14 @@ internal sealed record SimulatedCommand(
     {
         var keyBytes = Encoding.UTF8.GetBytes(key);
         string? current = null;
-        if (operation != KeyOperation.Put)
+        if (operation is not (KeyOperation.Put or KeyOperation.DeleteAll))
         {
             Reads![key] = txn.Read(keyBytes);
             current = GetText(Reads[key]);
+            if (Id % 4 == 0 && ElementRead.Execute(txn, Reads[key], choice: (ushort)Id / 4) is { } elements)
+            {
+                ElementReads.Add(elements);
+            }
         }
 
         switch (operation)
@@ -98,7 +113,10 @@ internal sealed record SimulatedCommand(
                 }
 
                 break;
-            case KeyOperation.Push or KeyOperation.Pop or KeyOperation.SetField:
+            case KeyOperation.DeleteAll:
+                txn.DeleteAll();
+                break;
+            case KeyOperation.Push or KeyOperation.Pop or KeyOperation.SetField or KeyOperation.ChangeScores:
                 if (TryChangeCollection(txn, keyBytes, operation))
                 {
                     Changes[key] = GetText(txn.Read(keyBytes)); // The collection's metadata.
@@ -117,7 +135,12 @@ internal sealed record SimulatedCommand(
     // Returns false if the key has another type, or if there is no list to pop from.
     private bool TryChangeCollection(Transaction txn, byte[] key, KeyOperation operation)
     {
-        var type = operation == KeyOperation.SetField ? DataType.Hash : DataType.List;
+        var type = operation switch
+        {
+            KeyOperation.SetField => DataType.Hash,
+            KeyOperation.ChangeScores => DataType.SortedSet,
+            _ => DataType.List,
+        };
         var existing = txn.Read(key);
         if (existing.Value is null ? operation == KeyOperation.Pop : existing.Type != type)
         {
@@ -126,9 +149,11 @@ internal sealed record SimulatedCommand(
 
         if (operation == KeyOperation.SetField)
         {
-            var hash = StoredCollection.FindOrCreate(txn, key, type);
-            hash.Put(BitConverter.GetBytes(Id % 5), BitConverter.GetBytes(Id));
-            hash.Flush();
+            RedisHash.FindOrCreate(txn, key).Put(BitConverter.GetBytes(Id % 5), BitConverter.GetBytes(Id));
+        }
+        else if (operation == KeyOperation.ChangeScores)
+        {
+            ChangeScores(RedisSortedSet.FindOrCreate(txn, key));
         }
         else
         {
@@ -141,16 +166,27 @@ internal sealed record SimulatedCommand(
             {
                 list.Trim((long)(Id % 2), list.Count - 1);
             }
-
-            list.Flush();
         }
 
+        txn.FlushCollections();
         if (TtlMs > 0 && operation != KeyOperation.Pop)
         {
             txn.SetExpiry(key, txn.Read(key), GetExpiresAtMs(txn));
         }
 
         return true;
+    }
+
+    private void ChangeScores(RedisSortedSet set)
+    {
+        var first = (int)(Id % MemberCount);
+        for (var i = 0; i < MembersPerChange; i++)
+        {
+            var member = new byte[MemberBytes];
+            member[0] = (byte)((first + (11 * i)) % MemberCount);
+            var score = set.GetScore(member);
+            set.Put(member, (score ?? 0) + 1 + (Id % 7), score);
+        }
     }
 
     private long GetExpiresAtMs(Transaction txn) => TtlMs > 0 ? txn.NowMs + TtlMs : 0;

@@ -93,6 +93,8 @@ internal static class Simulation
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
         world.KeyCount = world.Pick(1, 5, 30);
+        world.MemberBytes = world.Pick(1, 1, 120);
+        world.CacheBytes = world.Pick(1_000, 4_000, 12_000); // A cached key takes about 400 bytes.
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);
         world.Network.LossRate = world.Pick(0, 0, 0.01, 0.1);
@@ -108,8 +110,9 @@ internal static class Simulation
             world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
-        // The cluster starts in the middle of a rolling upgrade.
-        world.Machines.ForEach(machine => machine.Format = world.Pick(0, FormatVersions.Latest));
+        // The cluster usually starts in the middle of a rolling upgrade.
+        var oldestFormat = world.Random.Next(FormatVersions.Latest + 1);
+        world.Machines.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
     }
 
     private static void RunFaultPhase(World world, bool hasShortLog)
@@ -196,12 +199,15 @@ internal static class Simulation
         return null;
     }
 
-    // Returns null if every state machine has the expected keys, the same collection elements and no expired keys.
+    // Returns null if every state machine has the expected keys, elements and counts, and no expired keys.
     private static string? FindStateDivergence(World world)
     {
-        var expectedKeys = string.Join(
-            ' ', world.Oracle.ExpectedState().Select(row => $"{row.Key}={row.Value.Value}@{row.Value.Index}"));
-        string? expectedElements = null;
+        var expected = world.Oracle.CommittedState;
+        var expectedKeys = string.Join(' ', expected.StoredKeys.Select(
+            key => $"{key.Key}={Encoding.UTF8.GetString(key.Value.Value!.Value.Span)}@{key.Value.Index}"));
+        var expectedElements = string.Join(' ', expected.Collections
+            .OrderBy(collection => collection.Key, StringComparer.Ordinal)
+            .SelectMany(collection => collection.Value.Select(row => $"{collection.Key}{row.Key}={row.Value}")));
         foreach (var machine in world.Machines)
         {
             using var view = machine.Replica!.OpenAppliedView();
@@ -214,7 +220,6 @@ internal static class Simulation
 
             var elementRows = view.AllRows().Where(row => ElementRow.IsElementKey(row.Key.Span)).ToList();
             var elements = string.Join(' ', elementRows.Select(DescribeElement));
-            expectedElements ??= elements;
             if (elements != expectedElements)
             {
                 return $"{machine.Name} has the elements {elements} instead of {expectedElements}";
@@ -222,10 +227,16 @@ internal static class Simulation
 
             var elementCount = keyRows
                 .Where(row => row.Type != DataType.String)
-                .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count);
+                .Sum(row => CollectionMetadata.Parser.ParseFrom(row.Value.Span).Count * GetRowsPerElement(row.Type));
             if (elementCount != elementRows.Count)
             {
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
+            }
+
+            var counts = machine.Store!.Cache.AppliedCounts;
+            if (counts.Keys != keyRows.Count || counts.KeysWithExpiry != keyRows.Count(row => row.ExpiresAtMs > 0))
+            {
+                return $"{machine.Name} has {counts} for the keys {keys}";
             }
 
             var cutoffMs = machine.Replica.NowMs - MaxExpiredKeyAgeMs;
@@ -238,6 +249,8 @@ internal static class Simulation
         return null;
     }
 
+    private static int GetRowsPerElement(DataType type) => type == DataType.SortedSet ? 2 : 1;
+
     private static string DescribeLeader(RaftNode node) =>
         $"{node.LeaderId ?? "no leader"} (last entry {node.Log.LastPosition}, commit index {node.CommitIndex}"
         + (node.IsVoter ? ")" : ", learner)");
@@ -246,5 +259,5 @@ internal static class Simulation
         $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
 
     private static string DescribeElement(StateRow row) =>
-        $"{Convert.ToHexString(row.Key.Span)}={Convert.ToHexString(row.Value.Span)}@{row.Index}";
+        $"{Convert.ToHexString(row.Key.Span[1..])}={Convert.ToHexString(row.Value.Span)}";
 }

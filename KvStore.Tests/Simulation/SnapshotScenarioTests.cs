@@ -56,8 +56,8 @@ public sealed class SnapshotScenarioTests
         Simulation.AssertConvergence(_cluster.World);
 
         var snapshots = _sentChunks.Select(sent => (sent.From, sent.Chunk.SnapshotId)).Distinct().ToList();
-        Assert.Equal(2, snapshots.Count);
-        Assert.NotEqual(snapshots[0].SnapshotId, snapshots[1].SnapshotId);
+        Assert.InRange(snapshots.Count, 2, 3); // follower1 may also fetch one before the successor is elected.
+        Assert.Distinct(snapshots.Select(snapshot => snapshot.SnapshotId));
     }
 
     [Fact]

@@ -1,3 +1,5 @@
+using System.Collections.Immutable;
+
 namespace KvStore.Tests.Simulation;
 
 /// <summary>A key-value pair on a <see cref="MemoryDisk"/>.</summary>
@@ -6,7 +8,11 @@ internal readonly record struct DiskRow(byte[] Key, byte[] Value);
 /// <summary>The rows of one column family of a <see cref="MemoryDisk"/>, sorted by key.</summary>
 internal sealed class SortedRows
 {
-    private readonly List<DiskRow> _rows = [];
+    private static readonly Comparer<DiskRow> ByKey =
+        Comparer<DiskRow>.Create((a, b) => a.Key.AsSpan().SequenceCompareTo(b.Key));
+
+    // A balanced tree, in which both an insertion and a copy are cheap however many rows there are.
+    private ImmutableList<DiskRow>.Builder _rows = ImmutableList.CreateBuilder<DiskRow>();
 
     public int Count => _rows.Count;
 
@@ -15,38 +21,19 @@ internal sealed class SortedRows
     /// <summary>Returns the position of the first row whose key is not less than the given key.</summary>
     public int LowerBound(ReadOnlySpan<byte> key)
     {
-        var low = 0;
-        var high = _rows.Count;
-        while (low < high)
-        {
-            var middle = (low + high) / 2;
-            if (key.SequenceCompareTo(_rows[middle].Key) > 0)
-            {
-                low = middle + 1;
-            }
-            else
-            {
-                high = middle;
-            }
-        }
-
-        return low;
+        var position = Search(key.ToArray());
+        return position < 0 ? ~position : position;
     }
 
     /// <summary>Returns the value of a key, or null if the key does not exist.</summary>
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
-        var position = LowerBound(key);
-        return HasKeyAt(position, key) ? _rows[position].Value : null;
+        var position = Search(key.ToArray());
+        return position < 0 ? null : _rows[position].Value;
     }
 
     /// <summary>Creates a copy that later changes do not affect.</summary>
-    public SortedRows Copy()
-    {
-        var copy = new SortedRows();
-        copy._rows.AddRange(_rows);
-        return copy;
-    }
+    public SortedRows Copy() => new() { _rows = _rows.ToImmutable().ToBuilder() };
 
     /// <summary>
     /// Irreversibly deletes the rows before a key, as deleting SST files does. Sometimes the first row survives, as if
@@ -62,38 +49,38 @@ internal sealed class SortedRows
     /// <returns>An action that undoes the change.</returns>
     public Action Apply(DiskChange change)
     {
+        if (change.Kind != DiskChangeKind.DeleteRange)
+        {
+            var previous = Set(change.Key, change.Kind == DiskChangeKind.Put ? change.Value : null);
+            return () => Set(change.Key, previous);
+        }
+
         var start = LowerBound(change.Key);
-        int removedCount;
-        if (change.Kind == DiskChangeKind.DeleteRange)
-        {
-            removedCount = Math.Max(0, LowerBound(change.Value) - start);
-        }
-        else
-        {
-            removedCount = HasKeyAt(start, change.Key) ? 1 : 0;
-        }
-
-        var removed = _rows.GetRange(start, removedCount);
-        _rows.RemoveRange(start, removedCount);
-        if (change.Kind == DiskChangeKind.Put)
-        {
-            _rows.Insert(start, new DiskRow(change.Key, change.Value));
-        }
-
-        return () => Undo(change, removed);
+        var removed = _rows.GetRange(start, Math.Max(0, LowerBound(change.Value) - start));
+        _rows.RemoveRange(start, removed.Count);
+        return () => _rows.InsertRange(LowerBound(change.Key), removed);
     }
 
-    private void Undo(DiskChange change, List<DiskRow> removed)
+    // A null value deletes the row. Returns the previous value.
+    private byte[]? Set(byte[] key, byte[]? value)
     {
-        var position = LowerBound(change.Key);
-        if (change.Kind == DiskChangeKind.Put)
+        var position = Search(key);
+        var previous = position < 0 ? null : _rows[position].Value;
+        if (value is null && previous is not null)
         {
             _rows.RemoveAt(position);
         }
+        else if (value is not null && previous is null)
+        {
+            _rows.Insert(~position, new DiskRow(key, value));
+        }
+        else if (value is not null)
+        {
+            _rows[position] = new DiskRow(key, value);
+        }
 
-        _rows.InsertRange(position, removed);
+        return previous;
     }
 
-    private bool HasKeyAt(int position, ReadOnlySpan<byte> key) =>
-        position < Count && key.SequenceEqual(_rows[position].Key);
+    private int Search(byte[] key) => _rows.BinarySearch(new DiskRow(key, []), ByKey);
 }

@@ -1,4 +1,5 @@
 using KvStore.Node.Configuration;
+using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
@@ -63,6 +64,12 @@ internal sealed class World
 
     /// <summary>The number of distinct keys that clients use.</summary>
     public int KeyCount { get; set; } = 5;
+
+    /// <summary>The length of the members of sorted sets. With long ones, a set spans several leaves.</summary>
+    public int MemberBytes { get; set; } = 1;
+
+    /// <summary>The size of the cache with which nodes start.</summary>
+    public long CacheBytes { get; set; } = NodeStore.DefaultCacheBytes;
 
     /// <summary>The maximum time between a response and the client's next request.</summary>
     public int MaxThinkTimeMs { get; set; } = 100;

@@ -1,5 +1,7 @@
 using Google.Protobuf;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
@@ -206,8 +208,8 @@ public sealed class NodeStoreTests : IDisposable
             store.InstallSnapshot(snapshot.ReadChunk());
             store.Commit(null);
 
-            Assert.Equal("expiring"u8.ToArray(), Assert.Single(store.FindExpired(nowMs: 5, maxCount: 10)));
-            Assert.True(store.Changes.HasCollections);
+            Assert.Equal(["expiring"], FindExpired(store, nowMs: 5));
+            Assert.Equal(DataType.Set, store.Visible.Read("set"u8).Type);
             Assert.Empty(Directory.GetFiles(Path.Combine(DatabasePath, "incoming")));
         }
 
@@ -260,6 +262,38 @@ public sealed class NodeStoreTests : IDisposable
 
         using var reopened = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
         Assert.Equal((applied + 1L, (long)last), (reopened.Bounds.FirstIndex, reopened.LastIndex));
+    }
+
+    [Fact]
+    public void Key_counts_are_correct_after_a_crash_during_the_recovery_from_an_interrupted_ingestion()
+    {
+        var disk = new MemoryDisk();
+        using (var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1)))
+        {
+            // Like the entries of older releases, the logged entry does not say what its writes replace.
+            var rows = RowBlock.Pack([CreateWrite(1, "a"), CreateWrite(1, "b")]);
+            var entry = new Entry { Index = 1, Term = 1, PackedRows = rows };
+            store.Add(entry.Clone());
+            store.AppendRow(new LogSlice(1, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
+            store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+            store.MakeVisible(1);
+
+            // The first fsync records the intent, and the second ingests the rows.
+            store.MinIngestRows = 1;
+            disk.NextSync = new Queue<SyncOutcome>([SyncOutcome.Succeeds, SyncOutcome.CrashesAfterSync]).Dequeue;
+            Assert.Throws<SimulatedCrashException>(() => store.Apply(1, maxEntries: 100));
+        }
+
+        // Recovery syncs nothing, so the seed determines how many of its batches survive the second crash.
+        Assert.All(Enumerable.Range(0, 10), seed =>
+        {
+            var copy = disk.Copy();
+            NodeStore.Open(new MemoryEngine(copy), "node", new Random(1)).Dispose();
+            copy.Crash(new Random(seed));
+
+            using var recovered = NodeStore.Open(new MemoryEngine(copy), "node", new Random(1));
+            Assert.Equal((1L, 2L), (recovered.AppliedIndex, recovered.Cache.AppliedCounts.Keys));
+        });
     }
 
     [Fact]
@@ -339,8 +373,8 @@ public sealed class NodeStoreTests : IDisposable
 
         using var reopened = Open();
 
-        Assert.Equal(["a"], reopened.FindExpired(199, 10).Select(Encoding.UTF8.GetString));
-        Assert.Equal(["a", "b"], reopened.FindExpired(200, 10).Select(Encoding.UTF8.GetString));
+        Assert.Equal(["a"], FindExpired(reopened, nowMs: 199));
+        Assert.Equal(["a", "b"], FindExpired(reopened, nowMs: 200));
         using (var view = reopened.OpenView(reopened.LastIndex, prefixOnly: false, nowMs: 100))
         {
             Assert.Equal(["b", "c", "d"], view.Rows().Select(row => Encoding.UTF8.GetString(row.Key.Span)));
@@ -349,7 +383,7 @@ public sealed class NodeStoreTests : IDisposable
 
         // Truncation removes the write that had cleared the TTL of "d".
         reopened.Truncate(5);
-        Assert.Equal(["a", "d"], reopened.FindExpired(199, 10).Select(Encoding.UTF8.GetString));
+        Assert.Equal(["a", "d"], FindExpired(reopened, nowMs: 199));
     }
 
     [Fact]
@@ -362,7 +396,7 @@ public sealed class NodeStoreTests : IDisposable
             new Entry { Index = 6 + i, Term = 1, Key = ByteString.CopyFromUtf8($"k{i}"), IsDelete = true });
         Append(store, [.. deletions]);
 
-        Assert.Equal(["k4", "k5"], store.FindExpired(nowMs: 200, maxCount: 2).Select(Encoding.UTF8.GetString));
+        Assert.Equal(["k4", "k5"], FindExpired(store, nowMs: 200, maxCount: 2));
     }
 
     [Fact]
@@ -380,7 +414,7 @@ public sealed class NodeStoreTests : IDisposable
             Assert.True(rows.MoveNext());
         }
 
-        Assert.Throws<StorageException>(() => store.Visible.Read("k0"u8));
+        Assert.Throws<StorageException>(() => store.Visible.Read("uncached"u8));
         using var reopened = Open(); // Succeeds only if disposing the view has closed the database.
     }
 
@@ -432,57 +466,37 @@ public sealed class NodeStoreTests : IDisposable
         }
     }
 
-    [Theory]
-    [InlineData(7)]
-    [InlineData(150)]
-    public void A_scan_merges_applied_and_unapplied_elements_in_order(int writesPerRead)
+    [Fact]
+    public void A_read_that_misses_a_key_fails_validation_if_the_key_is_created_and_applied_during_the_read()
     {
-        using var store = Open();
-        var random = new Random(writesPerRead);
-        var id = new byte[ElementRow.IdBytes];
-        var expected = new SortedSet<string>(StringComparer.Ordinal);
-        for (var index = 1; index <= 1500; index++)
+        var disk = new MemoryDisk();
+        using var store = NodeStore.Open(new MemoryEngine(disk), "node", new Random(1));
+        store.Commit(new HardState { Terms = [new TermStart(1, 1)] });
+        disk.OnReadCompleted = () =>
         {
-            var element = $"{random.Next(200):d3}";
-            var write = CreateWrite(index, "");
-            write.Key = ByteString.CopyFrom(ElementRow.CreateKey(id, Encoding.UTF8.GetBytes(element)));
-            write.IsDelete = random.Next(3) == 0;
-            if (write.IsDelete)
-            {
-                expected.Remove(element);
-            }
-            else
-            {
-                expected.Add(element);
-            }
+            disk.OnReadCompleted = () => { };
+            Append(store, CreateWrite(1, "k"));
+            Read(store, "k"); // Only a key that has been read stays cached.
+            store.Apply(1, maxEntries: 100);
+        };
+        var txn = new Transaction(store.LogTail);
+        txn.Begin(nowMs: 0);
 
-            Append(store, write);
-            if (index % 400 == 0)
-            {
-                store.Apply(index - 50, maxEntries: 1000);
-            }
+        var read = txn.Read("k"u8);
 
-            if (index % writesPerRead == 0)
-            {
-                Assert.Equal(expected, Elements(isReverse: false));
-                Assert.Equal(expected.Reverse(), Elements(isReverse: true));
-            }
-        }
-
-        IEnumerable<string> Elements(bool isReverse) =>
-            store.LogTail.Scan(ElementRow.GetRange(id) with { IsReverse = isReverse, Limit = 1000 })
-                .Select(row => Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span));
+        Assert.Null(read.Value);
+        Assert.Equal(store.LogTail.Read("k"u8).Position, read.Position);
+        Assert.False(txn.Validate(nowMs: 0));
     }
 
     [Fact]
     public void Cache_only_reads_distinguish_a_cache_miss_from_a_missing_key()
     {
-        var id = new byte[ElementRow.IdBytes];
-        var elements = ElementRow.GetRange(id);
+        var id = ByteString.CopyFrom([.. Enumerable.Repeat((byte)1, ElementRow.IdBytes)]);
         using (var store = Open())
         {
             var element = CreateWrite(4, "");
-            element.Key = ByteString.CopyFrom(ElementRow.CreateKey(id, "element"u8));
+            element.Key = ByteString.CopyFrom(ElementRow.CreateKey(id.Span, "element"u8));
             Append(store, 1, 3);
             Append(store, element);
             store.Apply(4, maxEntries: 100);
@@ -491,11 +505,18 @@ public sealed class NodeStoreTests : IDisposable
         using var reopened = Open();
 
         Assert.True(reopened.Visible.Read("k1"u8, cacheOnly: true).IsNotCached);
-        Assert.Throws<OffloadRequiredException>(() => reopened.Visible.Scan(elements, cacheOnly: true));
+        Assert.Throws<OffloadRequiredException>(() => ScanElements(cacheOnly: true));
         Assert.False(reopened.Visible.Read("absent"u8, cacheOnly: true).IsNotCached);
-        Assert.Single(reopened.Visible.Scan(elements));
-        Assert.Single(reopened.Visible.Scan(elements, cacheOnly: true));
+        Assert.Single(ScanElements(cacheOnly: false));
+        Assert.Single(ScanElements(cacheOnly: true));
         Assert.NotNull(reopened.Visible.Read("k1"u8, cacheOnly: true).Value);
+
+        List<Row> ScanElements(bool cacheOnly)
+        {
+            var txn = new Transaction(reopened.Visible) { IsCacheOnly = cacheOnly };
+            txn.Begin(nowMs: 0);
+            return [.. txn.OpenRows(id, version: 4).Scan(KeyRange.All)];
+        }
     }
 
     [Fact]
@@ -549,6 +570,9 @@ public sealed class NodeStoreTests : IDisposable
         store.Commit(null);
         Array.ForEach(entries, entry => store.MakeVisible(entry.Index));
     }
+
+    private static IEnumerable<string> FindExpired(NodeStore store, long nowMs, int maxCount = 10) =>
+        ActiveExpiration.FindExpired(store.LogTail, nowMs, maxCount).Select(Encoding.UTF8.GetString);
 
     private static IEnumerable<long> DecodeIndexes(ByteString batch) =>
         EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);

@@ -8,59 +8,6 @@ namespace KvStore.Tests.Storage;
 /// <summary>Tests entries whose writes are packed into a <see cref="RowBlock"/>.</summary>
 public sealed class RowBlockTests
 {
-    private static readonly byte[] CollectionId =
-        [.. Enumerable.Range(0, ElementRow.IdBytes).Select(i => (byte)i)];
-
-    [Theory]
-    [InlineData(1)]
-    [InlineData(2)]
-    [InlineData(3)]
-    public void Reads_give_the_same_results_for_packed_rows_and_for_mutations(int seed)
-    {
-        // Both stores get the same random history. The first never packs its writes, and the second usually does.
-        var random = new Random(seed);
-        MemoryDisk[] disks = [new(), new()];
-        var stores = Array.ConvertAll(disks, Open);
-        var visibleIndex = 0L;
-        for (var step = 0; step < 600; step++)
-        {
-            var index = stores[0].LastIndex + 1;
-            var writes = Enumerable.Range(0, random.Next(1, 9))
-                .Select(_ => CreateRandomWrite(index, random))
-                .DistinctBy(write => write.Key)
-                .ToList();
-            Append(stores[0], new Entry { Index = index, Term = 1, Mutations = { writes } });
-            Append(stores[1], random.Next(3) == 0
-                ? new Entry { Index = index, Term = 1, Mutations = { writes } }
-                : new Entry { Index = index, Term = 1, PackedRows = RowBlock.Pack(writes) });
-
-            var newVisibleIndex = visibleIndex + (random.Next(2) * random.NextInt64(index - visibleIndex + 1));
-            while (visibleIndex < newVisibleIndex)
-            {
-                visibleIndex++;
-                Array.ForEach(stores, store => store.MakeVisible(visibleIndex));
-            }
-
-            var action = random.Next(20);
-            if (action == 0 && visibleIndex > stores[0].AppliedIndex)
-            {
-                Array.ForEach(stores, store => store.Apply(visibleIndex, int.MaxValue));
-            }
-            else if (action == 1 && visibleIndex < index)
-            {
-                Array.ForEach(stores, store => store.Truncate(visibleIndex));
-                Array.ForEach(stores, store => store.Commit(null));
-            }
-            else if (action == 2)
-            {
-                stores = Array.ConvertAll(disks, Open);
-                visibleIndex = stores[0].LastIndex;
-            }
-
-            Assert.Equal(ReadEverything(stores[0]), ReadEverything(stores[1]));
-        }
-    }
-
     [Theory]
     [InlineData(1, false)]
     [InlineData(1, true)] // The intent to apply is durable, and the rows are not.
@@ -96,6 +43,9 @@ public sealed class RowBlockTests
         Assert.All(applied.AllRows(), row => Assert.InRange(row.Index, 1, reopened.AppliedIndex));
         using var view = reopened.OpenView(reopened.LastIndex, prefixOnly: false, nowMs: 0);
         Assert.Equal(["a=3@3", "b=3@3", "c=1@1"], view.AllRows().Select(Describe));
+        var txn = new Transaction(reopened.LogTail);
+        txn.Begin(nowMs: 0);
+        Assert.Equal(3, txn.Keyspace.Count().Keys);
     }
 
     [Fact]
@@ -148,10 +98,10 @@ public sealed class RowBlockTests
         var bytes = CreatePackedEntry(1, ("a", "1"), ("b", "2")).PackedRows.ToByteArray();
         for (var length = 0; length < bytes.Length; length++)
         {
-            Assert.Throws<StorageException>(() => new RowBlock(bytes.AsMemory(0, length), index: 1));
+            Assert.Throws<StorageException>(() => new RowBlock(bytes.AsMemory(0, length)));
         }
 
-        Assert.Equal(2, new RowBlock(bytes, index: 1).Count);
+        Assert.Equal(2, new RowBlock(bytes).Count);
     }
 
     private static NodeStore Open(MemoryDisk disk)
@@ -169,20 +119,6 @@ public sealed class RowBlockTests
             new Entry { Key = ByteString.CopyFromUtf8(write.Key), Value = ByteString.CopyFromUtf8(write.Value) })),
     };
 
-    private static Entry CreateRandomWrite(long index, Random random)
-    {
-        var name = Encoding.UTF8.GetBytes($"{random.Next(30):d2}");
-        var isDelete = random.Next(3) == 0;
-        return new Entry
-        {
-            Index = index,
-            Term = 1,
-            Key = ByteString.CopyFrom(random.Next(2) == 0 ? name : ElementRow.CreateKey(CollectionId, name)),
-            Value = ByteString.CopyFromUtf8(isDelete ? "" : $"v{index}"),
-            IsDelete = isDelete,
-        };
-    }
-
     private static void Append(NodeStore store, Entry entry)
     {
         store.Add(entry);
@@ -190,42 +126,6 @@ public sealed class RowBlockTests
         store.Commit(null);
     }
 
-    // Describes the results of point reads, key scans, element scans and a full view.
-    private static List<string> ReadEverything(NodeStore store)
-    {
-        var results = new List<string>();
-        var elements = ElementRow.GetRange(CollectionId);
-        foreach (var (name, source) in new[] { ("visible", store.Visible), ("log tail", store.LogTail) })
-        {
-            for (var i = 0; i < 30; i++)
-            {
-                var key = Encoding.UTF8.GetBytes($"{i:d2}");
-                results.Add($"{name} {Describe(key, source.Read(key))}");
-                results.Add($"{name} {Describe(key, source.Read(ElementRow.CreateKey(CollectionId, key)))}");
-            }
-
-            results.AddRange(source.ScanKeys("07"u8.ToArray()).Select(row => $"{name} key {Describe(row)}"));
-            results.AddRange(source.Scan(elements with { Limit = 9 }).Select(row => $"{name} element {Describe(row)}"));
-            results.AddRange(source.Scan(elements with { Limit = 9, IsReverse = true })
-                .Select(row => $"{name} reverse {Describe(row)}"));
-        }
-
-        using var view = store.OpenView(store.LastIndex, prefixOnly: false, nowMs: 0);
-        results.AddRange(view.AllRows().Select(row => $"state {Describe(row)}"));
-        return results;
-    }
-
-    private static string Describe(byte[] key, ReadResult read)
-    {
-        var name = Encoding.UTF8.GetString(key);
-        return read.Value is { } value
-            ? $"{name}={Encoding.UTF8.GetString(value.Span)}@{read.Position.Index}"
-            : $"{name} is missing";
-    }
-
-    private static string Describe(StateRow row)
-    {
-        var name = ElementRow.IsElementKey(row.Key.Span) ? ElementRow.GetElement(row.Key) : row.Key;
-        return $"{Encoding.UTF8.GetString(name.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
-    }
+    private static string Describe(StateRow row) =>
+        $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
 }

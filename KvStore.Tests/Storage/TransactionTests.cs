@@ -1,5 +1,6 @@
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using KvStore.Tests.Simulation;
 
@@ -10,7 +11,7 @@ public sealed class TransactionTests : IDisposable
 {
     private readonly NodeStore _store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "leader", new Random(1));
 
-    private IKeySource Source => _store.LogTail;
+    private KeySource Source => _store.LogTail;
 
     public void Dispose() => _store.Dispose();
 
@@ -28,13 +29,15 @@ public sealed class TransactionTests : IDisposable
     [Fact]
     public void A_scan_stops_reading_as_soon_as_it_exceeds_the_step_budget()
     {
-        var source = new EndlessCollection();
-        var txn = new Transaction(source) { StepBudget = 10 };
+        var txn = new Transaction(Source);
         txn.Begin(nowMs: 10_000);
+        var rows = CreateRows(txn, count: 1_000);
+        Assert.Equal(1_000, rows.Count(KeyRange.All));
+        var rowsReadBefore = txn.RowsRead;
+        txn.StepBudget = txn.Steps + 10;
 
-        Assert.Throws<OffloadRequiredException>(() =>
-            txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes])));
-        Assert.Equal(11, source.RowsRead);
+        Assert.Throws<OffloadRequiredException>(() => rows.Scan(KeyRange.All).ToList());
+        Assert.Equal(11, txn.RowsRead - rowsReadBefore);
     }
 
     [Fact]
@@ -42,20 +45,13 @@ public sealed class TransactionTests : IDisposable
     {
         var txn = new Transaction(Source) { StepBudget = 100 };
         txn.Begin(nowMs: 10_000);
-        var value = new byte[1 << 20];
-        var collection = ElementRow.GetRange(new byte[ElementRow.IdBytes]);
-        txn.Put("k"u8.ToArray(), value);
-        Assert.Throws<OffloadRequiredException>(() => txn.Read("k"u8));
+        txn.Put("k"u8.ToArray(), new byte[1 << 20]);
+        Assert.Throws<OffloadRequiredException>(() => txn.Read("k"u8, DataType.String));
 
         txn.Begin(nowMs: 10_000);
-        for (var i = 0; i < 10_000; i++)
-        {
-            byte[] elementKey = [.. collection.Start.Span, .. BitConverter.GetBytes(i)];
-            txn.PutRow(elementKey, value.AsMemory(0, 1), DataType.String);
-        }
+        var rows = CreateRows(txn, count: 10_000);
 
-        Assert.Throws<OffloadRequiredException>(() =>
-            txn.Scan("k"u8, ElementRow.GetRange(new byte[ElementRow.IdBytes], [0xFE])));
+        Assert.Throws<OffloadRequiredException>(() => rows.Scan(KeyRange.All, limit: 1).ToList());
     }
 
     [Fact]
@@ -67,7 +63,7 @@ public sealed class TransactionTests : IDisposable
         // MemoryEngine reports a cache miss for every key of even length.
         Assert.Null(txn.Read("disk"u8).Value);
         Assert.False(txn.Validate(10_000));
-        Assert.Throws<OffloadRequiredException>(() => txn.Read("disk"u8)); // Only the first miss is tolerated.
+        Assert.Throws<OffloadRequiredException>(() => txn.Read("cold"u8)); // Only the first miss is tolerated.
     }
 
     [Fact]
@@ -96,25 +92,14 @@ public sealed class TransactionTests : IDisposable
         Assert.Equal(2, RedisSet.Find(txn, key)!.Count);
     }
 
-    // Returns as many rows as a scan asks for.
-    private sealed class EndlessCollection : IKeySource
+    private static OrderedRows CreateRows(Transaction txn, int count)
     {
-        public int RowsRead { get; private set; }
-
-        public KeyChangeTracker Changes { get; } = new();
-
-        public int Format => 0;
-
-        public ReadResult Read(ReadOnlySpan<byte> key, bool cacheOnly) => default;
-
-        public List<StateRow> Scan(in RowRange range, bool cacheOnly)
+        var rows = txn.OpenRows(txn.CreateCollectionId(), version: 0);
+        for (var i = 0; i < count; i++)
         {
-            RowsRead += range.Limit;
-            return [.. Enumerable.Repeat(default(StateRow), range.Limit)];
+            rows.Put(BitConverter.GetBytes(i), default);
         }
 
-        public IEnumerable<StateRow> ScanKeys(ReadOnlyMemory<byte> from, bool cacheOnly) => [];
-
-        public void GenerateId(Span<byte> id) => id.Clear();
+        return rows;
     }
 }

@@ -1,12 +1,13 @@
 using System.Collections.Frozen;
 using KvStore.Storage;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>All ACL users at one point in the log.</summary>
 /// <param name="HasStoredUsers">Whether any user is stored. If not, only the implicit default user exists.</param>
-/// <param name="ChangedAt">The position of the write that last changed a user.</param>
-internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool HasStoredUsers, LogPosition ChangedAt)
+/// <param name="Rows">The stored rows from which the users were parsed.</param>
+internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool HasStoredUsers, Row[] Rows)
 {
     /// <summary>
     /// The <see cref="KeyChangeTracker"/> sequence at which the snapshot was last known to be current.
@@ -15,4 +16,9 @@ internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool 
 
     /// <summary>Returns the user with the given name, or null if there is none.</summary>
     public User? Find(string name) => ByName.GetValueOrDefault(name);
+
+    /// <summary>Returns whether the given rows have the same contents as <see cref="Rows"/>.</summary>
+    public bool HasRows(Row[] rows) => rows.Length == Rows.Length && rows.Zip(Rows).All(static pair =>
+        pair.First.Key.Span.SequenceEqual(pair.Second.Key.Span)
+        && pair.First.Value.Span.SequenceEqual(pair.Second.Value.Span));
 }

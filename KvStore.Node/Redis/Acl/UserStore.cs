@@ -6,6 +6,7 @@ using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Node.Redis.Acl;
 
@@ -20,9 +21,9 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
     private const int MaxRulesLength = 16 << 10;
     private const string AllPermissions = "on sanitize-payload ~* &* +@all";
 
-    // Holds the number of users. Every change to a user rewrites this row, so it also signals changes.
-    private static readonly byte[] CountRowKey = CreateRowKey("");
-    private static readonly int CountRowHash = KeyChangeTracker.HashKey(CountRowKey);
+    // Holds the number of users. Earlier releases watch this row for changes, so every change to a user rewrites it.
+    private static readonly byte[] CountRowKey = [];
+    private static readonly int UsersHash = TreeId.OfCollection(ElementRow.UsersId).Hash;
 
     private readonly Lock _lock = new();
     private volatile UserSnapshot? _snapshot;
@@ -52,11 +53,12 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
     public static int Delete(Transaction txn, string[] names)
     {
         CommandException.ThrowIf(names.Contains(User.DefaultName), "ERR The 'default' user cannot be removed");
-        var rowKeys = names.Distinct().Select(CreateRowKey).Where(key => txn.Read(key).Value is not null).ToList();
+        var rows = OpenRows(txn);
+        var rowKeys = names.Distinct().Select(CreateRowKey).Where(key => rows.Find(key) is not null).ToList();
         if (rowKeys.Count > 0)
         {
-            rowKeys.ForEach(key => txn.DeleteRow(key));
-            WriteCount(txn, ReadCount(txn) - rowKeys.Count);
+            rowKeys.ForEach(key => rows.Delete(key));
+            WriteCount(rows, ReadCount(rows) - rowKeys.Count);
         }
 
         return rowKeys.Count;
@@ -64,7 +66,7 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
 
     /// <summary>Returns whether no user has changed since the snapshot was loaded. Thread-safe.</summary>
     public bool IsCurrent(UserSnapshot snapshot) =>
-        loop.Visible.Changes.IsUnchanged(CountRowHash, ref snapshot.ValidatedSequence);
+        loop.Visible.Changes.IsUnchanged(UsersHash, Volatile.Read(ref snapshot.ValidatedSequence));
 
     /// <summary>Returns the user that the credentials identify, or null if they are wrong.</summary>
     public User? Authenticate(string name, ReadOnlySpan<byte> password)
@@ -94,8 +96,9 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
             name.Length is 0 or > MaxNameLength, $"ERR a user name must have 1 to {MaxNameLength} characters");
         txn.RequireFormat(format: 1); // A node that predates ACLs would admit every client.
 
+        var rows = OpenRows(txn);
         var rowKey = CreateRowKey(name);
-        var row = txn.Read(rowKey).Value;
+        var row = rows.Find(rowKey)?.Value;
         var user = row is null ? CreateUser(txn, name) : Parse(name, row.Value.Span);
         foreach (var rule in User.MergeSelectorRules(rules))
         {
@@ -105,23 +108,24 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
             }
         }
 
-        var count = ReadCount(txn) + (row is null ? 1 : 0);
+        var count = ReadCount(rows) + (row is null ? 1 : 0);
         var storedRules = user.ToString();
         CommandException.ThrowIf(
             count > MaxUsers || storedRules.Length > MaxRulesLength,
             $"ERR there can be at most {MaxUsers} users, each with at most {MaxRulesLength} characters of rules");
-        txn.PutRow(rowKey, new StoredUser { Id = user.Id, Rules = storedRules }.ToByteArray(), DataType.String);
-        WriteCount(txn, count);
+        rows.Put(rowKey, new StoredUser { Id = user.Id, Rules = storedRules }.ToByteArray());
+        WriteCount(rows, count);
     }
 
-    private static long ReadCount(Transaction txn) =>
-        txn.Read(CountRowKey).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
+    private static OrderedRows OpenRows(Transaction txn) => txn.OpenReservedRows(ElementRow.UsersId);
 
-    private static void WriteCount(Transaction txn, long count) =>
-        txn.PutRow(CountRowKey, Encoding.ASCII.GetBytes($"{count}"), DataType.String);
+    private static long ReadCount(OrderedRows rows) =>
+        rows.Find(CountRowKey) is { } row ? Arguments.ParseInteger(row.Value.Span) : 0;
 
-    private static byte[] CreateRowKey(string name) =>
-        ElementRow.CreateKey(ElementRow.UsersId, Encoding.UTF8.GetBytes(name));
+    private static void WriteCount(OrderedRows rows, long count) =>
+        rows.Put(CountRowKey, Encoding.ASCII.GetBytes($"{count}"));
+
+    private static byte[] CreateRowKey(string name) => Encoding.UTF8.GetBytes(name);
 
     // Errors are ignored, because a stored rule may name a command that only another release knows.
     private static User Parse(string name, StoredUser stored, CommandTable commands)
@@ -151,41 +155,55 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
     {
         lock (_lock)
         {
-            var previous = _snapshot;
-            if (previous is not null && IsCurrent(previous))
+            while (true)
             {
-                return previous; // Another thread loaded the users while this one waited for the lock.
-            }
+                var previous = _snapshot;
+                if (previous is not null && IsCurrent(previous))
+                {
+                    return previous; // Another thread loaded the users while this one waited for the lock.
+                }
 
-            var txn = new Transaction(loop.Visible);
-            txn.Begin(loop.ClusterTimeMs);
-            var countRow = txn.Read(CountRowKey);
-            var changedAt = countRow.Value is null ? default : countRow.Position;
-            if (previous is not null && previous.ChangedAt == changedAt)
-            {
-                // The change was to an unrelated key that shares the count row's stripe in the change tracker.
-                Volatile.Write(ref previous.ValidatedSequence, txn.StartSequence);
-                return previous;
+                try
+                {
+                    var snapshot = Refresh(previous);
+                    _snapshot = snapshot;
+                    return snapshot;
+                }
+                catch (OffloadRequiredException)
+                {
+                    // The users changed while they were being read from disk, or a snapshot was installed.
+                }
             }
-
-            var users = ReadUsers(txn);
-            var hasStoredUsers = users.Count > 0;
-            users.TryAdd(User.DefaultName, CreateDefaultUser());
-            var snapshot = new UserSnapshot(users.ToFrozenDictionary(), hasStoredUsers, changedAt)
-            {
-                ValidatedSequence = txn.StartSequence,
-            };
-            _snapshot = snapshot;
-            return snapshot;
         }
     }
 
-    private Dictionary<string, User> ReadUsers(Transaction txn)
+    private UserSnapshot Refresh(UserSnapshot? previous)
+    {
+        var txn = new Transaction(loop.Visible);
+        txn.Begin(loop.ClusterTimeMs);
+        Row[] rows = [.. OpenRows(txn).Scan(KeyRange.All)];
+        if (previous is not null && previous.HasRows(rows))
+        {
+            // The change was to an unrelated key that shares the users' stripe in the change tracker.
+            Volatile.Write(ref previous.ValidatedSequence, txn.StartSequence);
+            return previous;
+        }
+
+        var users = ParseUsers(rows);
+        var hasStoredUsers = users.Count > 0;
+        users.TryAdd(User.DefaultName, CreateDefaultUser());
+        return new UserSnapshot(users.ToFrozenDictionary(), hasStoredUsers, rows)
+        {
+            ValidatedSequence = txn.StartSequence,
+        };
+    }
+
+    private Dictionary<string, User> ParseUsers(Row[] rows)
     {
         var users = new Dictionary<string, User>();
-        foreach (var row in txn.Scan(CountRowKey, ElementRow.GetRange(ElementRow.UsersId)))
+        foreach (var row in rows)
         {
-            var name = Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span);
+            var name = Encoding.UTF8.GetString(row.Key.Span);
             if (name.Length > 0) // The empty name is the count row.
             {
                 users.Add(name, Parse(name, row.Value.Span));

@@ -85,7 +85,11 @@ internal class DataCommand : ExecutableCommand
             error = e.Message;
         }
 
-        txn.Begin(txn.NowMs); // Discards the writes.
+        if (!txn.HasCacheMiss) // Otherwise the error means nothing, and the command must still be executed again.
+        {
+            txn.Begin(txn.NowMs); // Discards the writes.
+        }
+
         return Reply.Error(error);
     }
 

@@ -17,6 +17,9 @@ internal interface IRedisCaller : ICommandCaller
     /// <summary>Whether the client has read access to every key.</summary>
     bool CanReadAllKeys { get; }
 
+    /// <summary>Whether the node's <c>ALLOW_FLUSH</c> setting lets the client delete all keys.</summary>
+    bool CanFlush { get; }
+
     /// <summary>Returns the caller of a transaction. Fails closed: an unknown caller has no permissions.</summary>
     /// <exception cref="CommandException">The transaction has no Redis caller.</exception>
     static IRedisCaller Require(Transaction txn) => txn.Caller as IRedisCaller

@@ -10,14 +10,7 @@ namespace KvStore.Node.Redis.Connection;
 /// <summary>Builds the reply to <c>INFO</c>, with the field names of Redis that dashboards and tools expect.</summary>
 internal sealed class InfoReport(RedisListener listener)
 {
-    // Up to this many keys are counted on every request. The count of a larger keyspace is cached.
-    private const int MaxUncachedKeys = 10_000;
-
-    // A cached count is reused for this multiple of the time it took, so counting uses at most 1% of one processor.
-    private const int CacheDurationFactor = 100;
-
     private readonly long _startedAt = listener.Loop.Timestamp;
-    private KeyspaceSummary? _cachedKeyspace;
 
     /// <summary>Returns the text of the requested sections.</summary>
     /// <param name="requested">The section names in lower case; empty for the default sections.</param>
@@ -29,6 +22,7 @@ internal sealed class InfoReport(RedisListener listener)
         AppendSection("Server", () => GetServerSection(connection.Calls.IsSentinelClient == true));
         AppendSection("Clients", GetClientsSection);
         AppendSection("Memory", GetMemorySection);
+        AppendSection("Cache", GetCacheSection);
         AppendSection("Persistence", GetPersistenceSection);
         AppendSection("Stats", GetStatsSection);
         AppendSection("Replication", () => ReplicationView.GetInfoSection(connection));
@@ -55,36 +49,19 @@ internal sealed class InfoReport(RedisListener listener)
     }
 
     /// <summary>Returns the line of the Keyspace section; empty if there are no keys.</summary>
-    public string GetKeyspaceLine(Transaction txn)
+    public static string GetKeyspaceLine(Transaction txn)
     {
-        var loop = listener.Loop;
-        if (_cachedKeyspace is { KeyCount: > MaxUncachedKeys } cached
-            && loop.ElapsedSince(cached.CountedAt) < CacheDurationFactor * cached.Duration)
+        var counts = txn.Keyspace.Count();
+        if (counts.Keys == 0)
         {
-            return cached.Line;
+            return "";
         }
 
-        var startedAt = loop.Timestamp;
-        var stepsBefore = txn.Steps;
-        var keyCount = 0L;
-        var expiringCount = 0L;
-        var totalTtlMs = 0.0;
-        foreach (var row in txn.ScanKeys())
-        {
-            keyCount++;
-            if (row.ExpiresAtMs > 0)
-            {
-                expiringCount++;
-                totalTtlMs += row.ExpiresAtMs - txn.StartTimeMs;
-            }
-        }
-
-        // All clients share the cached count, so a script that happens to refresh it is not charged for the full scan.
-        txn.Steps = stepsBefore + Math.Min(keyCount, MaxUncachedKeys);
-        var averageTtlMs = totalTtlMs / Math.Max(expiringCount, 1);
-        var line = keyCount == 0 ? "" : $"db0:keys={keyCount},expires={expiringCount},avg_ttl={averageTtlMs:0}";
-        _cachedKeyspace = new KeyspaceSummary(keyCount, loop.Timestamp, loop.ElapsedSince(startedAt), line);
-        return line;
+        var averageTtlMs = counts.KeysWithExpiry == 0
+            ? 0
+            : Int128.Max(0, (counts.ExpirySumMs / counts.KeysWithExpiry) - txn.StartTimeMs);
+        return $"db0:keys={counts.Keys},expires={counts.KeysWithExpiry},avg_ttl={averageTtlMs},"
+            + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 
     private static IEnumerable<string> GetMemorySection()
@@ -156,6 +133,20 @@ internal sealed class InfoReport(RedisListener listener)
         ];
     }
 
+    // Redis has no such section. An eviction only drops a copy of what is on disk, so evicted_keys stays 0.
+    private IEnumerable<string> GetCacheSection()
+    {
+        var cache = listener.Loop.CacheUsage;
+        return
+        [
+            .. FormatSize("cache_budget", cache.BudgetBytes),
+            .. FormatSize("cache_used", cache.UsedBytes),
+            $"cache_hits:{cache.Hits}",
+            $"cache_misses:{cache.Misses}",
+            $"cache_evictions:{cache.Evictions}",
+        ];
+    }
+
     // Every write is on disk before it is acknowledged, so there are never unsaved changes.
     private IEnumerable<string> GetPersistenceSection() =>
     [
@@ -210,6 +201,4 @@ internal sealed class InfoReport(RedisListener listener)
 
     private IEnumerable<string> GetErrorStatsSection() =>
         listener.Statistics.Errors.Select(error => $"errorstat_{error.Key}:count={error.Value}");
-
-    private sealed record KeyspaceSummary(long KeyCount, long CountedAt, TimeSpan Duration, string Line);
 }

@@ -84,7 +84,7 @@ internal sealed class MultiState
         var replies = Reply.Array(_queued
             .TakeWhile(_ => txn.WrittenBytes <= Transaction.MaxWrittenBytes)
             .Select(queued => Execute(txn, queued.Command, queued.Request)));
-        if (replies.Kind == ReplyKind.Error)
+        if (replies.Kind == ReplyKind.Error && !txn.HasCacheMiss)
         {
             txn.Begin(txn.NowMs); // The reply is too large, so all writes are discarded.
         }

@@ -5,6 +5,7 @@ using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Replication;
 using KvStore.Node.Transport;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Redis.Connection;
 
@@ -116,8 +117,13 @@ internal sealed partial class RedisConnection
                 Calls.RestartTimer();
             }
 
-            while (!_isClosing && _requestReader.TryRead(ref unread, out var request))
+            for (var count = 0; !_isClosing && _requestReader.TryRead(ref unread, out var request); count++)
             {
+                if (!unread.IsEmpty && count % CacheTable.MaxPrefetchCount == 0)
+                {
+                    PrefetchKeys(unread.FirstSpan);
+                }
+
                 if (ShouldYieldBefore(request))
                 {
                     await Task.Yield();
@@ -172,6 +178,20 @@ internal sealed partial class RedisConnection
         {
             ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false);
         }
+    }
+
+    // Looking up the keys of a pipeline together takes a fraction of the time of looking them up one by one.
+    private void PrefetchKeys(ReadOnlySpan<byte> pipelined)
+    {
+        Span<Range> keys = stackalloc Range[CacheTable.MaxPrefetchCount];
+        Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
+        var count = RequestReader.PeekFirstArguments(pipelined, keys);
+        for (var i = 0; i < count; i++)
+        {
+            hashes[i] = KeyChangeTracker.HashKey(pipelined[keys[i]]);
+        }
+
+        listener.Loop.Visible.Cache.Prefetch(hashes[..count]);
     }
 
     // On the thread pool every request may read from disk, while other work is waiting for the thread.

@@ -102,6 +102,8 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
     bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
 
+    bool IRedisCaller.CanFlush => listener.Options.AllowFlush;
+
     void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
         Session.Authorize(command, request, context);
 
@@ -142,6 +144,10 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         {
             reply = default;
             return false;
+        }
+        finally
+        {
+            txn.CloseTrees();
         }
     }
 

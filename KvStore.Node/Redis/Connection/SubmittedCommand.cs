@@ -56,7 +56,11 @@ internal sealed class SubmittedCommand
     public Task Completion => _pending.Completion;
 
     /// <summary>The memory that the command counts for in the connection's <see cref="ReplyQueue"/>.</summary>
-    public long Bytes { get; init; }
+    public long Bytes
+    {
+        get => _pending.RequestBytes;
+        init => _pending.RequestBytes = value;
+    }
 
     /// <summary>Whether the command executes on a dedicated thread, where later commands could overtake it.</summary>
     public bool IsLongRunning
@@ -105,7 +109,7 @@ internal sealed class SubmittedCommand
     private void Execute(Transaction txn)
     {
         _reply = _connection.RunHandler(_handler, txn, _request);
-        _connection.Listener.Statistics.RecordLookups(_isWrite ? default : txn.Lookups);
+        _connection.Listener.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
     }

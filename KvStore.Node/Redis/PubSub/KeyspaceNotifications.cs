@@ -6,7 +6,7 @@ namespace KvStore.Node.Redis.PubSub;
 
 /// <summary>
 /// Publishes Redis's keyspace notifications. Each node derives them from its own log for its own subscribers, and only
-/// while it has any.
+/// while it has any. As in Redis, <c>FLUSHALL</c> publishes nothing.
 /// </summary>
 internal static class KeyspaceNotifications
 {

@@ -88,7 +88,7 @@ internal sealed class TrackingTable
         {
             lock (_lock)
             {
-                if (entry is null || _hasDroppedEntries)
+                if (entry is null || entry.DeletesAll || _hasDroppedEntries)
                 {
                     _hasDroppedEntries = false;
                     InvalidateAll();

@@ -3,6 +3,7 @@ using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -78,19 +79,19 @@ internal static class FieldExpiryCommands
         var hash = RedisHash.Find(txn, request[1]);
         return Reply.Array(ParseFields(request).Select(Persist));
 
-        Reply Persist(ReadOnlyMemory<byte> field)
+        Reply Persist(ReadOnlyMemory<byte> name)
         {
-            if (hash?.Get(field.Span) is not { } value)
+            if (hash?.FindField(name.Span) is not { } field)
             {
                 return NoSuchField;
             }
 
-            if (hash.GetExpiry(field.Span) == 0)
+            if (field.ExpiresAtMs == 0)
             {
                 return NoExpiry;
             }
 
-            hash.Put(field.Span, value);
+            hash.Put(name, field.Value);
             return Updated;
         }
     }
@@ -113,13 +114,15 @@ internal static class FieldExpiryCommands
 
         foreach (var index in fieldIndexes)
         {
-            var expiresAtMs = expiry.HasKeyword ? hash.GetExpiry(request[index].Span) : expiry.ExpiresAtMs;
+            var expiresAtMs = expiry.HasKeyword
+                ? hash.FindField(request[index].Span)?.ExpiresAtMs ?? 0
+                : expiry.ExpiresAtMs;
             PutUnlessExpired(txn, hash, request[index], request[index + 1], expiresAtMs);
         }
 
         return 1;
 
-        bool Exists(ReadOnlyMemory<byte> field) => hash.Get(field.Span) is not null;
+        bool Exists(ReadOnlyMemory<byte> field) => hash.FindField(field.Span) is not null;
 
         int ParseOption(int index)
         {
@@ -146,11 +149,11 @@ internal static class FieldExpiryCommands
             request, start: 2, argumentsPerField: 1, InvalidFieldCount, expiry.Parse);
         return GetAndUpdate(hash, [.. fieldIndexes.Select(index => request[index])], UpdateExpiry);
 
-        void UpdateExpiry(ReadOnlyMemory<byte> field, ReadOnlyMemory<byte> value)
+        void UpdateExpiry(Row field)
         {
-            if (expiry.ExpiresAtMs > 0 || (expiry.HasKeyword && hash!.GetExpiry(field.Span) > 0))
+            if (expiry.ExpiresAtMs > 0 || (expiry.HasKeyword && field.ExpiresAtMs > 0))
             {
-                PutUnlessExpired(txn, hash!, field, value, expiry.ExpiresAtMs);
+                PutUnlessExpired(txn, hash!, field.Key, field.Value, expiry.ExpiresAtMs);
             }
         }
     }
@@ -159,7 +162,7 @@ internal static class FieldExpiryCommands
     private static Reply HGetDel(Transaction txn, Arguments request)
     {
         var hash = RedisHash.Find(txn, request[1]);
-        return GetAndUpdate(hash, ParseFields(request), (field, _) => hash!.Remove(field.Span));
+        return GetAndUpdate(hash, ParseFields(request), field => hash!.Remove(field.Key));
     }
 
     private static Reply GetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
@@ -167,15 +170,14 @@ internal static class FieldExpiryCommands
         var hash = RedisHash.Find(txn, request[1]);
         return Reply.Array(ParseFields(request).Select(GetExpiry));
 
-        Reply GetExpiry(ReadOnlyMemory<byte> field)
+        Reply GetExpiry(ReadOnlyMemory<byte> name)
         {
-            if (hash?.Get(field.Span) is null)
+            if (hash?.FindField(name.Span) is not { ExpiresAtMs: var expiresAtMs })
             {
                 return NoSuchField;
             }
 
             // Field TTLs are rounded up, whereas key TTLs are rounded to the nearest unit.
-            var expiresAtMs = hash.GetExpiry(field.Span);
             return expiresAtMs > 0
                 ? (expiresAtMs - format.GetOriginMs(txn) + format.UnitMs - 1) / format.UnitMs
                 : NoExpiry;
@@ -205,26 +207,24 @@ internal static class FieldExpiryCommands
             return 1;
         }
 
-        Reply SetExpiry(ReadOnlyMemory<byte> field)
+        Reply SetExpiry(ReadOnlyMemory<byte> name)
         {
-            if (hash?.Get(field.Span) is not { } value)
+            if (hash?.FindField(name.Span) is not { } field)
             {
                 return NoSuchField;
             }
 
-            var oldExpiresAtMs = hash.GetExpiry(field.Span);
-            if (condition is not null && !ExpiryCommands.IsConditionMet(condition, oldExpiresAtMs, expiresAtMs))
+            if (condition is not null && !ExpiryCommands.IsConditionMet(condition, field.ExpiresAtMs, expiresAtMs))
             {
                 return ConditionNotMet;
             }
 
-            return PutUnlessExpired(txn, hash, field, value, expiresAtMs) ? Updated : Deleted;
+            return PutUnlessExpired(txn, hash, name, field.Value, expiresAtMs) ? Updated : Deleted;
         }
     }
 
     // Replies with the fields' values and updates each existing field. Nothing is updated if the reply is too large.
-    private static Reply GetAndUpdate(
-        RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> update)
+    private static Reply GetAndUpdate(RedisHash? hash, ReadOnlyMemory<byte>[] fields, Action<Row> update)
     {
         var reply = Reply.Array(fields.Select(field => (Reply)hash?.Get(field.Span)));
         if (reply.Kind == ReplyKind.Error)
@@ -234,9 +234,9 @@ internal static class FieldExpiryCommands
 
         for (var i = 0; i < fields.Length; i++)
         {
-            if (hash?.Get(fields[i].Span) is { } value)
+            if (hash?.FindField(fields[i].Span) is { } field)
             {
-                update(fields[i], value);
+                update(field);
             }
             else
             {
@@ -253,11 +253,11 @@ internal static class FieldExpiryCommands
     {
         if (expiresAtMs > 0 && expiresAtMs <= txn.NowMs)
         {
-            hash.Remove(field.Span);
+            hash.Remove(field);
             return false;
         }
 
-        hash.Put(field.Span, value, expiresAtMs);
+        hash.Put(field, value, expiresAtMs);
         return true;
     }
 

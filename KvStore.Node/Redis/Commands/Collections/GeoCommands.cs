@@ -50,7 +50,7 @@ internal static class GeoCommands
 
     /// <summary>Converts a point to an array of longitude and latitude.</summary>
     public static Reply FormatPoint(GeoPoint point) =>
-        new[] { Reply.Double(Score.Format(point.Longitude)), Reply.Double(Score.Format(point.Latitude)) };
+        new[] { SortedSetCommands.ToReply(point.Longitude), SortedSetCommands.ToReply(point.Latitude) };
 
     /// <summary>Converts a distance to a bulk string with four decimal places, as Redis does.</summary>
     public static Reply FormatDistance(double distance) => distance.ToString("F4", CultureInfo.InvariantCulture);

@@ -2,6 +2,7 @@ using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -186,9 +187,9 @@ internal static class GeoSearchCommands
         var area = new GeoArea(center, query.Shape.WidthMeters, query.Shape.HeightMeters, query.Shape.IsCircle);
         foreach (var (start, end) in area.GetScoreRanges())
         {
-            var range = new MemberRange(
+            var range = new KeyRange(
                 RedisSortedSet.ScoreBound(start, isAfter: false), RedisSortedSet.ScoreBound(end, isAfter: false));
-            foreach (var member in set.Range(range))
+            foreach (var member in set.Scan(range))
             {
                 var point = GeoPoint.FromScore(member.Score);
                 if (GeoPoint.IsValidScore(member.Score) && area.Contains(point))

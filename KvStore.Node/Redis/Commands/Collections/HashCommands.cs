@@ -4,6 +4,7 @@ using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -34,7 +35,8 @@ internal static class HashCommands
     ];
 
     /// <summary><c>HGET key field</c></summary>
-    private static Reply HGet(Transaction txn, Arguments request) => GetField(txn, request[1], request[2]);
+    private static Reply HGet(Transaction txn, Arguments request) =>
+        RedisHash.Find(txn, request[1])?.Get(request[2].Span);
 
     /// <summary><c>HMGET key field [field ...]</c></summary>
     private static Reply HMGet(Transaction txn, Arguments request)
@@ -44,30 +46,25 @@ internal static class HashCommands
     }
 
     /// <summary><c>HEXISTS key field</c></summary>
-    private static Reply HExists(Transaction txn, Arguments request) =>
-        GetField(txn, request[1], request[2]) is null ? 0 : 1;
+    private static Reply HExists(Transaction txn, Arguments request) => FindField(txn, request) is null ? 0 : 1;
 
     /// <summary><c>HSTRLEN key field</c></summary>
-    private static Reply HStrLen(Transaction txn, Arguments request) =>
-        GetField(txn, request[1], request[2])?.Length ?? 0;
+    private static Reply HStrLen(Transaction txn, Arguments request) => FindField(txn, request)?.Value.Length ?? 0;
 
     /// <summary><c>HLEN key</c></summary>
     private static Reply HLen(Transaction txn, Arguments request) => RedisHash.Find(txn, request[1])?.Count ?? 0;
 
     /// <summary><c>HKEYS key</c></summary>
     private static Reply HKeys(Transaction txn, Arguments request) =>
-        Reply.Array(GetFields(txn, request[1]).Select(field => (Reply)field.Name));
+        ReadFields(txn, request[1], withNames: true, withValues: false);
 
     /// <summary><c>HVALS key</c></summary>
     private static Reply HVals(Transaction txn, Arguments request) =>
-        Reply.Array(GetFields(txn, request[1]).Select(field => (Reply)field.Value));
+        ReadFields(txn, request[1], withNames: false, withValues: true);
 
     /// <summary><c>HGETALL key</c></summary>
-    private static Reply HGetAll(Transaction txn, Arguments request)
-    {
-        var namesAndValues = GetFields(txn, request[1]).SelectMany(field => new Reply[] { field.Name, field.Value });
-        return Reply.Array(namesAndValues).As(ReplyKind.Map);
-    }
+    private static Reply HGetAll(Transaction txn, Arguments request) =>
+        ReadFields(txn, request[1], withNames: true, withValues: true).As(ReplyKind.Map);
 
     /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
     private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
@@ -76,8 +73,17 @@ internal static class HashCommands
     /// <summary><c>HRANDFIELD key [count [WITHVALUES]]</c></summary>
     private static Reply HRandField(Transaction txn, Arguments request)
     {
-        var fields = GetFields(txn, request[1]).Select(field => (field.Name, (Reply)field.Value));
-        return RandomSampling.Sample(request, fields, withValuesKeyword: "WITHVALUES"u8);
+        var hash = RedisHash.Find(txn, request[1]);
+        var count = RandomSampling.ParseCount(request, "WITHVALUES"u8, out var withValues);
+        var fields = hash is null ? [] : RandomSampling.Draw(txn, GetPopulation(hash, withValues), count ?? 1);
+        if (count is null)
+        {
+            return fields is [var only] ? only.Key : Reply.Null;
+        }
+
+        return withValues
+            ? Reply.Array(fields.SelectMany(field => new Reply[] { field.Key, field.Value })).As(ReplyKind.Pairs)
+            : Reply.Array(fields.Select(field => (Reply)field.Key));
     }
 
     /// <summary><c>HSET key field value [field value ...]</c></summary>
@@ -89,7 +95,7 @@ internal static class HashCommands
         var added = 0;
         for (var i = 2; i < request.Count; i += 2)
         {
-            if (hash.Put(request[i].Span, request[i + 1]))
+            if (hash.Put(request[i], request[i + 1]))
             {
                 added++;
             }
@@ -107,39 +113,80 @@ internal static class HashCommands
 
     /// <summary><c>HSETNX key field value</c></summary>
     private static Reply HSetNx(Transaction txn, Arguments request) =>
-        GetField(txn, request[1], request[2]) is null ? HSet(txn, request) : 0;
+        FindField(txn, request) is null ? HSet(txn, request) : 0;
 
     /// <summary><c>HDEL key field [field ...]</c></summary>
     private static Reply HDel(Transaction txn, Arguments request) =>
-        RedisHash.Find(txn, request[1]) is { } hash ? request.Rest.Skip(1).Count(field => hash.Remove(field.Span)) : 0;
+        RedisHash.Find(txn, request[1]) is { } hash ? request.Rest.Skip(1).Count(hash.Remove) : 0;
 
     /// <summary><c>HINCRBY key field increment</c>. The field keeps its TTL.</summary>
     private static Reply HIncrBy(Transaction txn, Arguments request)
     {
-        var field = request[2].Span;
         var increment = request.GetInteger(3);
         var hash = RedisHash.FindOrCreate(txn, request[1]);
-        var sum = NumericString.AddInteger(hash.Get(field), increment, "ERR hash value is not an integer");
-        hash.Put(field, Encoding.ASCII.GetBytes($"{sum}"), hash.GetExpiry(field));
+        var field = hash.FindField(request[2].Span);
+        var sum = NumericString.AddInteger(field?.Value, increment, "ERR hash value is not an integer");
+        hash.Update(request[2], field, Encoding.ASCII.GetBytes($"{sum}"));
         return sum;
     }
 
     /// <summary><c>HINCRBYFLOAT key field increment</c>. The field keeps its TTL.</summary>
     private static Reply HIncrByFloat(Transaction txn, Arguments request)
     {
-        var field = request[2].Span;
         var hash = RedisHash.FindOrCreate(txn, request[1]);
+        var field = hash.FindField(request[2].Span);
         var sum = NumericString.AddFloat(
-            hash.Get(field), request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
-        hash.Put(field, sum, hash.GetExpiry(field));
+            field?.Value, request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
+        hash.Update(request[2], field, sum);
         return sum;
     }
 
-    private static ReadOnlyMemory<byte>? GetField(
-        Transaction txn, ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> field) =>
-        RedisHash.Find(txn, key)?.Get(field.Span);
+    private static Row? FindField(Transaction txn, Arguments request) =>
+        RedisHash.Find(txn, request[1])?.FindField(request[2].Span);
 
-    private static IEnumerable<(ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte> Value)> GetFields(
-        Transaction txn, ReadOnlyMemory<byte> key) =>
-        RedisHash.Find(txn, key)?.Collection.Elements() ?? [];
+    private static Reply ReadFields(Transaction txn, ReadOnlyMemory<byte> key, bool withNames, bool withValues)
+    {
+        if (RedisHash.Find(txn, key) is not { } hash)
+        {
+            return Array.Empty<Reply>();
+        }
+
+        var collection = hash.Collection;
+        var reply = new BulkArrayBuilder();
+        foreach (var field in hash.StoredFields())
+        {
+            var isLive = collection.IsLive(field);
+            if (isLive && withNames)
+            {
+                reply.Add(field.Key);
+            }
+
+            if (isLive && withValues)
+            {
+                reply.Add(field.Value);
+            }
+            else
+            {
+                collection.IgnoreValue(field);
+            }
+        }
+
+        return reply.Build();
+    }
+
+    // Values that the reply leaves out do not count toward the read limit.
+    private static Population<Row> GetPopulation(RedisHash hash, bool withValues)
+    {
+        return new Population<Row>(
+            hash.Fields().Select(Read),
+            hash.Count,
+            hash.Collection.Count,
+            rank => hash.GetAt(rank) is { } field ? Read(field) : null);
+
+        Row Read(Row field)
+        {
+            hash.Collection.IgnoreValue(withValues ? default : field);
+            return field;
+        }
+    }
 }

@@ -26,13 +26,26 @@ internal static class ListCommands
         new("ltrim", arity: 4, Write, AclCategories.List, KeySpec.One(KeyAccess.Write), LTrim),
     ];
 
+    /// <summary>Returns consecutive elements as an array, or an error if that reply would be too large.</summary>
+    /// <inheritdoc cref="RedisList.Scan"/>
+    public static Reply ReadElements(RedisList list, long skip, long limit, bool isReverse = false)
+    {
+        var reply = new BulkArrayBuilder();
+        foreach (var row in list.Scan(skip, limit, isReverse))
+        {
+            reply.Add(row.Value);
+        }
+
+        return reply.Build();
+    }
+
     /// <summary><c>LLEN key</c></summary>
     private static Reply LLen(Transaction txn, Arguments request) => RedisList.Find(txn, request[1])?.Count ?? 0;
 
     /// <summary><c>LINDEX key index</c></summary>
     private static Reply LIndex(Transaction txn, Arguments request) =>
         RedisList.Find(txn, request[1]) is { } list && ResolveIndex(list, request.GetInteger(2)) is { } index
-            ? list.Range(index, 1).First()
+            ? list.Get(index)
             : Reply.Null;
 
     /// <summary><c>LRANGE key start stop</c></summary>
@@ -41,8 +54,7 @@ internal static class ListCommands
         var range = request.GetRange(2);
         var list = RedisList.Find(txn, request[1]);
         var (first, last) = range.Resolve(list?.Count ?? 0);
-        var elements = list is not null && first <= last ? list.Range(first, last - first + 1) : [];
-        return Reply.Array(elements.Select(element => (Reply)element));
+        return list is not null && first <= last ? ReadElements(list, first, last - first + 1) : Array.Empty<Reply>();
     }
 
     /// <summary><c>LPOS key element [RANK rank] [COUNT num-matches] [MAXLEN len]</c></summary>
@@ -60,11 +72,10 @@ internal static class ListCommands
         var list = RedisList.Find(txn, request[1]);
         var length = list?.Count ?? 0;
         var fromTail = rank < 0;
-        var searchLength = maxLength == 0 ? length : Math.Min(maxLength, length);
-        var searched = list?.Range(fromTail ? length - 1 : 0, searchLength, isReverse: fromTail) ?? [];
+        var searched = list?.Scan(limit: maxLength == 0 ? length : maxLength, isReverse: fromTail) ?? default;
         var positions = searched
             .Index()
-            .Where(element => element.Item.Span.SequenceEqual(request[2].Span))
+            .Where(element => element.Item.Value.Span.SequenceEqual(request[2].Span))
             .Select(element => (Reply)(fromTail ? length - 1 - element.Index : element.Index))
             .Skip(int.CreateSaturating(Math.Abs(rank) - 1));
         if (count is null)
@@ -110,7 +121,7 @@ internal static class ListCommands
             return 0;
         }
 
-        return list.Insert(request[3], request[4], isBefore) ? list.Count : -1;
+        return list.Insert(request[3].Span, request[4], isBefore) ? list.Count : -1;
     }
 
     /// <summary><c>LREM key count element</c></summary>

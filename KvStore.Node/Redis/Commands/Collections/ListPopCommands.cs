@@ -81,14 +81,13 @@ internal static class ListPopCommands
             return hasCount ? Reply.NullArray : Reply.Null;
         }
 
-        var popped = PopElements(list, count, isLeft);
-        return hasCount ? popped : popped.Items![0];
+        return hasCount ? PopElements(list, count, isLeft) : list.Pop(isLeft);
     }
 
     private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isLeft) => KeyWait.PopFromFirst(
         request.Rest.SkipLast(1),
         key => RedisList.Find(txn, key),
-        (key, list) => new Reply[] { key, PopElements(list, 1, isLeft).Items![0] });
+        (key, list) => new Reply[] { key, list.Pop(isLeft) });
 
     private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
     {
@@ -111,8 +110,7 @@ internal static class ListPopCommands
     private static Reply PopElements(RedisList list, long count, bool isLeft)
     {
         count = Math.Min(count, list.Count);
-        var elements = list.Range(isLeft ? 0 : list.Count - 1, count, isReverse: !isLeft);
-        var reply = Reply.Array(elements.Select(element => (Reply)element));
+        var reply = ListCommands.ReadElements(list, skip: 0, count, isReverse: !isLeft);
         if (reply.Kind != ReplyKind.Error && count > 0)
         {
             list.Trim(isLeft ? count : 0, list.Count - count);
@@ -131,8 +129,7 @@ internal static class ListPopCommands
         // A rotation must use one RedisList for both ends, because each instance has its own copy of the metadata.
         var isRotation = request[1].Span.SequenceEqual(request[2].Span);
         var destination = isRotation ? source : RedisList.FindOrCreate(txn, request[2]);
-        var element = source.Range(fromLeft ? 0 : source.Count - 1, 1).First();
-        source.Trim(fromLeft ? 1 : 0, source.Count - 1);
+        var element = source.Pop(fromLeft);
         destination.Push(element, toLeft);
         return element;
     }

@@ -1,53 +1,79 @@
 using KvStore.Resp;
+using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Commands.Collections;
 
-/// <summary>The sampling that <c>HRANDFIELD</c> and <c>ZRANDMEMBER</c> share. It reads the whole collection.</summary>
+/// <summary>Uniform sampling for <c>HRANDFIELD</c>, <c>SRANDMEMBER</c>, <c>ZRANDMEMBER</c> and <c>SPOP</c>.</summary>
 internal static class RandomSampling
 {
     /// <summary>The limit on a negative count, whose reply is not bounded by the size of the collection.</summary>
     public const int MaxSamplesWithRepetition = 100_000;
 
-    /// <summary>
-    /// Executes a request with the arguments <c>key [count [WITHVALUES | WITHSCORES]]</c>. A positive count returns
-    /// distinct elements, and a negative count allows repetitions.
-    /// </summary>
-    /// <param name="withValuesKeyword">The option that adds each element's value to the reply.</param>
-    public static Reply Sample(
-        Arguments request,
-        IEnumerable<(ReadOnlyMemory<byte> Name, Reply Value)> elements,
-        ReadOnlySpan<byte> withValuesKeyword)
-    {
-        var withValues = request.Count == 4 && request.Is(3, withValuesKeyword);
-        CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
-        var population = elements.ToArray();
-        if (request.Count == 2)
-        {
-            return population.Length > 0 ? population[Random.Shared.Next(population.Length)].Name : Reply.Null;
-        }
+    // A sample of more than one element in this many is cheaper to take from a full scan.
+    private const int MinElementsPerLookup = 4;
 
-        var count = request.GetInteger(2);
+    /// <summary>Parses the arguments <c>key [count [WITHVALUES | WITHSCORES]]</c>.</summary>
+    /// <param name="withValuesKeyword">The option that adds each element's value to the reply.</param>
+    /// <returns>The count, or null if there is none.</returns>
+    /// <exception cref="CommandException">The count or the option is invalid.</exception>
+    public static long? ParseCount(Arguments request, ReadOnlySpan<byte> withValuesKeyword, out bool withValues)
+    {
+        withValues = request.Count == 4 && request.Is(3, withValuesKeyword);
+        CommandException.ThrowIf(request.Count > (withValues ? 4 : 3));
+        var count = request.Count > 2 ? request.GetInteger(2) : (long?)null;
         CommandException.ThrowIf(
             count is < -MaxSamplesWithRepetition or > long.MaxValue / 2, "ERR value is out of range");
-        var samples = Draw(population, count);
-        return withValues
-            ? Reply.Array(samples.SelectMany(sample => new[] { sample.Name, sample.Value })).As(ReplyKind.Pairs)
-            : Reply.Array(samples.Select(sample => (Reply)sample.Name));
+        return count;
     }
 
-    private static IEnumerable<T> Draw<T>(T[] population, long count)
+    /// <summary>
+    /// Draws elements with O(1) lookups each, in expectation, unless most of the slots hold expired elements.
+    /// </summary>
+    /// <param name="count">The number of distinct elements or, if negative, of elements that may repeat.</param>
+    public static List<T> Draw<T>(Transaction txn, Population<T> population, long count)
+        where T : struct
     {
-        if (count == 0 || population.Length == 0)
+        var size = int.CreateSaturating(Math.Abs(count));
+        if (size > population.Count / MinElementsPerLookup)
         {
-            return [];
+            return DrawFromAll([.. population.Elements], size, allowsRepetition: count < 0);
         }
 
-        if (count < 0)
+        txn.Steps += size;
+        var samples = new List<T>(size);
+        var drawnSlots = count > 1 ? new HashSet<long>() : null;
+        while (samples.Count < size && !txn.IsTooLarge)
         {
-            return Random.Shared.GetItems(population, (int)-count);
+            var slot = Random.Shared.NextInt64(population.SlotCount);
+            if (drawnSlots?.Add(slot) != false && population.GetAt(slot) is { } element)
+            {
+                samples.Add(element);
+            }
         }
 
-        Random.Shared.Shuffle(population);
-        return population.Take(int.CreateSaturating(count));
+        return samples;
+    }
+
+    private static List<T> DrawFromAll<T>(T[] elements, int size, bool allowsRepetition)
+    {
+        if (allowsRepetition && elements.Length > 0)
+        {
+            return [.. Random.Shared.GetItems(elements, size)];
+        }
+
+        if (size < elements.Length)
+        {
+            Random.Shared.Shuffle(elements);
+        }
+
+        return [.. elements.Take(size)];
     }
 }
+
+/// <summary>The elements that <see cref="RandomSampling"/> draws from. Each one occupies one numbered slot.</summary>
+/// <param name="Elements">All elements, enumerated lazily.</param>
+/// <param name="Count">The number of elements.</param>
+/// <param name="SlotCount">The number of slots, which includes those of expired elements.</param>
+/// <param name="GetAt">Returns the element in a slot, or null if it has expired.</param>
+internal readonly record struct Population<T>(IEnumerable<T> Elements, long Count, long SlotCount, Func<long, T?> GetAt)
+    where T : struct;

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Collections;
@@ -12,10 +13,23 @@ internal enum RangeKind
 }
 
 /// <summary>The bounds and options of <c>ZRANGE</c> and the related commands.</summary>
-/// <param name="WithScores">The <c>WITHSCORES</c> option.</param>
-/// <param name="Select">Lazily enumerates the members of a set that are in the range. A null set is empty.</param>
-internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnumerable<ScoredMember>> Select)
+internal readonly struct RangeRequest
 {
+    /// <summary>The <c>WITHSCORES</c> option.</summary>
+    public bool WithScores { get; private init; }
+
+    /// <summary>The bounds of a score or lexicographic range.</summary>
+    public KeyRange Bounds { get; private init; }
+
+    // Null for a score or lexicographic range.
+    private IndexRange? Ranks { get; init; }
+
+    private bool IsReverse { get; init; }
+
+    private long Offset { get; init; }
+
+    private long Limit { get; init; }
+
     /// <summary>Parses two bounds and the options after them.</summary>
     /// <param name="kind">
     /// The kind that the command's name implies, or null if <c>BYSCORE</c>, <c>BYLEX</c> and <c>REV</c> are allowed.
@@ -42,21 +56,39 @@ internal sealed record RangeRequest(bool WithScores, Func<RedisSortedSet?, IEnum
         if (kind == RangeKind.Rank)
         {
             var ranks = request.GetRange(boundsIndex);
-            return new RangeRequest(withScores, set => set?.RangeByRank(ranks.First, ranks.Last, isReverse) ?? []);
+            return new RangeRequest { WithScores = withScores, Ranks = ranks, IsReverse = isReverse };
         }
 
         // A reverse range lists its maximum first.
         var min = request[isReverse ? boundsIndex + 1 : boundsIndex].Span;
         var max = request[isReverse ? boundsIndex : boundsIndex + 1].Span;
-        var range = kind == RangeKind.Score
-            ? new MemberRange(ParseScoreBound(min, isUpper: false), ParseScoreBound(max, isUpper: true))
-            : new MemberRange(ParseLexBound(min, isUpper: false), ParseLexBound(max, isUpper: true));
-        var readLimit = count < 0 || offset > long.MaxValue - count ? long.MaxValue : offset + count;
-        return new RangeRequest(
-            withScores,
-            set => set is null || offset < 0
-                ? []
-                : set.Range(range, isReverse, readLimit).Skip(int.CreateSaturating(offset)));
+        return new RangeRequest
+        {
+            WithScores = withScores,
+            Bounds = kind == RangeKind.Score
+                ? new KeyRange(ParseScoreBound(min, isUpper: false), ParseScoreBound(max, isUpper: true))
+                : new KeyRange(ParseLexBound(min, isUpper: false), ParseLexBound(max, isUpper: true)),
+            IsReverse = isReverse,
+            Offset = offset,
+            Limit = count < 0 ? long.MaxValue : count,
+        };
+    }
+
+    /// <summary>Lazily enumerates the members of a set that are in the range. A null set is empty.</summary>
+    public MemberCursor Select(RedisSortedSet? set)
+    {
+        if (set is null || Offset < 0)
+        {
+            return default;
+        }
+
+        if (Ranks is not { } ranks)
+        {
+            return set.Scan(Bounds, IsReverse, Offset, Limit);
+        }
+
+        var (first, last) = ranks.Resolve(set.Count);
+        return first <= last ? set.ScanByRank(first, last - first + 1, IsReverse) : default;
     }
 
     private static RangeKind GetKind(RequestOptions options)

@@ -48,15 +48,15 @@ internal static class SetAlgebraCommands
 
     /// <summary><c>SUNION key [key ...]</c></summary>
     private static Reply SUnion(Transaction txn, Arguments request) =>
-        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Union));
+        ToSetReply(CombineSets(txn, request.Rest, Operation.Union));
 
     /// <summary><c>SINTER key [key ...]</c></summary>
     private static Reply SInter(Transaction txn, Arguments request) =>
-        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Intersection));
+        ToSetReply(CombineSets(txn, request.Rest, Operation.Intersection));
 
     /// <summary><c>SDIFF key [key ...]</c></summary>
     private static Reply SDiff(Transaction txn, Arguments request) =>
-        SetCommands.ToSetReply(CombineSets(txn, request.Rest, Operation.Difference));
+        ToSetReply(CombineSets(txn, request.Rest, Operation.Difference));
 
     /// <summary><c>SUNIONSTORE destination key [key ...]</c></summary>
     private static Reply SUnionStore(Transaction txn, Arguments request) => StoreSet(txn, request, Operation.Union);
@@ -115,6 +115,9 @@ internal static class SetAlgebraCommands
         return Intersect(operands, Math.Max).Take(limit).Count();
     }
 
+    private static Reply ToSetReply(IEnumerable<ScoredMember> members) =>
+        Reply.Array(members.Select(member => (Reply)member.Member)).As(ReplyKind.Set);
+
     private static int ParseLimit(Arguments request, int keyCount)
     {
         var options = request.ParseOptions(keyCount + 2, "LIMIT 1");
@@ -143,7 +146,8 @@ internal static class SetAlgebraCommands
         var members = CombineSets(txn, request.Rest.Skip(1), operation).ToList();
         txn.Delete(request[1]);
         var destination = RedisSet.FindOrCreate(txn, request[1]);
-        return members.Count(member => destination.Add(member.Member));
+        members.ForEach(member => destination.AddNew(member.Member));
+        return members.Count;
     }
 
     private static Reply GetSortedSet(Transaction txn, Arguments request, Operation operation)
@@ -155,10 +159,10 @@ internal static class SetAlgebraCommands
     private static Reply StoreSortedSet(Transaction txn, Arguments request, Operation operation)
     {
         var (members, _) = CombineSortedSets(txn, request, operation, isStore: true);
-        return SortedSetCommands.Store(txn, request[1], [.. members]);
+        return SortedSetCommands.Store(txn, request[1], members);
     }
 
-    private static (IEnumerable<ScoredMember> Members, bool WithScores) CombineSortedSets(
+    private static (List<ScoredMember> Members, bool WithScores) CombineSortedSets(
         Transaction txn, Arguments request, Operation operation, bool isStore)
     {
         var numKeysIndex = isStore ? 2 : 1;
@@ -187,7 +191,7 @@ internal static class SetAlgebraCommands
             "MAX" => static (a, b) => b > a ? b : a,
             _ => throw new CommandException(),
         };
-        return (Combine(operation, operands, aggregate).Order(), withScores);
+        return ([.. Combine(operation, operands, aggregate).Order()], withScores);
     }
 
     // The result is lazy. The aggregate function merges two scores of the same member.
@@ -230,7 +234,15 @@ internal static class SetAlgebraCommands
         }
     }
 
-    private static IEnumerable<ScoredMember> Subtract(SetOperand[] operands) =>
-        operands[0].Members()
-            .Where(member => operands.Skip(1).All(other => other.GetScore(member.Member.Span) is null));
+    // Each other set is either scanned or searched for the first set's members, whichever reads fewer rows.
+    private static IEnumerable<ScoredMember> Subtract(SetOperand[] operands)
+    {
+        var others = operands.Skip(1).ToLookup(other => other.Count < operands[0].Count);
+        var searched = others[false].ToArray();
+        var excluded = others[true]
+            .SelectMany(other => other.Members(), (_, member) => member.Member)
+            .ToHashSet<ReadOnlyMemory<byte>>(KeyComparer.Instance);
+        return operands[0].Members().Where(member =>
+            !excluded.Contains(member.Member) && searched.All(other => other.GetScore(member.Member.Span) is null));
+    }
 }

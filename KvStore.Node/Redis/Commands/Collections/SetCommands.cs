@@ -26,15 +26,17 @@ internal static class SetCommands
         new("sscan", arity: -3, ReadOnly, AclCategories.Set, KeySpec.One(KeyAccess.Read), SScan),
     ];
 
-    /// <summary>Converts members to a set reply, ignoring their scores.</summary>
-    public static Reply ToSetReply(IEnumerable<ScoredMember> members) =>
-        Reply.Array(members.Select(member => (Reply)member.Member)).As(ReplyKind.Set);
-
     /// <summary><c>SADD key member [member ...]</c></summary>
     private static Reply SAdd(Transaction txn, Arguments request)
     {
         var set = RedisSet.FindOrCreate(txn, request[1]);
-        return request.Rest.Skip(1).Count(set.Add);
+        var oldCount = set.Count;
+        for (var i = 2; i < request.Count; i++)
+        {
+            set.Add(request[i]);
+        }
+
+        return set.Count - oldCount;
     }
 
     /// <summary><c>SREM key member [member ...]</c></summary>
@@ -42,8 +44,21 @@ internal static class SetCommands
         RedisSet.Find(txn, request[1]) is { } set ? request.Rest.Skip(1).Count(member => set.Remove(member.Span)) : 0;
 
     /// <summary><c>SMEMBERS key</c></summary>
-    private static Reply SMembers(Transaction txn, Arguments request) =>
-        ToSetReply(RedisSet.Find(txn, request[1])?.Members() ?? []);
+    private static Reply SMembers(Transaction txn, Arguments request)
+    {
+        if (RedisSet.Find(txn, request[1]) is not { } set)
+        {
+            return Reply.Set();
+        }
+
+        var reply = new BulkArrayBuilder();
+        foreach (var row in set.Scan())
+        {
+            reply.Add(RedisSet.GetMember(row));
+        }
+
+        return reply.Build(ReplyKind.Set);
+    }
 
     /// <summary><c>SISMEMBER key member</c></summary>
     private static Reply SIsMember(Transaction txn, Arguments request) =>
@@ -70,7 +85,7 @@ internal static class SetCommands
             return hasCount ? Reply.Set() : Reply.Null;
         }
 
-        var members = set.GetRandomMembers(count);
+        var members = Draw(txn, set, count);
         var reply = Reply.Array(members.Select(member => (Reply)member));
         if (reply.Kind == ReplyKind.Error)
         {
@@ -83,7 +98,6 @@ internal static class SetCommands
         }
         else
         {
-            txn.Steps += members.Count;
             foreach (var member in members)
             {
                 set.Remove(member.Span);
@@ -100,7 +114,7 @@ internal static class SetCommands
         var set = RedisSet.Find(txn, request[1]);
         if (request.Count == 2)
         {
-            return set?.GetRandomMember();
+            return set?.GetAt(Random.Shared.NextInt64(set.Count));
         }
 
         var count = request.GetInteger(2);
@@ -110,10 +124,7 @@ internal static class SetCommands
             return Array.Empty<Reply>();
         }
 
-        var members = count >= 0
-            ? set.GetRandomMembers(count)
-            : Enumerable.Range(0, (int)-count).Select(_ => set.GetRandomMember());
-        return Reply.Array(members.Select(member => (Reply)member));
+        return Reply.Array(Draw(txn, set, count).Select(member => (Reply)member));
     }
 
     /// <summary><c>SMOVE source destination member</c></summary>
@@ -148,6 +159,10 @@ internal static class SetCommands
         () => RedisSet.Find(txn, request[1])?.Collection,
         static (member, _) => [member],
         RedisSet.MemberPrefix);
+
+    private static List<ReadOnlyMemory<byte>> Draw(Transaction txn, RedisSet set, long count) =>
+        RandomSampling.Draw<ReadOnlyMemory<byte>>(
+            txn, new(set.Scan().Select(RedisSet.GetMember), set.Count, set.Count, set.GetAt), count);
 
     private static Reply TestMembership(RedisSet? set, ReadOnlyMemory<byte> member) =>
         set?.Contains(member.Span) == true ? 1 : 0;

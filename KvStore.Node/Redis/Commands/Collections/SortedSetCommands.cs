@@ -2,6 +2,7 @@ using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
@@ -31,12 +32,28 @@ internal static class SortedSetCommands
     ];
 
     /// <summary>Converts a score to a double reply, and null to nil.</summary>
-    public static Reply ToReply(double? score) => score is { } number ? Reply.Double(Score.Format(number)) : Reply.Null;
+    public static Reply ToReply(double? score)
+    {
+        if (score is not { } number)
+        {
+            return Reply.Null;
+        }
+
+        Span<byte> text = stackalloc byte[Score.MaxTextBytes];
+        return new Reply(ReplyKind.Double, Text: text[..Score.Format(number, text)].ToArray());
+    }
 
     /// <summary>Converts members to an array of names, or of name and score pairs.</summary>
-    public static Reply ToReply(IEnumerable<ScoredMember> members, bool withScores) => withScores
-        ? Reply.Array(members.SelectMany(member => new[] { member.Member, ToReply(member.Score) })).As(ReplyKind.Pairs)
-        : Reply.Array(members.Select(member => (Reply)member.Member));
+    public static Reply ToReply(List<ScoredMember> members, bool withScores)
+    {
+        var reply = new MemberReplyBuilder(withScores);
+        foreach (var member in members)
+        {
+            reply.Add(member);
+        }
+
+        return reply.Build();
+    }
 
     /// <summary>Parses an argument as a score, which can be infinite.</summary>
     /// <exception cref="CommandException">The argument is not a number.</exception>
@@ -76,15 +93,6 @@ internal static class SortedSetCommands
         return members.Count;
     }
 
-    /// <summary>Removes members that were read from the set in this transaction.</summary>
-    public static void RemoveMembers(RedisSortedSet set, List<ScoredMember> members)
-    {
-        foreach (var (member, score) in members)
-        {
-            set.Remove(member.Span, score);
-        }
-    }
-
     /// <summary><c>ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]</c></summary>
     private static Reply ZAdd(Transaction txn, Arguments request)
     {
@@ -120,10 +128,25 @@ internal static class SortedSetCommands
         IncrementScore(txn, request, incrementIndex: 2, options: default);
 
     /// <summary><c>ZREM key member [member ...]</c></summary>
-    private static Reply ZRem(Transaction txn, Arguments request) =>
-        RedisSortedSet.Find(txn, request[1]) is { } set
-            ? request.Rest.Skip(1).Count(member => set.Remove(member.Span, set.GetScore(member.Span)))
-            : 0;
+    private static Reply ZRem(Transaction txn, Arguments request)
+    {
+        if (RedisSortedSet.Find(txn, request[1]) is not { } set)
+        {
+            return 0;
+        }
+
+        var members = new List<ScoredMember>();
+        foreach (var member in request.Rest.Skip(1).Distinct<ReadOnlyMemory<byte>>(KeyComparer.Instance))
+        {
+            if (set.GetScore(member.Span) is { } score)
+            {
+                members.Add(new ScoredMember(member, score));
+            }
+        }
+
+        set.Remove(members);
+        return members.Count;
+    }
 
     /// <summary><c>ZSCORE key member</c></summary>
     private static Reply ZScore(Transaction txn, Arguments request) =>
@@ -148,9 +171,17 @@ internal static class SortedSetCommands
     /// <summary><c>ZRANDMEMBER key [count [WITHSCORES]]</c></summary>
     private static Reply ZRandMember(Transaction txn, Arguments request)
     {
-        var members = RedisSortedSet.Find(txn, request[1])?.Members() ?? [];
-        return RandomSampling.Sample(
-            request, members.Select(member => (member.Member, ToReply(member.Score))), "WITHSCORES"u8);
+        var set = RedisSortedSet.Find(txn, request[1]);
+        var count = RandomSampling.ParseCount(request, "WITHSCORES"u8, out var withScores);
+        var members = set is null
+            ? []
+            : RandomSampling.Draw<ScoredMember>(txn, new(set.Members(), set.Count, set.Count, set.GetAt), count ?? 1);
+        if (count is null)
+        {
+            return members is [var only] ? only.Member : Reply.Null;
+        }
+
+        return ToReply(members, withScores);
     }
 
     /// <summary><c>ZSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
@@ -194,13 +225,13 @@ internal static class SortedSetCommands
     private static Reply GetRank(Transaction txn, Arguments request, bool isReverse)
     {
         var withScore = request.ParseOptions(3, "WITHSCORE").Has("WITHSCORE");
-        var member = request[2].Span;
         var set = RedisSortedSet.Find(txn, request[1]);
-        if (set?.GetRank(member, isReverse) is not { } rank)
+        if (set?.GetScore(request[2].Span) is not { } score)
         {
             return withScore ? Reply.NullArray : Reply.Null;
         }
 
-        return withScore ? new[] { rank, ToReply(set.GetScore(member)) } : rank;
+        var rank = set.GetRank(new ScoredMember(request[2], score), isReverse);
+        return withScore ? new[] { rank, ToReply(score) } : rank;
     }
 }

@@ -57,15 +57,15 @@ internal static class SortedSetPopCommands
         var hasCount = request.Count == 3;
         var count = hasCount ? request.GetInteger(2, CommandException.NotPositive, min: 0) : 1;
         var set = RedisSortedSet.Find(txn, request[1]);
-        var members = set?.Range(RedisSortedSet.All, isReverse: isMax, count).ToList() ?? [];
+        var members = set?.ScanByRank(limit: count, isReverse: isMax).ToList() ?? [];
         var reply = SortedSetCommands.ToReply(members, withScores: true);
         if (set is not null && reply.Kind != ReplyKind.Error)
         {
-            SortedSetCommands.RemoveMembers(set, members);
+            set.Remove(members);
         }
 
         // Without a count, the reply is a flat array even in RESP3.
-        return hasCount ? reply : reply.Items!;
+        return hasCount ? reply : reply with { Kind = ReplyKind.Array };
     }
 
     private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isMax)
@@ -74,8 +74,9 @@ internal static class SortedSetPopCommands
 
         Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
         {
-            var (member, score) = set.Range(RedisSortedSet.All, isReverse: isMax, count: 1).First();
-            set.Remove(member.Span, score);
+            var members = set.ScanByRank(limit: 1, isReverse: isMax).ToList();
+            set.Remove(members);
+            var (member, score) = members.FirstOrDefault();
             return new[] { key, member, SortedSetCommands.ToReply(score) };
         }
     }
@@ -93,7 +94,7 @@ internal static class SortedSetPopCommands
 
         Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
         {
-            var members = set.Range(RedisSortedSet.All, isReverse: isMax, count).ToList();
+            var members = set.ScanByRank(limit: count, isReverse: isMax).ToList();
             var pairs = Reply.Array(
                 members.Select(member => (Reply)new[] { member.Member, SortedSetCommands.ToReply(member.Score) }));
             if (pairs.Kind == ReplyKind.Error)
@@ -101,7 +102,7 @@ internal static class SortedSetPopCommands
                 return pairs;
             }
 
-            SortedSetCommands.RemoveMembers(set, members);
+            set.Remove(members);
             return new[] { key, pairs };
         }
     }

@@ -79,16 +79,23 @@ internal static class SortedSetRangeCommands
     /// <summary><c>ZREMRANGEBYLEX key min max</c></summary>
     private static Reply ZRemRangeByLex(Transaction txn, Arguments request) => RemoveRange(txn, request, RangeKind.Lex);
 
-    private static int CountRange(Transaction txn, Arguments request, RangeKind kind)
+    private static long CountRange(Transaction txn, Arguments request, RangeKind kind)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind);
-        return range.Select(RedisSortedSet.Find(txn, request[1])).Count();
+        return RedisSortedSet.Find(txn, request[1])?.CountRange(range.Bounds) ?? 0;
     }
 
     private static Reply GetRange(Transaction txn, Arguments request, RangeKind? kind, bool isReverse)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind, isReverse);
-        return SortedSetCommands.ToReply(range.Select(RedisSortedSet.Find(txn, request[1])), range.WithScores);
+        var members = range.Select(RedisSortedSet.Find(txn, request[1]));
+        var reply = new MemberReplyBuilder(range.WithScores);
+        foreach (var member in members)
+        {
+            reply.Add(member);
+        }
+
+        return reply.Build();
     }
 
     private static int RemoveRange(Transaction txn, Arguments request, RangeKind kind)
@@ -100,7 +107,7 @@ internal static class SortedSetRangeCommands
         }
 
         var members = range.Select(set).ToList();
-        SortedSetCommands.RemoveMembers(set, members);
+        set.Remove(members);
         return members.Count;
     }
 }

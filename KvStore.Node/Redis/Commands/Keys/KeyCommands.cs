@@ -34,8 +34,12 @@ internal static class KeyCommands
     ];
 
     /// <summary>Returns the name that <c>TYPE</c> and <c>SCAN</c> use for a data type.</summary>
-    public static string GetTypeName(DataType type) =>
-        type == DataType.SortedSet ? "zset" : type.ToString().ToLowerInvariant();
+    public static string GetTypeName(DataType type) => type switch
+    {
+        DataType.SortedSet => "zset",
+        DataType.ChunkedString => "string",
+        _ => type.ToString().ToLowerInvariant(),
+    };
 
     /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
     private static Reply Exists(Transaction txn, Arguments request) =>

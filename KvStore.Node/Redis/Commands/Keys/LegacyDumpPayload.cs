@@ -1,4 +1,5 @@
 using System.IO.Hashing;
+using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
@@ -34,13 +35,19 @@ internal static class LegacyDumpPayload
             return;
         }
 
-        // The dumped metadata has no collection ID, so merging it keeps the ID of the new collection.
+        // No release that wrote this format had later types, so such a payload is forged.
+        CommandException.ThrowIf(keyRow.Type > DataType.Stream, "ERR Bad data format");
+
+        // Dumped metadata has no IDs, so merging it keeps the new ID. With IDs, it would refer to the rows of others.
+        var metadata = CollectionMetadata.Parser.ParseFrom(keyRow.Value);
+        CommandException.ThrowIf(!metadata.Id.IsEmpty || !metadata.ExpiryIndexId.IsEmpty, "ERR Bad data format");
+        CommandException.ThrowIf(metadata.NextFieldExpiryMs != 0, "ERR Bad data format");
         var collection = StoredCollection.Create(txn, key, keyRow.Type, expiresAtMs);
-        collection.Metadata.MergeFrom(keyRow.Value);
+        collection.Metadata.MergeFrom(metadata);
         collection.MarkModified();
         foreach (var row in rows.Skip(1))
         {
-            collection.PutRow(row.Key.Span, row.Value.Memory);
+            collection.PutRow(row.Key.Memory, row.Value.Memory);
         }
     }
 }

@@ -3,6 +3,7 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -15,6 +16,7 @@ internal static class MemoryCommands
 {
     // The approximate size of a stored row beyond its key and value.
     private const int RowOverheadBytes = 48;
+    private const int MetadataBytes = 32;
     private const int DefaultSamples = 5;
 
     public static DataCommand[] All { get; } =
@@ -54,22 +56,41 @@ internal static class MemoryCommands
         var key = request[2];
         var options = request.ParseOptions(3, "SAMPLES 1");
         var samples = options.GetInteger("SAMPLES", CommandException.Syntax, min: 0) ?? DefaultSamples;
-        if (txn.Read(key.Span) is not { Value: { } value, Type: var type })
+        if (txn.Read(key.Span) is not { Value: not null } row)
         {
             return Reply.Null;
         }
 
-        var keyRowBytes = key.Length + value.Length + RowOverheadBytes;
-        if (type == DataType.String || StoredCollection.Find(txn, key, type) is not { } collection)
+        if (row.IsString)
         {
-            return keyRowBytes;
+            return key.Length + StoredString.Open(txn, key, row).Length + RowOverheadBytes;
         }
 
-        var averageElementBytes = collection.Elements()
-            .Take(samples == 0 ? int.MaxValue : int.CreateSaturating(samples))
-            .Select(row => row.Element.Length + row.Value.Length + RowOverheadBytes)
-            .DefaultIfEmpty()
-            .Average();
-        return keyRowBytes + (long)(averageElementBytes * collection.Count);
+        var collection = StoredCollection.Open(txn, key, row);
+        var (elements, count) = GetElements(txn, collection, row.Type);
+        var sampledBytes = 0L;
+        var sampledCount = 0L;
+        foreach (var element in elements.Take(int.CreateSaturating(samples == 0 ? count : Math.Min(samples, count))))
+        {
+            collection.IgnoreValue(element);
+            sampledBytes += element.Key.Length + element.Value.Length + RowOverheadBytes;
+            sampledCount++;
+        }
+
+        var averageBytes = (double)sampledBytes / Math.Max(sampledCount, 1);
+        return key.Length + MetadataBytes + RowOverheadBytes + (long)(averageBytes * count);
+    }
+
+    private static (IEnumerable<Row> Elements, long Count) GetElements(
+        Transaction txn, StoredCollection collection, DataType type)
+    {
+        if (type == DataType.Hash)
+        {
+            var hash = new RedisHash(txn, collection);
+            return (hash.Fields(), hash.Count);
+        }
+
+        var rows = type == DataType.List ? new RedisList(collection).Scan() : collection.Rows.Scan(KeyRange.All);
+        return (rows, collection.Count);
     }
 }

@@ -43,7 +43,12 @@ internal static class ObjectCommands
             return Reply.Null;
         }
 
-        return type == DataType.String ? GetStringEncoding(value.Span) : GetCollectionEncoding(txn, key, type);
+        return type switch
+        {
+            DataType.String => GetStringEncoding(value.Span),
+            DataType.ChunkedString => "raw",
+            _ => GetCollectionEncoding(txn, key, type),
+        };
     }
 
     /// <summary><c>OBJECT FREQ key</c>. It fails for an existing key, as in Redis without an LFU policy.</summary>
@@ -75,17 +80,17 @@ internal static class ObjectCommands
         var collection = StoredCollection.Find(txn, key, type)!;
         return type switch
         {
-            DataType.Hash => HashFitsListpack() ? "listpack" : "hashtable",
+            DataType.Hash => HashFitsListpack(new RedisHash(txn, collection)) ? "listpack" : "hashtable",
             DataType.Set when FitsIntset() => "intset",
             DataType.Set => MembersFitListpack() ? "listpack" : "hashtable",
             DataType.SortedSet => MembersFitListpack() ? "listpack" : "skiplist",
-            DataType.List => ListFitsListpack(CollectionElements.Enumerate(txn, key)) ? "listpack" : "quicklist",
+            DataType.List => ListFitsListpack(new RedisList(collection)) ? "listpack" : "quicklist",
             _ => "stream",
         };
 
-        bool HashFitsListpack() =>
-            collection.Count <= MaxHashListpackEntries
-            && collection.Elements().All(field => IsShort(field.Element) && IsShort(field.Value));
+        static bool HashFitsListpack(RedisHash hash) =>
+            hash.Count <= MaxHashListpackEntries
+            && hash.Fields().All(field => IsShort(field.Key) && IsShort(field.Value));
 
         bool FitsIntset() =>
             collection.Count <= MaxIntsetEntries
@@ -98,18 +103,15 @@ internal static class ObjectCommands
     }
 
     // Estimates the listpack's size, and stops reading as soon as the limit is exceeded.
-    private static bool ListFitsListpack(IEnumerable<ReadOnlyMemory<byte>> elements)
+    private static bool ListFitsListpack(RedisList list)
     {
-        var bytes = ListpackOverheadBytes;
-        foreach (var element in elements)
+        var bytes = ListpackOverheadBytes + (list.Count * MinListpackEntryOverheadBytes);
+        var elements = list.Scan();
+        while (bytes <= MaxListListpackBytes && elements.MoveNext())
         {
-            bytes += element.Length + MinListpackEntryOverheadBytes;
-            if (bytes > MaxListListpackBytes)
-            {
-                return false;
-            }
+            bytes += elements.Current.Value.Length;
         }
 
-        return true;
+        return bytes <= MaxListListpackBytes;
     }
 }

@@ -1,4 +1,6 @@
 using KvStore.Resp;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Keys;
@@ -50,31 +52,47 @@ internal readonly record struct ScanRequest(
         }
 
         var scan = Parse(request, cursorIndex: 2);
-        var start = ScanCursor.Resolve(scan.Cursor, collection.Elements(rowPrefix).Select(row => row.Element));
-        return scan.CreatePage(
-            collection.Elements(rowPrefix, start.IsEmpty ? null : start),
-            scan.OmitsValues ? static (name, _) => [name] : format,
-            rowPrefix.Length);
+        return scan.ReadPage(collection.Rows, KeyRange.WithPrefix(rowPrefix), Format);
+
+        Reply[] Format(Row row)
+        {
+            var name = row.Key[rowPrefix.Length..];
+            if (!collection.IsLive(row) || !scan.Matches(name.Span))
+            {
+                return [];
+            }
+
+            return scan.OmitsValues ? [name] : format(name, row.Value);
+        }
     }
 
-    /// <summary>Builds the reply: the next cursor, and the items of this page that match the pattern.</summary>
-    /// <param name="items">The items from the cursor's position onwards, ordered by name.</param>
-    /// <param name="format">Converts an item to reply items. An empty result filters the item out.</param>
-    /// <param name="prefixLength">The number of leading bytes to remove from each name.</param>
-    public Reply CreatePage<T>(
-        IEnumerable<(ReadOnlyMemory<byte> Name, T Value)> items,
-        Func<ReadOnlyMemory<byte>, T, Reply[]> format,
-        int prefixLength = 0)
+    /// <summary>Returns whether a key or an element's name matches the <c>MATCH</c> pattern.</summary>
+    public bool Matches(ReadOnlySpan<byte> name) => Glob.IsMatch(Pattern.Span, name);
+
+    /// <summary>Examines up to <see cref="Count"/> rows from the cursor's position on.</summary>
+    /// <param name="range">The whole range of the scan.</param>
+    /// <param name="format">Converts a row to reply items. An empty result filters the row out.</param>
+    /// <returns>The reply: the next cursor, and the items.</returns>
+    public Reply ReadPage(OrderedRows rows, KeyRange range, Func<Row, Reply[]> format)
     {
-        // One extra item is read to find where the next page starts.
-        var page = items.Take(Count + 1).ToList();
-        var nextCursor = ScanCursor.Create(page.Count > Count ? page[Count].Name : default);
-        var pattern = Pattern;
-        var matches = page
-            .Take(Count)
-            .Select(item => (Name: item.Name[prefixLength..], item.Value))
-            .Where(item => Glob.IsMatch(pattern.Span, item.Name.Span))
-            .SelectMany(item => format(item.Name, item.Value));
-        return new Reply[] { $"{nextCursor}", matches.ToArray() };
+        var (remaining, rank) = ScanCursor.Resolve(Cursor, rows, range);
+        var items = new List<Reply>();
+        var examined = 0;
+        var nextCursor = 0L;
+
+        // One extra row is read to find where the next page starts.
+        foreach (var row in rows.Scan(remaining, limit: Count + 1))
+        {
+            if (examined++ < Count)
+            {
+                items.AddRange(format(row));
+            }
+            else
+            {
+                nextCursor = ScanCursor.Create(rows, row.Key, rank + Count);
+            }
+        }
+
+        return new Reply[] { $"{nextCursor}", items.ToArray() };
     }
 }

@@ -72,8 +72,9 @@ internal static class SortCommands
         Transaction txn, Arguments request, RequestOptions options)
     {
         var limitIndex = options.ArgumentIndex("LIMIT");
-        var offset = limitIndex > 0 ? request.GetInteger(limitIndex) : 0;
+        var offset = limitIndex > 0 ? Math.Max(request.GetInteger(limitIndex), 0) : 0;
         var count = limitIndex > 0 ? request.GetInteger(limitIndex + 1) : -1;
+        var limit = count < 0 ? long.MaxValue : count;
         var isDescending = options.ArgumentIndex("DESC") > options.ArgumentIndex("ASC");
         var byPattern = options["BY"];
         var getPatterns = options.All
@@ -94,16 +95,20 @@ internal static class SortCommands
                 getPatterns.Count > 0, "ERR GET option of SORT denied due to insufficient ACL permissions.");
         }
 
-        var elements = CollectionElements.Enumerate(txn, request[1], isReverse: isDescending).ToList();
+        // In the stored order, only the requested page has to be read.
+        var elements = CollectionElements
+            .Enumerate(txn, request[1], isDescending, keepsOrder ? offset : 0, keepsOrder ? limit : long.MaxValue)
+            .ToList();
         var lookups = (long)elements.Count * (getPatterns.Count + (byPattern is null ? 0 : 1));
         CommandException.ThrowIf(
             lookups > MaxLookups, $"ERR SORT looks up at most {MaxLookups} values: sort fewer elements");
         txn.Steps += lookups;
 
-        var sorted = keepsOrder ? elements : Order(txn, elements, byPattern, isDescending, options.Has("ALPHA"));
-        var page = sorted
-            .Skip(int.CreateSaturating(offset))
-            .Take(count < 0 ? int.MaxValue : int.CreateSaturating(count));
+        var page = keepsOrder
+            ? elements
+            : Order(txn, elements, byPattern, isDescending, options.Has("ALPHA"))
+                .Skip(int.CreateSaturating(offset))
+                .Take(int.CreateSaturating(limit));
         return getPatterns.Count == 0
             ? page.Select(element => (ReadOnlyMemory<byte>?)element)
             : page.SelectMany(element => getPatterns.Select(getPattern => LookUp(txn, getPattern, element)));
@@ -160,16 +165,17 @@ internal static class SortCommands
         var arrow = suffix.IndexOf("->"u8);
         var field = arrow < 0 ? [] : suffix[(arrow + 2)..];
         byte[] key = [.. text[..asterisk], .. element.Span, .. field.IsEmpty ? suffix : suffix[..arrow]];
-        if (!Limits.IsValidKey(key) || txn.Read(key) is not { Value: { } value, Type: var type })
+        if (!Limits.IsValidKey(key))
         {
             return null;
         }
 
-        if (type != (field.IsEmpty ? DataType.String : DataType.Hash))
+        var row = txn.Read(key);
+        if (field.IsEmpty)
         {
-            return null;
+            return txn.GetString(row);
         }
 
-        return field.IsEmpty ? value : StoredCollection.Find(txn, key, type)!.Get(field);
+        return row.Type == DataType.Hash ? StoredCollection.Open(txn, key, row).Get(field) : null;
     }
 }

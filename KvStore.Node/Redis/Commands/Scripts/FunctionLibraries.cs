@@ -2,6 +2,7 @@ using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Node.Redis.Commands.Scripts;
 
@@ -18,7 +19,7 @@ internal static class FunctionLibraries
     private const byte FunctionTag = 1;
     private const byte CountTag = 2;
 
-    // Holds the number of functions. Every change rewrites this row, so a scan reads it to detect concurrent changes.
+    // Holds the number of functions. Earlier releases watch this row for changes, so every change rewrites it.
     private static readonly byte[] CountRowKey = CreateRowKey(CountTag, "");
 
     public static IEnumerable<(string Name, ReadOnlyMemory<byte> Source)> GetAll(Transaction txn) =>
@@ -32,12 +33,10 @@ internal static class FunctionLibraries
     /// <param name="functionName">The name, in any case.</param>
     public static ReadOnlyMemory<byte>? FindSourceByFunction(Transaction txn, string functionName)
     {
-        if (txn.Read(CreateRowKey(FunctionTag, functionName.ToLowerInvariant())).Value is not { } libraryName)
-        {
-            return null;
-        }
-
-        return txn.Read(CreateRowKey(LibraryTag, Encoding.UTF8.GetString(libraryName.Span))).Value;
+        var rows = OpenRows(txn);
+        return rows.Find(CreateRowKey(FunctionTag, functionName.ToLowerInvariant())) is { } function
+            ? rows.Find([LibraryTag, .. function.Value.Span])?.Value
+            : null;
     }
 
     /// <summary>Adds libraries atomically.</summary>
@@ -55,7 +54,7 @@ internal static class FunctionLibraries
         WriteIndex(txn, oldIndex, newIndex);
         foreach (var (name, source) in names.Zip(sources))
         {
-            txn.PutRow(CreateRowKey(LibraryTag, name), source, DataType.String);
+            OpenRows(txn).Put(CreateRowKey(LibraryTag, name), source);
         }
 
         return names;
@@ -111,28 +110,30 @@ internal static class FunctionLibraries
         Transaction txn, Dictionary<string, string> oldIndex, Dictionary<string, string> newIndex)
     {
         txn.RequireFormat(format: 1);
+        var rows = OpenRows(txn);
         foreach (var functionName in oldIndex.Keys.Except(newIndex.Keys))
         {
-            txn.DeleteRow(CreateRowKey(FunctionTag, functionName));
+            rows.Delete(CreateRowKey(FunctionTag, functionName));
         }
 
         foreach (var libraryName in oldIndex.Values.Except(newIndex.Values))
         {
-            txn.DeleteRow(CreateRowKey(LibraryTag, libraryName));
+            rows.Delete(CreateRowKey(LibraryTag, libraryName));
         }
 
         foreach (var (functionName, libraryName) in newIndex.Except(oldIndex))
         {
-            txn.PutRow(CreateRowKey(FunctionTag, functionName), Encoding.UTF8.GetBytes(libraryName), DataType.String);
+            rows.Put(CreateRowKey(FunctionTag, functionName), Encoding.UTF8.GetBytes(libraryName));
         }
 
-        txn.PutRow(CountRowKey, Encoding.ASCII.GetBytes($"{newIndex.Count}"), DataType.String);
+        rows.Put(CountRowKey, Encoding.ASCII.GetBytes($"{newIndex.Count}"));
     }
 
     private static IEnumerable<(string Name, ReadOnlyMemory<byte> Value)> Scan(Transaction txn, byte tag) =>
-        txn.Scan(CountRowKey, ElementRow.GetRange(ElementRow.FunctionsId, [tag]))
-            .Select(row => (Encoding.UTF8.GetString(ElementRow.GetElement(row.Key).Span[1..]), row.Value));
+        OpenRows(txn).Scan(KeyRange.WithPrefix((byte[])[tag]))
+            .Select(row => (Encoding.UTF8.GetString(row.Key.Span[1..]), row.Value));
 
-    private static byte[] CreateRowKey(byte tag, string name) =>
-        ElementRow.CreateKey(ElementRow.FunctionsId, [tag, .. Encoding.UTF8.GetBytes(name)]);
+    private static OrderedRows OpenRows(Transaction txn) => txn.OpenReservedRows(ElementRow.FunctionsId);
+
+    private static byte[] CreateRowKey(byte tag, string name) => [tag, .. Encoding.UTF8.GetBytes(name)];
 }

@@ -1,6 +1,7 @@
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 
 namespace KvStore.Node.Redis.Commands.Scripts;
 
@@ -14,14 +15,17 @@ internal static class ScriptCache
     private const int MinChargedBytes = 16 << 10; // Limits the cache to 1,024 scripts.
     private const int Sha1HexLength = 40;
 
-    // Holds the total size that is charged for the scripts.
-    private static readonly byte[] SizeRowKey = CreateRowKey("");
+    // Holds the total size that is charged for the scripts. Every other row is named by a SHA-1 in lower case.
+    private static readonly byte[] SizeRowKey = [];
 
     /// <summary>Returns the source of a script, or null if it is not cached.</summary>
     /// <param name="sha1">The hexadecimal SHA-1 of the source, in either case.</param>
-    public static ReadOnlyMemory<byte>? Find(Transaction txn, ReadOnlyMemory<byte> sha1) => sha1.Length == Sha1HexLength
-        ? txn.Read(CreateRowKey(Encoding.Latin1.GetString(sha1.Span).ToLowerInvariant())).Value
-        : null;
+    public static ReadOnlyMemory<byte>? Find(Transaction txn, ReadOnlyMemory<byte> sha1)
+    {
+        Span<byte> rowKey = stackalloc byte[Sha1HexLength];
+        var isValid = sha1.Length == Sha1HexLength && Ascii.ToLower(sha1.Span, rowKey, out _) == OperationStatus.Done;
+        return isValid ? FindRow(txn, rowKey)?.Value : null;
+    }
 
     /// <summary>
     /// Caches a script. If the cache is full, it is cleared first; clients resend a script when they get
@@ -29,32 +33,38 @@ internal static class ScriptCache
     /// </summary>
     public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source)
     {
-        var rowKey = CreateRowKey(sha1);
-        if (txn.Read(rowKey).Value is not null)
+        Span<byte> rowKey = stackalloc byte[Sha1HexLength];
+        Encoding.ASCII.GetBytes(sha1, rowKey);
+        if (FindRow(txn, rowKey) is not null)
         {
             return;
         }
 
+        var rows = OpenRows(txn);
         var chargedBytes = Math.Max(source.Length, MinChargedBytes);
-        var usedBytes = txn.Read(SizeRowKey).Value is { } text ? Arguments.ParseInteger(text.Span) : 0;
+        var usedBytes = rows.Find(SizeRowKey) is { } size ? Arguments.ParseInteger(size.Value.Span) : 0;
         if (usedBytes + chargedBytes > MaxTotalBytes)
         {
             Clear(txn);
             usedBytes = 0;
         }
 
-        txn.PutRow(rowKey, source, DataType.String);
-        txn.PutRow(SizeRowKey, Encoding.ASCII.GetBytes($"{usedBytes + chargedBytes}"), DataType.String);
+        rows.Put(rowKey.ToArray(), source);
+        rows.Put(SizeRowKey, Encoding.ASCII.GetBytes($"{usedBytes + chargedBytes}"));
     }
 
     public static void Clear(Transaction txn)
     {
-        foreach (var row in txn.Scan(SizeRowKey, ElementRow.GetRange(ElementRow.ScriptsId)))
+        var rows = OpenRows(txn);
+        foreach (var row in rows.Scan(KeyRange.All))
         {
-            txn.DeleteRow(row.Key);
+            rows.Delete(row.Key);
         }
     }
 
-    private static byte[] CreateRowKey(string sha1) =>
-        ElementRow.CreateKey(ElementRow.ScriptsId, Encoding.UTF8.GetBytes(sha1));
+    // A cached script never changes, so a command that finds its script does not conflict with the caching of others.
+    private static Row? FindRow(Transaction txn, ReadOnlySpan<byte> rowKey) =>
+        txn.OpenReservedRows(ElementRow.ScriptsId, ignoresAdditions: true).Find(rowKey) ?? OpenRows(txn).Find(rowKey);
+
+    private static OrderedRows OpenRows(Transaction txn) => txn.OpenReservedRows(ElementRow.ScriptsId);
 }

@@ -1,3 +1,4 @@
+using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
@@ -26,7 +27,7 @@ internal static class ServerCommands
 
     public static ExecutableCommand[] All { get; } =
     [
-        new DataCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, KeySpec.None, Info),
+        new KeyspaceCommand("info", arity: -1, Loading | Stale | Sentinel, AclCategories.Dangerous, Info),
         new DataCommand("time", arity: 1, Loading | Stale | Fast, AclCategories.None, KeySpec.None, Time),
         new DataCommand("lastsave", arity: 1, Loading | Stale | Fast, AclCategories.Admin, KeySpec.None, LastSave),
         new ConnectionCommand(

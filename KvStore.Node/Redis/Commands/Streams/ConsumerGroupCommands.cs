@@ -74,7 +74,7 @@ internal static class ConsumerGroupCommands
             DeliveryTimeMs = deliveryTimeMs,
             DeliveryCount = deliveryCount,
         };
-        group.PutPending(id, pending);
+        group.Pending.Put(id, pending);
     }
 
     /// <summary><c>XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD entries-read]</c></summary>
@@ -202,12 +202,19 @@ internal static class ConsumerGroupCommands
         return (key, entries, isHistory);
     }
 
-    private static List<(StreamId Id, StreamEntry? Entry)> DeliverNew(
+    private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> DeliverNew(
         RedisStream stream, ConsumerGroup group, StreamReadRequest read, long count, long nowMs)
     {
-        var entries = group.LastDeliveredId == StreamId.Max
-            ? []
-            : stream.Entries(group.LastDeliveredId.Next, StreamId.Max, count: Math.Min(count, MaxDeliveries)).ToList();
+        var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
+        if (group.LastDeliveredId < StreamId.Max)
+        {
+            var firstId = group.LastDeliveredId.Next;
+            foreach (var row in stream.Scan(firstId, StreamId.Max, count: Math.Min(count, MaxDeliveries)))
+            {
+                entries.Add((StreamRow.GetId(row), row.Value));
+            }
+        }
+
         if (entries.Count == 0)
         {
             // To keep polling and blocking out of the log, an empty read writes only to create a consumer, and only
@@ -244,9 +251,7 @@ internal static class ConsumerGroupCommands
     private static Reply ClaimIdleThenDeliverNew(
         RedisStream stream, ConsumerGroup group, StreamReadRequest read, long minIdleMs, long nowMs)
     {
-        var claimed = group.PendingEntries()
-            .Where(item => nowMs - item.Entry.DeliveryTimeMs >= minIdleMs)
-            .OrderBy(item => item.Entry.DeliveryTimeMs)
+        var claimed = group.Pending.ScanDeliveredBy(nowMs - minIdleMs)
             .Select(item => (item.Id, Entry: stream.Get(item.Id), Pending: item.Entry))
             .Where(item => item.Entry is not null)
             .Take((int)Math.Min(read.Count, MaxDeliveries))
@@ -265,23 +270,30 @@ internal static class ConsumerGroupCommands
 
         var remaining = read.Count - claimed.Count;
         var delivered = remaining > 0 ? DeliverNew(stream, group, read, remaining, nowMs) : [];
+
+        // A read that is going to block must not write.
+        if (read.BlockMs is null || claimed.Count + delivered.Count > 0)
+        {
+            group.Pending.EnableTimeIndex();
+        }
+
         var claimedItems = claimed.Select(item =>
-            Format(item.Id, item.Entry!, nowMs - item.Pending.DeliveryTimeMs, item.Pending.DeliveryCount));
-        var newItems = delivered.Select(item => Format(item.Id, item.Entry!, idleMs: 0, deliveryCount: 0));
+            Format(item.Id, item.Entry!.Value, nowMs - item.Pending.DeliveryTimeMs, item.Pending.DeliveryCount));
+        var newItems = delivered.Select(item => Format(item.Id, item.Entry!.Value, idleMs: 0, deliveryCount: 0));
         return Reply.Array(claimedItems.Concat(newItems));
 
-        static Reply Format(StreamId id, StreamEntry entry, long idleMs, long deliveryCount) =>
-            new Reply[] { $"{id}", StreamReplies.FormatFields(entry), idleMs, deliveryCount };
+        static Reply Format(StreamId id, ReadOnlyMemory<byte> entry, long idleMs, long deliveryCount) =>
+            new Reply[] { StreamReplies.FormatId(id), StreamReplies.FormatFields(entry), idleMs, deliveryCount };
     }
 
     // Returns the consumer's own pending entries. An entry that was deleted from the stream is null.
-    private static List<(StreamId Id, StreamEntry? Entry)> RedeliverPending(
+    private static List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> RedeliverPending(
         RedisStream stream, ConsumerGroup group, StreamReadRequest read, StreamId afterId, long nowMs)
     {
-        var history = group.PendingEntries(afterId.Next, consumer: read.Consumer)
+        var history = group.Pending.ScanConsumer(read.Consumer, afterId.Next)
             .Take((int)Math.Min(read.Count, MaxDeliveries))
             .ToList();
-        var entries = new List<(StreamId Id, StreamEntry? Entry)>(history.Count);
+        var entries = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>(history.Count);
         foreach (var (id, pending) in history)
         {
             var entry = stream.Get(id);

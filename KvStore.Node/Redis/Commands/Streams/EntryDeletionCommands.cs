@@ -58,7 +58,7 @@ internal static class EntryDeletionCommands
 
         long AcknowledgeAndDelete(StreamId id)
         {
-            if (!group.Acknowledge(id))
+            if (!group.Pending.Remove(id))
             {
                 return NotFound;
             }

@@ -50,8 +50,8 @@ internal static class IdempotencyCommands
     {
         var id = StreamArguments.ParseId(request[4]);
         var stream = RedisStream.Find(txn, request[1]) ?? throw new CommandException("ERR no such key");
-        CommandException.ThrowIf(stream.Get(id) is null, "ERR No such message in stream");
-        new IdempotentProducers(stream, txn).Add(request[2], request[3], id);
+        CommandException.ThrowIf(!stream.Contains(id), "ERR No such message in stream");
+        new IdempotentProducers(stream).Add(request[2], request[3], id);
         return Reply.Ok;
     }
 }

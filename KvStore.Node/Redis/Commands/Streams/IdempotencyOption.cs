@@ -29,15 +29,15 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         return new IdempotencyOption(producerId, idempotentId);
     }
 
-    /// <summary>Returns the explicit ID, or else a hash of the entry that ignores the order of its fields.</summary>
-    public ReadOnlyMemory<byte> GetIdempotentId(StreamEntry entry)
+    /// <summary>Returns the explicit ID, or else a hash of the encoded entry that ignores its field order.</summary>
+    public ReadOnlyMemory<byte> GetIdempotentId(ReadOnlySpan<byte> entry)
     {
         if (IdempotentId is { } explicitId)
         {
             return explicitId;
         }
 
-        var fieldHashes = entry.FieldsAndValues
+        var fieldHashes = StreamEntry.Parser.ParseFrom(entry).FieldsAndValues
             .Chunk(2)
             .Select(pair => XxHash128.Hash([.. XxHash128.Hash(pair[0].Span), .. pair[1].Span]))
             .OrderBy(Convert.ToHexString, StringComparer.Ordinal);

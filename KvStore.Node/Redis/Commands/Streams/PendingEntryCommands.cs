@@ -44,10 +44,12 @@ internal static class PendingEntryCommands
         var count = request.GetInteger(startIndex + 2);
         var start = StreamArguments.ParseBound(request, startIndex, isUpper: false);
         var end = StreamArguments.ParseBound(request, startIndex + 1, isUpper: true);
-        var consumer = request.Count > startIndex + 3 ? request[startIndex + 3] : (ReadOnlyMemory<byte>?)null;
+        var consumerIndex = startIndex + 3;
 
         var (_, group) = ConsumerGroupCommands.GetStreamAndGroup(txn, request[1], request[2]);
-        var inRange = start > end ? [] : group.PendingEntries(start, end, consumer);
+        var inRange = consumerIndex < request.Count
+            ? group.Pending.ScanConsumer(request[consumerIndex], start, end)
+            : group.Pending.Scan(start, end);
         return Reply.Array(inRange
             .Where(item => GetIdleMs(item.Entry) >= minIdleMs)
             .Take(int.CreateSaturating(count))
@@ -76,7 +78,7 @@ internal static class PendingEntryCommands
 
         // All IDs are parsed first, so an invalid one acknowledges nothing.
         var ids = request.Rest.Skip(2).Select(StreamArguments.ParseId).ToList();
-        return ids.Count(group.Acknowledge);
+        return ids.Count(group.Pending.Remove);
     }
 
     /// <summary>
@@ -94,8 +96,8 @@ internal static class PendingEntryCommands
         var released = 0;
         foreach (var id in ids)
         {
-            var pending = group.FindPending(id);
-            if (pending is null && !(isForced && stream.Get(id) is not null))
+            var pending = group.Pending.Find(id);
+            if (pending is null && !(isForced && stream.Contains(id)))
             {
                 continue;
             }
@@ -107,7 +109,7 @@ internal static class PendingEntryCommands
                 "FATAL" => long.MaxValue,
                 _ => oldCount,
             };
-            group.PutPending(id, new PendingEntry { DeliveryCount = newCount });
+            group.Pending.Put(id, new PendingEntry { DeliveryCount = newCount });
             released++;
         }
 
@@ -142,13 +144,13 @@ internal static class PendingEntryCommands
         var justIds = options.Has("JUSTID");
         var lastId = options["LASTID"] is { } text ? StreamArguments.ParseId(text) : StreamId.Min;
 
-        var claimed = new List<(StreamId Id, StreamEntry? Entry)>();
+        var claimed = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         foreach (var id in ids)
         {
-            var pending = group.FindPending(id);
+            var pending = group.Pending.Find(id);
             if (stream.Get(id) is not { } entry)
             {
-                group.Acknowledge(id); // The entry was deleted, so no consumer can process it.
+                group.Pending.Remove(id); // The entry was deleted, so no consumer can process it.
             }
             else if (pending is null ? options.Has("FORCE") : nowMs - pending.DeliveryTimeMs >= minIdleMs)
             {
@@ -187,11 +189,10 @@ internal static class PendingEntryCommands
 
         // One extra entry is read to find the next start ID, which stays 0-0 if the scan reaches the end of the list.
         var maxScanned = count * AutoClaimScanFactor;
-        var candidates = group.PendingEntries(start).Take(maxScanned + 1).ToList();
         var nextStart = StreamId.Min;
-        var claimed = new List<(StreamId Id, StreamEntry? Entry)>();
+        var claimed = new List<(StreamId Id, ReadOnlyMemory<byte>? Entry)>();
         var deletedIds = new List<Reply>();
-        foreach (var (scanned, (id, pending)) in candidates.Index())
+        foreach (var (scanned, (id, pending)) in group.Pending.Scan(start).Index())
         {
             if (scanned == maxScanned || claimed.Count + deletedIds.Count == count)
             {
@@ -201,7 +202,7 @@ internal static class PendingEntryCommands
 
             if (stream.Get(id) is not { } entry)
             {
-                group.Acknowledge(id);
+                group.Pending.Remove(id);
                 deletedIds.Add($"{id}");
             }
             else if (nowMs - pending.DeliveryTimeMs >= minIdleMs)
@@ -218,18 +219,18 @@ internal static class PendingEntryCommands
     // The summary form of XPENDING: the total, the lowest and highest ID, and a count per consumer.
     private static Reply Summarize(ConsumerGroup group)
     {
-        var pending = group.PendingEntries().ToList();
-        if (pending.Count == 0)
+        var count = group.Pending.Count();
+        if (count == 0)
         {
             return new Reply[] { 0, Reply.Null, Reply.Null, Reply.NullArray };
         }
 
-        var consumers = pending
-            .Where(item => !item.Entry.Consumer.IsEmpty)
-            .CountBy(item => item.Entry.Consumer)
-            .OrderBy(consumer => consumer.Key, KeyComparer.Instance)
-            .Select(consumer => (Reply)new Reply[] { consumer.Key.Memory, $"{consumer.Value}" });
-        return new Reply[] { pending.Count, $"{pending[0].Id}", $"{pending[^1].Id}", consumers.ToArray() };
+        var firstId = group.Pending.Scan().FirstOrDefault().Id;
+        var lastId = group.Pending.Scan(isReverse: true).FirstOrDefault().Id;
+        var consumers = group.Pending.CountByConsumer()
+            .Where(consumer => consumer.PendingCount > 0 && !consumer.Name.IsEmpty)
+            .Select(consumer => (Reply)new Reply[] { consumer.Name, $"{consumer.PendingCount}" });
+        return new Reply[] { count, $"{firstId}", $"{lastId}", consumers.ToArray() };
     }
 
     // The options can come before or after the IDS block.
@@ -270,6 +271,6 @@ internal static class PendingEntryCommands
     private static long GetCountAfterClaim(PendingEntry? pending, bool justIds) =>
         (pending?.DeliveryCount ?? 1) + (justIds ? 0 : 1);
 
-    private static Reply FormatClaimed(List<(StreamId Id, StreamEntry? Entry)> claimed, bool justIds) =>
+    private static Reply FormatClaimed(List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> claimed, bool justIds) =>
         justIds ? claimed.Select(item => (Reply)$"{item.Id}").ToArray() : StreamReplies.FormatEntries(claimed);
 }

@@ -16,7 +16,9 @@ internal readonly record struct RequestedId(StreamId MinId, bool GeneratesTime, 
     {
         if (text is [(byte)'*'])
         {
-            return new RequestedId(new StreamId((ulong)txn.NowMs, 0), GeneratesTime: true, GeneratesSequence: true);
+            // Any time between the request and its reply will do, so a delay need not force re-execution.
+            var minId = new StreamId((ulong)txn.StartTimeMs, 0);
+            return new RequestedId(minId, GeneratesTime: true, GeneratesSequence: true);
         }
 
         var generatesSequence = text is [.., (byte)'-', (byte)'*'];

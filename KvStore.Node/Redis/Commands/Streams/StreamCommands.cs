@@ -33,11 +33,7 @@ internal static class StreamCommands
         var idIndex = options.NextIndex;
         var itemCount = request.Count - idIndex - 1;
         CommandException.ThrowIfWrongArity(itemCount < 2 || itemCount % 2 != 0, request);
-        var entry = new StreamEntry
-        {
-            FieldsAndValues = { request.Rest.Skip(idIndex).Select(UnsafeByteOperations.UnsafeWrap) },
-        };
-        CommandException.ThrowIf(entry.CalculateSize() > Limits.MaxValueBytes, CommandException.StringTooLong);
+        var entry = EncodeEntry(request, idIndex + 1);
         var requestedId = RequestedId.Parse(txn, request[idIndex].Span);
         if (options.RequiresExistingStream && RedisStream.Find(txn, request[1]) is null)
         {
@@ -48,11 +44,11 @@ internal static class StreamCommands
         var id = requestedId.Resolve(stream.LastId);
         if (options.Idempotency is { } idempotency)
         {
-            var producers = new IdempotentProducers(stream, txn);
+            var producers = new IdempotentProducers(stream);
             var idempotentId = idempotency.GetIdempotentId(entry);
             if (producers.Find(idempotency.ProducerId, idempotentId) is { } originalId)
             {
-                return $"{originalId}";
+                return StreamReplies.FormatId(originalId);
             }
 
             producers.Add(idempotency.ProducerId, idempotentId, id);
@@ -60,7 +56,7 @@ internal static class StreamCommands
 
         stream.Add(id, entry);
         options.Trim(stream);
-        return $"{id}";
+        return StreamReplies.FormatId(id);
     }
 
     /// <summary><c>XLEN key</c></summary>
@@ -95,7 +91,7 @@ internal static class StreamCommands
             maxDeletedId is null && lastId < stream.MaxDeletedId,
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
         CommandException.ThrowIf(
-            stream.Entries(isReverse: true, count: 1).Any(newest => lastId < newest.Id),
+            lastId < stream.FindEndId(isNewest: true),
             "ERR The ID specified in XSETID is smaller than the target stream top item");
         CommandException.ThrowIf(
             entriesAdded < stream.Count,
@@ -112,6 +108,26 @@ internal static class StreamCommands
     /// <summary><c>XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]</c></summary>
     private static Reply XRead(Transaction txn, Arguments request) =>
         ReadStreams(txn, StreamReadRequest.Parse(request, isGroup: false));
+
+    // Encodes the arguments from an index on as the fields and values of an entry.
+    private static byte[] EncodeEntry(Arguments request, int start)
+    {
+        var bytes = 0;
+        for (var i = start; i < request.Count; i++)
+        {
+            bytes += StreamEntryCodec.GetEncodedBytes(request[i].Length);
+        }
+
+        CommandException.ThrowIf(bytes > Limits.MaxValueBytes, CommandException.StringTooLong);
+        var entry = new byte[bytes];
+        var offset = 0;
+        for (var i = start; i < request.Count; i++)
+        {
+            StreamEntryCodec.WriteItem(entry, ref offset, request[i].Span);
+        }
+
+        return entry;
+    }
 
     private static IEnumerable<ReadOnlyMemory<byte>> FindReadKeys(Arguments request) =>
         StreamReadRequest.FindKeys(request, isGroup: false);
@@ -133,15 +149,14 @@ internal static class StreamCommands
             return Array.Empty<Reply>();
         }
 
-        return count <= 0 ? Reply.NullArray : StreamReplies.FormatEntries(stream.Entries(start, end, isReverse, count));
+        return count <= 0 ? Reply.NullArray : StreamReplies.FormatRange(stream, start, end, isReverse, count);
     }
 
     private static Reply ReadStreams(Transaction txn, StreamReadRequest read) =>
         StreamReplies.FormatStreams(Enumerable.Range(0, read.Streams.Count).Select(i =>
-            (read.Streams[i].Key, StreamReplies.FormatEntries(ReadStream(txn, read, i)), IsHistory: false)));
+            (read.Streams[i].Key, ReadStream(txn, read, i), IsHistory: false)));
 
-    private static IEnumerable<(StreamId Id, StreamEntry? Entry)> ReadStream(
-        Transaction txn, StreamReadRequest read, int streamIndex)
+    private static Reply ReadStream(Transaction txn, StreamReadRequest read, int streamIndex)
     {
         var (key, idText) = read.Streams[streamIndex];
         var stream = RedisStream.Find(txn, key);
@@ -150,7 +165,7 @@ internal static class StreamCommands
             "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
         if (idText.Span is [(byte)'+'] && stream?.Count > 0)
         {
-            return stream.Entries(isReverse: true, count: 1);
+            return StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isReverse: true, count: 1);
         }
 
         if (idText.Span is [(byte)'$' or (byte)'+'])
@@ -162,7 +177,7 @@ internal static class StreamCommands
 
         var afterId = StreamArguments.ParseId(idText);
         return stream is null || afterId == StreamId.Max
-            ? []
-            : stream.Entries(afterId.Next, StreamId.Max, count: read.Count);
+            ? Array.Empty<Reply>()
+            : StreamReplies.FormatRange(stream, afterId.Next, StreamId.Max, isReverse: false, read.Count);
     }
 }

@@ -30,12 +30,12 @@ internal static class StreamInfoCommand
     {
         var group = ConsumerGroupCommands.GetSubcommandGroup(GetStream(txn, request), request);
         var nowMs = txn.NowMs;
-        var pendingCounts = group.PendingEntries().CountBy(item => item.Entry.Consumer).ToDictionary();
-        return Reply.Array(group.Consumers().Select(consumer => Describe(consumer.Name, consumer.State)));
+        return Reply.Array(group.Pending.CountByConsumer()
+            .Select(consumer => Describe(consumer.Name, consumer.State, consumer.PendingCount)));
 
-        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state) => Reply.Map(
+        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state, long pendingCount) => Reply.Map(
             "name", name,
-            "pending", pendingCounts.GetValueOrDefault(UnsafeByteOperations.UnsafeWrap(name)),
+            "pending", pendingCount,
             "idle", Math.Max(0, nowMs - state.SeenTimeMs),
             "inactive", state.ActiveTimeMs == 0 ? -1 : Math.Max(0, nowMs - state.ActiveTimeMs));
     }
@@ -49,8 +49,8 @@ internal static class StreamInfoCommand
         Reply Describe(ConsumerGroup group) => Reply.Map(
         [
             "name", group.Name,
-            "consumers", group.Consumers().Count(),
-            "pending", group.PendingEntries().Count(),
+            "consumers", group.CountConsumers(),
+            "pending", group.Pending.Count(),
             .. GetProgressFields(stream, group),
         ]);
     }
@@ -69,10 +69,10 @@ internal static class StreamInfoCommand
         {
             return Reply.Map(
             [
-                .. GetStreamFields(txn, stream),
-                "groups", ConsumerGroup.GetAll(stream).Count(),
-                "first-entry", FormatFirst(stream.Entries(count: 1)),
-                "last-entry", FormatFirst(stream.Entries(isReverse: true, count: 1)),
+                .. GetStreamFields(stream),
+                "groups", ConsumerGroup.Count(stream),
+                "first-entry", FormatEnd(stream, isNewest: false),
+                "last-entry", FormatEnd(stream, isNewest: true),
             ]);
         }
 
@@ -85,8 +85,8 @@ internal static class StreamInfoCommand
         };
         return Reply.Map(
         [
-            .. GetStreamFields(txn, stream),
-            "entries", StreamReplies.FormatEntries(stream.Entries(count: count)),
+            .. GetStreamFields(stream),
+            "entries", StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isReverse: false, count),
             "groups", Reply.Array(ConsumerGroup.GetAll(stream).Select(group => DescribeInFull(stream, group, count))),
         ]);
     }
@@ -94,15 +94,17 @@ internal static class StreamInfoCommand
     private static RedisStream GetStream(Transaction txn, Arguments request) =>
         RedisStream.Find(txn, request[2]) ?? throw new CommandException("ERR no such key");
 
-    private static Reply FormatFirst(IEnumerable<(StreamId Id, StreamEntry? Entry)> entries) =>
-        StreamReplies.FormatEntries(entries).Items is [var entry] ? entry : Reply.Null;
+    private static Reply FormatEnd(RedisStream stream, bool isNewest) =>
+        StreamReplies.FormatRange(stream, StreamId.Min, StreamId.Max, isNewest, count: 1).Items is [var entry]
+            ? entry
+            : Reply.Null;
 
-    private static Reply[] GetStreamFields(Transaction txn, RedisStream stream)
+    private static Reply[] GetStreamFields(RedisStream stream)
     {
         // Clients expect every field that Redis has. There is no radix tree here, so its size is an estimate, and the
         // two lifetime counters of idempotent IDs are not kept.
         var radixTreeKeys = (stream.Count + EntriesPerNode - 1) / EntriesPerNode;
-        var producers = new IdempotentProducers(stream, txn);
+        var producers = new IdempotentProducers(stream);
         var (producerCount, idempotentIdCount) = producers.CountTracked();
         return
         [
@@ -112,7 +114,7 @@ internal static class StreamInfoCommand
             "last-generated-id", $"{stream.LastId}",
             "max-deleted-entry-id", $"{stream.MaxDeletedId}",
             "entries-added", stream.Collection.Metadata.EntriesAdded,
-            "recorded-first-entry-id", $"{stream.Entries(count: 1).Select(entry => entry.Id).FirstOrDefault()}",
+            "recorded-first-entry-id", $"{stream.FindEndId(isNewest: false) ?? StreamId.Min}",
             "idmp-duration", producers.DurationSeconds,
             "idmp-maxsize", producers.MaxSize,
             "pids-tracked", producerCount,
@@ -136,8 +138,8 @@ internal static class StreamInfoCommand
     // The number of entries not yet delivered to a group, or null if deletions make it impossible to compute.
     private static long? GetLag(RedisStream stream, StreamId lastDeliveredId, long? entriesRead)
     {
-        var isBeforeAllEntries = stream.Entries(count: 1)
-            .All(first => lastDeliveredId < first.Id && stream.MaxDeletedId < first.Id);
+        var isBeforeAllEntries = stream.FindEndId(isNewest: false) is not { } firstId
+            || (lastDeliveredId < firstId && stream.MaxDeletedId < firstId);
         if (isBeforeAllEntries)
         {
             return stream.Count;
@@ -150,26 +152,27 @@ internal static class StreamInfoCommand
 
     private static Reply DescribeInFull(RedisStream stream, ConsumerGroup group, int count)
     {
-        var pending = group.PendingEntries().ToList();
-        var pendingByConsumer = pending.ToLookup(item => item.Entry.Consumer);
+        var pending = group.Pending.Scan().Take(count).Select(item => FormatWithConsumer(item.Id, item.Entry));
+        var consumers = group.Pending.CountByConsumer()
+            .Select(consumer => Describe(consumer.Name, consumer.State, consumer.PendingCount));
         return Reply.Map(
         [
             "name", group.Name,
             .. GetProgressFields(stream, group),
-            "pel-count", pending.Count,
-            "pending", Reply.Array(pending.Take(count).Select(item => FormatWithConsumer(item.Id, item.Entry))),
-            "consumers", Reply.Array(group.Consumers().Select(consumer => Describe(consumer.Name, consumer.State))),
+            "pel-count", group.Pending.Count(),
+            "pending", Reply.Array(pending),
+            "consumers", Reply.Array(consumers),
         ]);
 
-        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state)
+        Reply Describe(ReadOnlyMemory<byte> name, ConsumerState state, long pendingCount)
         {
-            var owned = pendingByConsumer[UnsafeByteOperations.UnsafeWrap(name)].ToList();
+            var owned = group.Pending.ScanConsumer(name).Take((int)Math.Min(count, pendingCount));
             return Reply.Map(
                 "name", name,
                 "seen-time", state.SeenTimeMs,
                 "active-time", state.ActiveTimeMs == 0 ? -1 : state.ActiveTimeMs,
-                "pel-count", owned.Count,
-                "pending", Reply.Array(owned.Take(count).Select(item => Format(item.Id, item.Entry))));
+                "pel-count", pendingCount,
+                "pending", Reply.Array(owned.Select(item => Format(item.Id, item.Entry))));
         }
 
         static Reply FormatWithConsumer(StreamId id, PendingEntry entry) =>

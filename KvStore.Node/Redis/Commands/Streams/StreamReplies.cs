@@ -1,5 +1,4 @@
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Streams;
@@ -7,17 +6,75 @@ namespace KvStore.Node.Redis.Commands.Streams;
 /// <summary>Builds the replies that several stream commands share.</summary>
 internal static class StreamReplies
 {
-    /// <summary>Converts an entry to a flat array of its fields and values.</summary>
-    public static Reply FormatFields(StreamEntry entry) =>
-        entry.FieldsAndValues.Select(item => (Reply)item.Memory).ToArray();
+    // A range may hold far fewer entries than its COUNT, so a large reply starts at this size and grows.
+    private const int MaxInitialEntries = 64;
+
+    // The length of a generated ID, such as "1700000000000-10".
+    private const int TypicalIdBytes = 16;
+
+    /// <summary>Converts an ID to a bulk string.</summary>
+    public static Reply FormatId(StreamId id)
+    {
+        Span<byte> text = stackalloc byte[StreamId.MaxTextBytes];
+        return text[..id.Format(text)].ToArray();
+    }
+
+    /// <summary>Converts an encoded entry to a flat array of its fields and values, without copying them.</summary>
+    public static Reply[] FormatFields(ReadOnlyMemory<byte> entry)
+    {
+        var encoded = entry.Span;
+        var items = new Reply[StreamEntryCodec.CountItems(encoded)];
+        var offset = 0;
+        for (var i = 0; i < items.Length; i++)
+        {
+            var (start, length) = StreamEntryCodec.ReadItem(encoded, ref offset);
+            items[i] = entry.Slice(start, length);
+        }
+
+        return items;
+    }
+
+    /// <summary>Reads the entries in an inclusive ID range into an array of ID and fields pairs.</summary>
+    public static Reply FormatRange(RedisStream stream, StreamId from, StreamId to, bool isReverse, long count)
+    {
+        var capacity = (int)Math.Min(Math.Min(count, stream.Count), MaxInitialEntries);
+        Reply[] items = [];
+        var itemCount = 0;
+        byte[] idBuffer = []; // Shared by the texts of many IDs.
+        var idOffset = 0;
+        foreach (var row in stream.Scan(from, to, isReverse, count))
+        {
+            if (itemCount == items.Length)
+            {
+                Array.Resize(ref items, Math.Max(capacity, 2 * itemCount));
+            }
+
+            if (idBuffer.Length - idOffset < StreamId.MaxTextBytes)
+            {
+                idBuffer = new byte[(capacity * TypicalIdBytes) + StreamId.MaxTextBytes];
+                idOffset = 0;
+            }
+
+            var idLength = StreamRow.GetId(row).Format(idBuffer.AsSpan(idOffset));
+            var id = new ReadOnlyMemory<byte>(idBuffer, idOffset, idLength);
+            idOffset += idLength;
+            items[itemCount++] = new Reply[] { id, FormatFields(row.Value) };
+        }
+
+        Array.Resize(ref items, itemCount);
+        return Reply.Array(items);
+    }
 
     /// <summary>
-    /// Converts entries to an array of ID and fields pairs. A null entry, which was deleted while it was pending, has
-    /// nil in place of its fields.
+    /// Converts encoded entries to an array of ID and fields pairs. A null entry, which was deleted while it was
+    /// pending, has nil in place of its fields.
     /// </summary>
-    public static Reply FormatEntries(IEnumerable<(StreamId Id, StreamEntry? Entry)> entries) =>
-        Reply.Array(entries.Select(item =>
-            (Reply)new Reply[] { $"{item.Id}", item.Entry is null ? Reply.NullArray : FormatFields(item.Entry) }));
+    public static Reply FormatEntries(List<(StreamId Id, ReadOnlyMemory<byte>? Entry)> entries) =>
+        Reply.Array(entries.Select(static item => (Reply)new Reply[]
+        {
+            FormatId(item.Id),
+            item.Entry is { } entry ? FormatFields(entry) : Reply.NullArray,
+        }));
 
     /// <summary>Builds the reply of <c>XREAD</c> or <c>XREADGROUP</c>, which is nil if it has no streams.</summary>
     /// <param name="streams">

@@ -103,12 +103,25 @@ internal sealed class StreamWriteOptions
 
         var limit = _limit is null or 0 ? MaxTrimmedEntries : Math.Min(_limit.Value, MaxTrimmedEntries);
         var maxRemoved = Math.Min(excess, limit);
+
+        // With DELREF or ACKED, Redis examines entries one by one, so an approximate trim stops at a node boundary only
+        // when it reaches LIMIT.
+        var isCappedByLimit = limit < Math.Min(stream.Count, excess + EntriesPerNode - 1);
+        var trimsWholeNodes = _isApproximate && (_policy == StreamDeletePolicy.KeepReferences || isCappedByLimit);
+        if (trimsWholeNodes && maxRemoved < Math.Min(stream.Count, EntriesPerNode))
+        {
+            return 0;
+        }
+
         var maxScanned = _policy == StreamDeletePolicy.AcknowledgedOnly ? MaxTrimmedEntries : maxRemoved;
         var remover = new StreamEntryRemover(stream, _policy);
+        var maxRemovableId = remover.MaxRemovableId;
+        var maxId = _minId <= maxRemovableId ? _minId.Value.Previous : maxRemovableId;
         var removed = new List<StreamId>();
         StreamId? firstRetained = null;
-        foreach (var (id, _) in stream.Entries(StreamId.Min, _minId?.Previous ?? StreamId.Max, count: maxScanned))
+        foreach (var row in stream.Scan(StreamId.Min, maxId, count: maxScanned))
         {
+            var id = stream.GetIdOnly(row);
             if (remover.IsStillReferenced(id))
             {
                 firstRetained ??= id;
@@ -122,10 +135,6 @@ internal sealed class StreamWriteOptions
             }
         }
 
-        // With DELREF or ACKED, Redis examines entries one by one, so an approximate trim stops at a node boundary only
-        // when it reaches LIMIT.
-        var isCappedByLimit = limit < Math.Min(stream.Count, excess + EntriesPerNode - 1);
-        var trimsWholeNodes = _isApproximate && (_policy == StreamDeletePolicy.KeepReferences || isCappedByLimit);
         if (trimsWholeNodes && removed.Count < stream.Count)
         {
             removed = removed[..(removed.Count / EntriesPerNode * EntriesPerNode)];

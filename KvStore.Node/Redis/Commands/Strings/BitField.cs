@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
@@ -8,6 +9,8 @@ namespace KvStore.Node.Redis.Commands.Strings;
 /// <param name="Offset">The position of the first bit.</param>
 internal readonly record struct BitField(bool IsSigned, int Width, long Offset)
 {
+    private const int WindowBytes = 16;
+
     private const string InvalidOffset = "ERR bit offset is not an integer or out of range";
 
     private const string InvalidEncoding =
@@ -19,6 +22,11 @@ internal readonly record struct BitField(bool IsSigned, int Width, long Offset)
     public Int128 MaxValue => (Int128.One << (IsSigned ? Width - 1 : Width)) - 1;
 
     public Int128 MinValue => IsSigned ? -MaxValue - 1 : 0;
+
+    private int FirstByte => (int)(Offset / 8);
+
+    // The number of bits after the field in a 128-bit window that starts at its first byte.
+    private int Shift => 128 - (int)(Offset % 8) - Width;
 
     /// <summary>Parses the offset argument of <c>GETBIT</c> or <c>SETBIT</c>.</summary>
     /// <exception cref="CommandException">The offset is invalid.</exception>
@@ -39,31 +47,24 @@ internal readonly record struct BitField(bool IsSigned, int Width, long Offset)
         return new BitField(isSigned, (int)width, bitOffset);
     }
 
-    /// <summary>Reads the field. Bits beyond the end of the string are zero.</summary>
-    public long Read(ReadOnlySpan<byte> bitmap)
+    /// <summary>Returns the value of the field that has the same low bits as a number.</summary>
+    public long Wrap(Int128 number)
     {
-        var bits = 0UL;
-        for (var position = Offset; position < Offset + Width; position++)
-        {
-            var byteIndex = position / 8;
-            var bit = byteIndex < bitmap.Length ? (bitmap[(int)byteIndex] >> (int)(7 - (position % 8))) & 1 : 0;
-            bits = (bits << 1) | (uint)bit;
-        }
-
-        // Shifting left and back again extends the sign.
-        return IsSigned ? (long)(bits << (64 - Width)) >> (64 - Width) : (long)bits;
+        // Shifting left and back again extends the sign, or clears the high bits.
+        var bits = (long)number << (64 - Width);
+        return IsSigned ? bits >> (64 - Width) : bits >>> (64 - Width);
     }
 
-    /// <summary>Writes the low bits of a value into a string of at least <see cref="RequiredBytes"/> bytes.</summary>
-    public void Write(Span<byte> bitmap, Int128 value)
+    /// <summary>Reads the field. Bits beyond the end of the string are zero.</summary>
+    public long Read(StoredString bitmap) => Wrap(ReadWindow(bitmap) >> Shift);
+
+    /// <summary>Writes the low bits of a value into the field.</summary>
+    public void Write(StoredString bitmap, long value)
     {
-        for (var position = Offset + Width - 1; position >= Offset; position--)
-        {
-            var mask = 0x80 >> (int)(position % 8);
-            ref var target = ref bitmap[(int)(position / 8)];
-            target = (byte)(Int128.IsOddInteger(value) ? target | mask : target & ~mask);
-            value >>= 1;
-        }
+        var mask = ((Int128.One << Width) - 1) << Shift;
+        Span<byte> window = stackalloc byte[WindowBytes];
+        BinaryPrimitives.WriteInt128BigEndian(window, (ReadWindow(bitmap) & ~mask) | (((Int128)value << Shift) & mask));
+        bitmap.Write(FirstByte, window[..(RequiredBytes - FirstByte)]);
     }
 
     private static long ParseOffset(ReadOnlySpan<byte> text, long multiplier)
@@ -71,5 +72,12 @@ internal readonly record struct BitField(bool IsSigned, int Width, long Offset)
         var offset = Arguments.ParseInteger(text, InvalidOffset);
         CommandException.ThrowIf(offset < 0 || offset > uint.MaxValue / multiplier, InvalidOffset);
         return offset * multiplier;
+    }
+
+    private Int128 ReadWindow(StoredString bitmap)
+    {
+        Span<byte> window = stackalloc byte[WindowBytes];
+        bitmap.CopyTo(FirstByte, window[..(RequiredBytes - FirstByte)]);
+        return BinaryPrimitives.ReadInt128BigEndian(window);
     }
 }

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Strings;
 
@@ -58,18 +59,20 @@ internal readonly record struct BitFieldOperation(
         return operations;
     }
 
-    /// <summary>Applies the operation in place. For a write, the string must already contain the field.</summary>
+    /// <summary>Applies the operation. A write pads the string to contain the field, even if it then fails.</summary>
     /// <returns>
     /// The old value for <c>GET</c> and <c>SET</c>, the new value for <c>INCRBY</c>, or null after an overflow under
     /// <see cref="BitFieldOverflow.Fail"/>.
     /// </returns>
-    public long? Apply(Span<byte> bitmap)
+    public long? Apply(StoredString bitmap)
     {
         var oldValue = Field.Read(bitmap);
         if (!IsWrite)
         {
             return oldValue;
         }
+
+        bitmap.Grow(Field.RequiredBytes);
 
         // As in Redis, setting an unsigned field reinterprets a negative operand as a large positive one.
         var requested = Opcode switch
@@ -84,8 +87,13 @@ internal readonly record struct BitFieldOperation(
             return null;
         }
 
-        Field.Write(bitmap, Overflow == BitFieldOverflow.Saturate ? clamped : requested);
-        return Opcode == BitFieldOpcode.IncrBy ? Field.Read(bitmap) : oldValue;
+        var newValue = Field.Wrap(Overflow == BitFieldOverflow.Saturate ? clamped : requested);
+        if (newValue != oldValue)
+        {
+            Field.Write(bitmap, newValue);
+        }
+
+        return Opcode == BitFieldOpcode.IncrBy ? newValue : oldValue;
     }
 
     private static BitFieldOverflow ParseOverflow(string text) => text.ToUpperInvariant() switch

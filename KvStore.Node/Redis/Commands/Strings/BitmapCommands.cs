@@ -1,9 +1,11 @@
 using System.Numerics;
+using System.Runtime.InteropServices;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Strings;
@@ -32,7 +34,7 @@ internal static class BitmapCommands
 
     /// <summary><c>GETBIT key offset</c></summary>
     private static Reply GetBit(Transaction txn, Arguments request) =>
-        BitField.ParseSingleBit(request[2].Span).Read(ReadBitmap(txn, request[1]).Span);
+        BitField.ParseSingleBit(request[2].Span).Read(StoredString.Open(txn, request[1]));
 
     /// <summary><c>SETBIT key offset value</c></summary>
     private static Reply SetBit(Transaction txn, Arguments request)
@@ -49,7 +51,7 @@ internal static class BitmapCommands
     {
         CommandException.ThrowIf(request.Count == 3);
         var range = BitRange.Parse(request, 2);
-        var bitmap = ReadBitmap(txn, request[1]).Span;
+        var bitmap = StoredString.Open(txn, request[1]);
         var (firstBit, lastBit) = range.Resolve(bitmap.Length);
         if (firstBit > lastBit || range.Indexes.IsInverted)
         {
@@ -57,15 +59,11 @@ internal static class BitmapCommands
         }
 
         // Count whole bytes, then subtract the bits of the first and last byte that are outside the range.
-        var bytes = bitmap[(int)(firstBit / 8)..(int)((lastBit / 8) + 1)];
-        var count = 0;
-        foreach (var value in bytes)
-        {
-            count += BitOperations.PopCount(value);
-        }
-
-        var bitsBefore = (uint)bytes[0] >> (int)(8 - (firstBit % 8));
-        var bitsAfter = bytes[^1] & (0xFFu >> (int)((lastBit % 8) + 1));
+        var firstByte = (int)(firstBit / 8);
+        var lastByte = (int)(lastBit / 8);
+        var count = bitmap.ReadBlocks(firstByte, lastByte - firstByte + 1).Sum(static block => CountBits(block.Span));
+        var bitsBefore = (uint)bitmap.Read(firstByte, 1).Span[0] >> (int)(8 - (firstBit % 8));
+        var bitsAfter = bitmap.Read(lastByte, 1).Span[0] & (0xFFu >> (int)((lastBit % 8) + 1));
         return count - BitOperations.PopCount(bitsBefore) - BitOperations.PopCount(bitsAfter);
     }
 
@@ -75,13 +73,14 @@ internal static class BitmapCommands
         var bit = request.GetInteger(2);
         CommandException.ThrowIf(bit is not (0 or 1), "ERR The bit argument must be 1 or 0.");
         var range = BitRange.Parse(request, 3);
-        if (txn.Read(request[1].Span, DataType.String).Value is not { } bitmap)
+        var bitmap = StoredString.Open(txn, request[1]);
+        if (!bitmap.Exists)
         {
             return bit == 0 ? 0 : -1; // A missing key counts as an infinite run of zeros.
         }
 
         var (firstBit, lastBit) = range.Resolve(bitmap.Length);
-        var position = IndexOfBit(bitmap.Span, bit, firstBit, lastBit);
+        var position = firstBit <= lastBit ? IndexOfBit(bitmap, bit, firstBit, lastBit) : -1;
 
         // Without an explicit end, the string counts as padded with zeros on the right.
         var hasEnd = request.Count >= 5;
@@ -173,41 +172,60 @@ internal static class BitmapCommands
     private static Reply[] ApplyOperations(
         Transaction txn, ReadOnlyMemory<byte> key, List<BitFieldOperation> operations)
     {
-        var old = txn.Read(key.Span, DataType.String);
-        var oldValue = old.Value.GetValueOrDefault();
-        if (!operations.Exists(operation => operation.IsWrite))
+        var bitmap = StoredString.Open(txn, key);
+        var replies = new Reply[operations.Count];
+        for (var i = 0; i < replies.Length; i++)
         {
-            return [.. operations.Select(operation => (Reply)operation.Field.Read(oldValue.Span))];
+            var operation = operations[i];
+            CommandException.ThrowIf(
+                operation.IsWrite && operation.Field.RequiredBytes > Limits.MaxValueBytes,
+                CommandException.StringTooLong);
+            replies[i] = operation.Apply(bitmap) ?? Reply.Null;
         }
 
-        var requiredBytes = operations.Max(operation => operation.IsWrite ? operation.Field.RequiredBytes : 0);
-        CommandException.ThrowIf(requiredBytes > Limits.MaxValueBytes, CommandException.StringTooLong);
-        var newValue = new byte[Math.Max(oldValue.Length, requiredBytes)];
-        oldValue.CopyTo(newValue);
-        Reply[] replies = [.. operations.Select(operation => operation.Apply(newValue) ?? Reply.Null)];
-
-        // The whole string is replicated, and it can be large, so an unchanged value is not written.
-        if (old.Value is null || !oldValue.Span.SequenceEqual(newValue))
-        {
-            txn.Put(key, newValue, old.ExpiresAtMs);
-        }
-
+        bitmap.Save();
         return replies;
     }
 
-    private static long IndexOfBit(ReadOnlySpan<byte> bitmap, long bit, long firstBit, long lastBit)
+    private static long CountBits(ReadOnlySpan<byte> bytes)
     {
-        var byteWithoutBit = bit == 0 ? 0xFF : 0;
-        for (var position = firstBit; position <= lastBit; position++)
+        var words = MemoryMarshal.Cast<byte, ulong>(bytes);
+        var count = 0L;
+        foreach (var word in words)
         {
-            if (position % 8 == 0 && bitmap[(int)(position / 8)] == byteWithoutBit)
+            count += BitOperations.PopCount(word);
+        }
+
+        foreach (var value in bytes[(words.Length * sizeof(ulong))..])
+        {
+            count += BitOperations.PopCount(value);
+        }
+
+        return count;
+    }
+
+    private static long IndexOfBit(StoredString bitmap, long bit, long firstBit, long lastBit)
+    {
+        var byteWithoutBit = (byte)(bit == 0 ? 0xFF : 0);
+        var offset = (int)(firstBit / 8);
+        foreach (var block in bitmap.ReadBlocks(offset, (int)(lastBit / 8) - offset + 1))
+        {
+            var rest = block.Span;
+            while (rest.IndexOfAnyExcept(byteWithoutBit) is >= 0 and var index)
             {
-                position += 7;
+                // Only the first byte of the range can have matches that come too early.
+                var byteStart = (offset + block.Length - rest.Length + index) * 8L;
+                var matches = (rest[index] ^ byteWithoutBit) & (0xFF >> (int)Math.Max(0, firstBit - byteStart));
+                if (matches != 0)
+                {
+                    var position = byteStart + byte.LeadingZeroCount((byte)matches);
+                    return position <= lastBit ? position : -1;
+                }
+
+                rest = rest[(index + 1)..];
             }
-            else if (new BitField(IsSigned: false, Width: 1, position).Read(bitmap) == bit)
-            {
-                return position;
-            }
+
+            offset += block.Length;
         }
 
         return -1;

@@ -37,8 +37,9 @@ internal static class ConditionalStringCommands
                 ?? throw new CommandException("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
             var stored = txn.Read(request[1].Span);
             CommandException.ThrowIf(
-                stored.Type != DataType.String, "ERR Key should be of string type if conditions are specified");
-            if (!condition.IsMet(stored.Value))
+                stored.Value is not null && !stored.IsString,
+                "ERR Key should be of string type if conditions are specified");
+            if (!condition.IsMet(txn.GetString(stored)))
             {
                 return 0;
             }

@@ -100,7 +100,7 @@ internal static class CounterCommands
     {
         var old = txn.Read(key.Span, DataType.String);
         var sum = NumericString.AddInteger(old.Value, increment);
-        txn.Put(key, Encoding.ASCII.GetBytes($"{sum}"), old.ExpiresAtMs);
+        txn.Put(key, NumericString.Format(sum), old.ExpiresAtMs);
         return sum;
     }
 

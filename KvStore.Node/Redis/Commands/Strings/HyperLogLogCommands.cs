@@ -1,7 +1,6 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
@@ -25,42 +24,71 @@ internal static class HyperLogLogCommands
     /// <summary><c>PFADD key [element ...]</c></summary>
     private static Reply PfAdd(Transaction txn, Arguments request)
     {
-        var old = txn.Read(request[1].Span, DataType.String);
-        var sketch = ReadUnion(txn, [request[1]]);
-        var changedRegisters = request.Rest.Skip(1).Count(element => sketch.Add(element.Span));
-        if (changedRegisters == 0 && old.Value is not null)
+        var stored = StoredString.Open(txn, request[1]);
+        var isChanged = !stored.Exists;
+        if (stored.HyperLogLogSummary is { } summary)
         {
-            return 0;
+            for (var i = 2; i < request.Count; i++)
+            {
+                isChanged |= HyperLogLog.AddInPlace(stored, summary, request[i].Span);
+            }
+
+            stored.Save(summary);
+            return isChanged ? 1 : 0;
         }
 
-        txn.Put(request[1], sketch.ToBytes(), old.ExpiresAtMs);
-        return 1;
+        var sketch = CreateEmpty(txn);
+        Merge(txn, stored, sketch);
+        for (var i = 2; i < request.Count; i++)
+        {
+            isChanged |= sketch.Add(request[i].Span);
+        }
+
+        if (isChanged)
+        {
+            sketch.Save(txn, request[1], stored.ExpiresAtMs);
+        }
+
+        return isChanged ? 1 : 0;
     }
 
     /// <summary><c>PFCOUNT key [key ...]</c></summary>
-    private static Reply PfCount(Transaction txn, Arguments request) => ReadUnion(txn, request.Rest).Estimate();
+    private static Reply PfCount(Transaction txn, Arguments request)
+    {
+        var first = StoredString.Open(txn, request[1]);
+        return request.Count == 2 && first.HyperLogLogSummary is { } summary
+            ? summary.Estimate()
+            : ReadUnion(txn, first, request).Estimate();
+    }
 
     /// <summary><c>PFMERGE destination [source ...]</c></summary>
     private static Reply PfMerge(Transaction txn, Arguments request)
     {
-        var union = ReadUnion(txn, request.Rest);
-        txn.Put(request[1], union.ToBytes(), txn.Read(request[1].Span, DataType.String).ExpiresAtMs);
+        var destination = StoredString.Open(txn, request[1]);
+        ReadUnion(txn, destination, request).Save(txn, request[1], destination.ExpiresAtMs);
         return Reply.Ok;
     }
 
-    private static HyperLogLog ReadUnion(Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys)
-    {
-        var union = new HyperLogLog(useLegacyFormat: txn.Format < 1);
-        foreach (var key in keys)
-        {
-            if (txn.Read(key.Span, DataType.String).Value is { } stored && !union.TryMerge(stored.Span))
-            {
-                throw new CommandException("WRONGTYPE Key is not a valid HyperLogLog string value.");
-            }
+    private static HyperLogLog CreateEmpty(Transaction txn) => new(useLegacyFormat: txn.Format < 1);
 
-            txn.Steps += StepsPerMerge;
+    // Merges all keys of a request, of which the caller has opened the first.
+    private static HyperLogLog ReadUnion(Transaction txn, StoredString first, Arguments request)
+    {
+        var union = CreateEmpty(txn);
+        Merge(txn, first, union);
+        for (var i = 2; i < request.Count; i++)
+        {
+            Merge(txn, StoredString.Open(txn, request[i]), union);
         }
 
         return union;
+    }
+
+    private static void Merge(Transaction txn, StoredString source, HyperLogLog union)
+    {
+        txn.Steps += StepsPerMerge;
+        CommandException.ThrowIf(
+            source.Exists && !union.TryMerge(source.Read(0, source.Length).Span),
+            "WRONGTYPE Key is not a valid HyperLogLog string value.");
     }
 }

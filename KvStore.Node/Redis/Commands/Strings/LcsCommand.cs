@@ -1,7 +1,6 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -58,8 +57,9 @@ internal static class LcsCommand
     private static ReadOnlyMemory<byte> ReadString(Transaction txn, ReadOnlyMemory<byte> key)
     {
         var stored = txn.Read(key.Span);
-        CommandException.ThrowIf(stored.Type != DataType.String, "ERR The specified keys must contain string values");
-        return stored.Value.GetValueOrDefault();
+        CommandException.ThrowIf(
+            stored.Value is not null && !stored.IsString, "ERR The specified keys must contain string values");
+        return txn.GetString(stored).GetValueOrDefault();
     }
 
     private static Reply ToReply(Match match, bool withLength)

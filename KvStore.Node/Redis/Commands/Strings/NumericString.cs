@@ -7,6 +7,8 @@ namespace KvStore.Node.Redis.Commands.Strings;
 /// <remarks>Floats are computed as <see cref="decimal"/>, where Redis uses <c>long double</c>.</remarks>
 internal static class NumericString
 {
+    private const int MaxIntegerBytes = 20; // The length of long.MinValue.
+
     private const NumberStyles FloatStyle =
         NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
 
@@ -44,6 +46,14 @@ internal static class NumericString
             && Math.Abs(number) < decimal.MaxValue / 2
             && text is not [.., 0];
         return isValid ? number : throw new CommandException(error);
+    }
+
+    /// <summary>Formats an integer in decimal.</summary>
+    public static byte[] Format(long number)
+    {
+        Span<byte> text = stackalloc byte[MaxIntegerBytes];
+        number.TryFormat(text, out var length, provider: CultureInfo.InvariantCulture);
+        return text[..length].ToArray();
     }
 
     /// <summary>Formats a number as Redis does: up to 17 decimal places, no exponent and no trailing zeros.</summary>

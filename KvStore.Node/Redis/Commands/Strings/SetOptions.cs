@@ -22,9 +22,11 @@ internal struct SetOptions
     /// <summary>The condition on the old value, or null if there is none.</summary>
     public ValueCondition? Condition { get; private set; }
 
-    /// <summary>Whether any option depends on the key's current value or TTL.</summary>
-    public readonly bool NeedsOldValue =>
-        _onlyIfAbsent || _onlyIfExists || ReturnsOldValue || KeepsTtl || Condition is not null;
+    /// <summary>Whether any option depends on the key's existence or TTL.</summary>
+    public readonly bool NeedsOldRow => _onlyIfAbsent || _onlyIfExists || KeepsTtl;
+
+    /// <summary>Whether any option uses the key's current value, which must then be a string.</summary>
+    public readonly bool NeedsOldValue => ReturnsOldValue || Condition is not null;
 
     /// <summary>Parses the arguments that follow the value.</summary>
     /// <exception cref="CommandException">An option is unknown, invalid or in conflict with another.</exception>

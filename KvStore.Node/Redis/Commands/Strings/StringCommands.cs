@@ -4,6 +4,7 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Strings;
@@ -37,21 +38,40 @@ internal static class StringCommands
     private static Reply Get(Transaction txn, Arguments request) => txn.Read(request[1].Span, DataType.String).Value;
 
     /// <summary><c>MGET key [key ...]</c></summary>
-    private static Reply MGet(Transaction txn, Arguments request) =>
-        Reply.Array(request.Rest.Select(key =>
-            txn.Read(key.Span) is { Type: DataType.String } stored ? (Reply)stored.Value : Reply.Null));
+    private static Reply MGet(Transaction txn, Arguments request)
+    {
+        var values = new Reply[request.Count - 1];
+        Span<int> hashes = stackalloc int[CacheTable.MaxPrefetchCount];
+        for (var first = 0; first < values.Length; first += hashes.Length)
+        {
+            var count = Math.Min(hashes.Length, values.Length - first);
+            for (var i = 0; i < count; i++)
+            {
+                hashes[i] = KeyChangeTracker.HashKey(request[first + i + 1].Span);
+            }
+
+            txn.Prefetch(hashes[..count]);
+            for (var i = first; i < first + count; i++)
+            {
+                values[i] = txn.GetString(txn.Read(request[i + 1].Span));
+            }
+        }
+
+        return Reply.Array(values);
+    }
 
     /// <summary><c>STRLEN key</c></summary>
-    private static Reply StrLen(Transaction txn, Arguments request) =>
-        txn.Read(request[1].Span, DataType.String).Value?.Length ?? 0;
+    private static Reply StrLen(Transaction txn, Arguments request) => StoredString.Open(txn, request[1]).Length;
 
     /// <summary><c>GETRANGE key start end</c>, and its alias <c>SUBSTR</c>.</summary>
     private static Reply GetRange(Transaction txn, Arguments request)
     {
         var range = request.GetRange(2);
-        var value = txn.Read(request[1].Span, DataType.String).Value.GetValueOrDefault();
+        var value = StoredString.Open(txn, request[1]);
         var (first, last) = range.ResolveForString(value.Length);
-        return first <= last && !range.IsInverted ? value[(int)first..(int)(last + 1)] : ReadOnlyMemory<byte>.Empty;
+        return first <= last && !range.IsInverted
+            ? value.Read((int)first, (int)(last - first + 1))
+            : ReadOnlyMemory<byte>.Empty;
     }
 
     /// <summary>
@@ -62,11 +82,15 @@ internal static class StringCommands
     {
         var options = SetOptions.Parse(txn, request);
 
-        // A plain SET is a blind write, which skips the lookup of the old value.
-        var old = options.NeedsOldValue ? txn.Read(request[1].Span) : default;
-        var requiresString = options.ReturnsOldValue || options.Condition is not null;
-        CommandException.ThrowIf(
-            requiresString && old is { Value: not null, Type: not DataType.String }, CommandException.WrongType);
+        ReadResult old = default;
+        if (options.NeedsOldValue)
+        {
+            old = txn.Read(request[1].Span, DataType.String);
+        }
+        else if (options.NeedsOldRow)
+        {
+            old = txn.Read(request[1].Span);
+        }
 
         var isAllowed = options.AllowsWrite(old.Value);
         if (isAllowed)
@@ -152,7 +176,9 @@ internal static class StringCommands
         var isPersist = request.Count == 3 && request.Is(2, "PERSIST"u8);
         CommandException.ThrowIf(hasOption && format is null && !isPersist);
 
-        var stored = txn.Read(request[1].Span, DataType.String);
+        var stored = txn.Read(request[1].Span);
+        CommandException.ThrowIf(stored.Value is not null && !stored.IsString, CommandException.WrongType);
+        var value = txn.GetString(stored);
         if (hasOption && stored.Value is not null)
         {
             var expiresAtMs = format?.Parse(txn, request, 3) ?? 0;
@@ -162,14 +188,14 @@ internal static class StringCommands
             }
         }
 
-        return stored.Value;
+        return value;
     }
 
     /// <summary><c>APPEND key value</c></summary>
     private static Reply Append(Transaction txn, Arguments request)
     {
-        var old = txn.Read(request[1].Span, DataType.String);
-        return Overwrite(txn, request[1], old, offset: old.Value?.Length ?? 0, request[2]);
+        var value = StoredString.Open(txn, request[1]);
+        return Overwrite(txn, request[1], value, offset: value.Length, request[2]);
     }
 
     /// <summary><c>SETRANGE key offset value</c></summary>
@@ -177,13 +203,8 @@ internal static class StringCommands
     {
         var offset = request.GetInteger(2);
         CommandException.ThrowIf(offset < 0, "ERR offset is out of range");
-        var old = txn.Read(request[1].Span, DataType.String);
-        if (request[3].IsEmpty)
-        {
-            return old.Value?.Length ?? 0;
-        }
-
-        return Overwrite(txn, request[1], old, offset, request[3]);
+        var value = StoredString.Open(txn, request[1]);
+        return request[3].IsEmpty ? value.Length : Overwrite(txn, request[1], value, offset, request[3]);
     }
 
     private static void PutPairs(Transaction txn, Arguments request)
@@ -196,14 +217,17 @@ internal static class StringCommands
 
     // Writes bytes into a string at an offset, padding any gap with zeros, and keeps the TTL. Returns the new length.
     private static int Overwrite(
-        Transaction txn, ReadOnlyMemory<byte> key, in ReadResult old, long offset, ReadOnlyMemory<byte> bytes)
+        Transaction txn, ReadOnlyMemory<byte> key, StoredString value, long offset, ReadOnlyMemory<byte> bytes)
     {
         CommandException.ThrowIf(offset > Limits.MaxValueBytes - bytes.Length, CommandException.StringTooLong);
-        var oldValue = old.Value.GetValueOrDefault();
-        var newValue = new byte[Math.Max(oldValue.Length, offset + bytes.Length)];
-        oldValue.CopyTo(newValue);
-        bytes.CopyTo(newValue.AsMemory((int)offset));
-        txn.Put(key, newValue, old.ExpiresAtMs);
-        return newValue.Length;
+        if (offset == 0 && bytes.Length >= value.Length)
+        {
+            txn.Put(key, bytes, value.ExpiresAtMs);
+            return bytes.Length;
+        }
+
+        value.Write((int)offset, bytes.Span);
+        value.Save();
+        return value.Length;
     }
 }

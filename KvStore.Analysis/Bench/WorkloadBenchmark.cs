@@ -1,0 +1,110 @@
+using KvStore.Analysis.Common;
+using Spectre.Console;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>Runs <c>bench --workloads</c>: starts the stores, measures each workload, and saves the results.</summary>
+internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings settings)
+{
+    /// <summary>The stores that <c>--systems</c> can name. Each one's program is its name and "-server".</summary>
+    public static readonly IReadOnlyList<string> ComparisonStores = ["redis", "valkey", "garnet"];
+
+    /// <summary>Runs the benchmark.</summary>
+    /// <returns>The exit code: 1 if KvStore failed a workload, and otherwise 0, even if it missed a target.</returns>
+    /// <exception cref="AnalysisException">A store did not start, or the output directory is not writable.</exception>
+    public async Task<int> RunAsync(CancellationToken cancellationToken)
+    {
+        var basePath = OutputFiles.Prepare(settings.Output, "workloads");
+        var systems = new List<WorkloadSystem>();
+        try
+        {
+            systems.AddRange(CreateSystems());
+            foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
+            {
+                console.WriteLine($"Starting {cluster.Name}");
+                await cluster.StartAsync(cancellationToken);
+            }
+
+            var results = await MeasureAsync(systems, cancellationToken);
+            var title = $"Median commands per second; connections: {settings.Connections[0]}; "
+                + $"rounds: {settings.Rounds} of {settings.Seconds} s";
+            var report = new WorkloadReport(title, systems, results);
+            report.Print(console);
+            await File.WriteAllTextAsync($"{basePath}.md", report.FormatMarkdown(), cancellationToken);
+            await File.WriteAllTextAsync($"{basePath}.csv", report.FormatCsv(), cancellationToken);
+            console.WriteLine($"Saved {basePath}.md and {basePath}.csv");
+            if (results.Exists(result => result.GetThroughput(SystemRole.Redis) is not null))
+            {
+                WorkloadPlot.Save(title, systems, results, $"{basePath}.png");
+                console.WriteLine($"Saved {basePath}.png");
+            }
+
+            return results.TrueForAll(result => result.GetThroughput(SystemRole.KvStore) is not null) ? 0 : 1;
+        }
+        finally
+        {
+            foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
+            {
+                cluster.Dispose();
+            }
+        }
+    }
+
+    private async Task<List<WorkloadResult>> MeasureAsync(
+        List<WorkloadSystem> systems, CancellationToken cancellationToken)
+    {
+        var runner = new WorkloadRunner(systems, settings);
+        var results = new List<WorkloadResult>();
+        foreach (var workload in WorkloadCatalog.Create(settings.Keys, settings.ValueBytes))
+        {
+            if (settings.Rows?.Split(',').Contains(workload.Id) ?? true)
+            {
+                var result = await runner.RunAsync(workload, cancellationToken);
+                WorkloadReport.PrintProgress(console, result);
+                results.Add(result);
+            }
+        }
+
+        return results;
+    }
+
+    private IEnumerable<WorkloadSystem> CreateSystems()
+    {
+        var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
+        yield return new(SystemRole.KvStore, kvStore, kvStore.RedisEndPoint);
+        if (settings.Baseline is not null)
+        {
+            var baseline = new KvStoreCluster(maxDelayMs: 0, settings.Followers, "Baseline")
+            {
+                BuildDirectory = Path.GetFullPath(settings.Baseline),
+                CacheSizeMb = settings.CacheSizeMb,
+            };
+            yield return new(SystemRole.Baseline, baseline, baseline.RedisEndPoint);
+        }
+
+        var names = new HashSet<string>();
+        foreach (var store in settings.Alone ? [] : settings.Systems?.Split(',') ?? ComparisonStores)
+        {
+            var program = $"{store}-server";
+            var name = ServerProcess.GetNameAndVersion(program);
+            if (name is null)
+            {
+                console.WriteLine($"Skipping {program}, which is not on the PATH.");
+            }
+            else if (store == "garnet")
+            {
+                var garnet = new GarnetServer(name);
+                yield return new(SystemRole.Other, garnet, garnet.Nodes[0]);
+            }
+            else if (names.Add(name)) // Valkey can also be installed as redis-server.
+            {
+                var group = new RedisReplicationGroup(program, name, settings.Followers);
+                var isRedis = name.StartsWith("Redis", StringComparison.Ordinal);
+                var server = group.Nodes[0];
+                yield return new(isRedis ? SystemRole.Redis : SystemRole.Other, group, server);
+                yield return new(
+                    isRedis ? SystemRole.RedisWithWait : SystemRole.Other, group, server, group.WriteQuorum);
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+namespace KvStore.Analysis.Bench;
+
+/// <summary>
+/// Sends arbitrary Redis commands on one connection. A request fails if its replies contain an error, a null or an
+/// empty array, because a server produces those without doing the work that is being measured.
+/// </summary>
+/// <param name="writeRequest">Writes the commands of the request with the given number.</param>
+/// <param name="waitReplicas">The replica count of a <c>WAIT</c> after each request that writes, or 0 for none.</param>
+/// <param name="random">The source of keys and values.</param>
+internal sealed class WorkloadProtocol(Action<RequestWriter, int> writeRequest, int waitReplicas, Random random)
+    : IProtocol
+{
+    private readonly RequestWriter _request = new(random);
+
+    // Parsing resumes where it stopped, so that a response that arrives in many segments is scanned only once.
+    private int _parsedBytes;
+    private int _pendingValues;
+    private bool _hasFailed;
+
+    private bool HasWait => waitReplicas > 0 && _request.HasWrite;
+
+    public ReadOnlySpan<byte> FormatRequest(int key)
+    {
+        _request.Reset();
+        writeRequest(_request, key);
+        if (HasWait)
+        {
+            _request.Command("WAIT", 2).Number(waitReplicas).Number(RedisProtocol.WaitTimeoutMs);
+        }
+
+        _parsedBytes = 0;
+        _pendingValues = _request.CommandCount;
+        _hasFailed = false;
+        return _request.Bytes;
+    }
+
+    public bool TryParseResponse(ReadOnlySpan<byte> received, out bool isSuccess)
+    {
+        isSuccess = false;
+        while (_pendingValues > 0)
+        {
+            if (!TryParseValue(received[_parsedBytes..]))
+            {
+                return false;
+            }
+        }
+
+        isSuccess = !_hasFailed;
+        return true;
+    }
+
+    // Consumes one RESP2 value, or the header of an array, whose elements then count as pending values.
+    private bool TryParseValue(ReadOnlySpan<byte> bytes)
+    {
+        // Lines are so short that one loop, which also parses the number, is faster than a vectorized search.
+        var number = 0;
+        var length = 1;
+        for (; length < bytes.Length && bytes[length] != '\r'; length++)
+        {
+            number = unchecked((10 * number) + bytes[length] - '0');
+        }
+
+        length += 2;
+        if (length > bytes.Length)
+        {
+            return false;
+        }
+
+        switch (bytes)
+        {
+            case [(byte)'-', ..] or [(byte)'$' or (byte)'*', (byte)'-', ..] or [(byte)'*', (byte)'0', ..]:
+                _hasFailed = true;
+                break;
+            case [(byte)'$', ..]:
+                length += number + 2;
+                if (length > bytes.Length)
+                {
+                    return false;
+                }
+
+                break;
+            case [(byte)'*', ..]:
+                _pendingValues += number;
+                break;
+            case [(byte)':', ..] when HasWait && _pendingValues == 1:
+                _hasFailed |= number < waitReplicas;
+                break;
+        }
+
+        _parsedBytes += length;
+        _pendingValues--;
+        return true;
+    }
+}

@@ -1,0 +1,128 @@
+using Spectre.Console;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>Formats the results of the workloads for the console, as Markdown and as CSV.</summary>
+/// <param name="systems">The systems, which must still be running, because their memory use is reported.</param>
+internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems, List<WorkloadResult> results)
+{
+    private const string MemoryTitle = "Peak resident memory of each process, in MiB";
+    private const int MaxErrorLength = 160;
+    private const int MinConsoleWidth = 200;
+
+    private static readonly (SystemRole Role, string Header, Func<Workload, double?> GetTarget)[] Ratios =
+    [
+        (SystemRole.Redis, "vs. Redis (target)", workload => workload.Target),
+        (SystemRole.RedisWithWait, "vs. Redis, WAIT (target)", workload => workload.TargetWithWait),
+        (SystemRole.Baseline, "vs. baseline", _ => null),
+    ];
+
+    /// <summary>Prints one workload's throughput and CPU time on each system, and its errors.</summary>
+    public static void PrintProgress(IAnsiConsole console, WorkloadResult result)
+    {
+        console.WriteLine($"{result.Workload.Title} ({result.Workload.Id})");
+        foreach (var cell in result.Cells)
+        {
+            var details = cell.Error is { } error
+                ? error[..Math.Min(error.Length, MaxErrorLength)].ReplaceLineEndings(" ")
+                : $"µs of CPU per request: leader {cell.Median(round => round.LeaderCpuUs):0.0}, "
+                    + $"followers {cell.Median(round => round.FollowersCpuUs):0.0}, "
+                    + $"client {cell.Median(round => round.ClientCpuUs):0.0}";
+            console.WriteLine($"  {cell.System.Name,-22}{cell,10}  {details}");
+        }
+    }
+
+    /// <summary>Prints the tables of throughput and memory.</summary>
+    public void Print(IAnsiConsole console)
+    {
+        console.Profile.Width = Math.Max(console.Profile.Width, MinConsoleWidth);
+        PrintTable(console, title, GetThroughputRows());
+        PrintTable(console, MemoryTitle, GetMemoryRows());
+    }
+
+    /// <summary>Returns the tables of throughput and memory as Markdown.</summary>
+    public string FormatMarkdown() =>
+        $"{FormatMarkdownTable(title, GetThroughputRows())}\n{FormatMarkdownTable(MemoryTitle, GetMemoryRows())}";
+
+    /// <summary>Returns one line of CSV for each valid round. Latency and CPU time are per request.</summary>
+    public string FormatCsv()
+    {
+        const string Header = "workload,system,round,commands_per_second,median_ms,p99_ms,"
+            + "leader_cpu_us,followers_cpu_us,client_cpu_us\n";
+        var lines =
+            from result in results
+            from cell in result.Cells
+            where cell.Error is null
+            from item in cell.Rounds.Index()
+            let round = item.Item
+            select $"{result.Workload.Id},\"{cell.System.Name}\",{item.Index + 1},"
+                + $"{round.Throughput * result.Workload.PipelineDepth:0.0},{round.MedianMs:0.000},{round.P99Ms:0.000},"
+                + $"{round.LeaderCpuUs:0.0},{round.FollowersCpuUs:0.0},{round.ClientCpuUs:0.0}\n";
+        return Header + string.Concat(lines);
+    }
+
+    private static string FormatRatio(double? ratio, double? target) => (ratio, target) switch
+    {
+        (null, _) => "",
+        (_, null) => FormatRatio(ratio.Value),
+        _ => $"{FormatRatio(ratio.Value)} ({target:0.0}) {(ratio >= target ? '✓' : '✗')}",
+    };
+
+    private static string FormatRatio(double ratio) => ratio < 0.01 ? $"{ratio:0.00000}" : $"{ratio:0.00}";
+
+    // The first row is the header.
+    private static void PrintTable(IAnsiConsole console, string title, List<string[]> rows)
+    {
+        var table = new Table().Border(TableBorder.Rounded);
+        table.AddColumn(rows[0][0]);
+        table.AddColumns([.. rows[0].Skip(1).Select(header => new TableColumn(header).RightAligned())]);
+        foreach (var row in rows.Skip(1))
+        {
+            table.AddRow(row);
+        }
+
+        console.WriteLine(title);
+        console.Write(table);
+    }
+
+    // The first row is the header.
+    private static string FormatMarkdownTable(string title, List<string[]> rows)
+    {
+        string[] alignments = ["---", .. rows[0].Skip(1).Select(_ => "---:")];
+        string[][] lines = [rows[0], alignments, .. rows.Skip(1)];
+        return $"{title}:\n\n" + string.Concat(lines.Select(cells => $"| {string.Join(" | ", cells)} |\n"));
+    }
+
+    private List<string[]> GetThroughputRows()
+    {
+        var ratios = Array.FindAll(Ratios, ratio => systems.Exists(system => system.Role == ratio.Role));
+        return
+        [
+            ["Workload", .. systems.Select(system => system.Name), .. ratios.Select(ratio => ratio.Header)],
+            .. results.Select(GetRow),
+        ];
+
+        string[] GetRow(WorkloadResult result) =>
+        [
+            result.Workload.Title,
+            .. systems.Select(system => $"{result.Cells.Find(cell => cell.System == system)}"),
+            .. ratios.Select(ratio => FormatRatio(
+                result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(ratio.Role),
+                ratio.GetTarget(result.Workload))),
+        ];
+    }
+
+    private List<string[]> GetMemoryRows()
+    {
+        List<string[]> rows = [["System", "Leader", "Followers"]];
+        foreach (var cluster in systems.Select(system => system.Cluster).Distinct())
+        {
+            var peaks = cluster.Processes
+                .Select(process => process.GetPeakMemoryBytes() is { } bytes ? $"{bytes >> 20}" : "exited")
+                .ToList();
+            rows.Add([cluster.Name, peaks[0], string.Join(", ", peaks.Skip(1))]);
+        }
+
+        return rows;
+    }
+}

@@ -1,0 +1,40 @@
+using KvStore.Analysis.Common;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>The measurements of one workload.</summary>
+/// <param name="Cells">One item for each system that ran the workload.</param>
+internal sealed record WorkloadResult(Workload Workload, List<WorkloadCell> Cells)
+{
+    /// <summary>Returns the median commands per second of the system with a role, or null if it has none.</summary>
+    public double? GetThroughput(SystemRole role) => Cells.Find(cell => cell.System.Role == role)?.Throughput;
+}
+
+/// <summary>The measurements of one workload on one system.</summary>
+internal sealed class WorkloadCell(Workload workload, WorkloadSystem system)
+{
+    /// <summary>The system that was measured.</summary>
+    public WorkloadSystem System => system;
+
+    /// <summary>One measurement per round, without the warm-up.</summary>
+    public List<Measurement> Rounds { get; } = [];
+
+    /// <summary>The first error, or null if there was none. A single error invalidates all rounds.</summary>
+    public string? Error { get; set; }
+
+    /// <summary>Whether the system lacks a command that the workload needs.</summary>
+    public bool IsUnsupported => Error?.Contains("-ERR unknown command", StringComparison.Ordinal) == true;
+
+    /// <summary>Whether the system has the workload's commands, but a request failed.</summary>
+    public bool HasFailed => Error is not null && !IsUnsupported;
+
+    /// <summary>The median number of commands per second, or null after an error.</summary>
+    public double? Throughput => Median(round => round.Throughput) * workload.PipelineDepth;
+
+    /// <summary>Returns the median of a metric over the rounds, or null after an error.</summary>
+    public double? Median(Func<Measurement, double> metric) =>
+        Error is null ? SampleStatistics.Compute(Rounds.Select(metric)).Median : null;
+
+    /// <summary>Returns the throughput, or the reason why there is none.</summary>
+    public override string ToString() => IsUnsupported ? "n/a" : HasFailed ? "failed" : $"{Throughput:N0}";
+}

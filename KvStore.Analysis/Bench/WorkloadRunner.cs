@@ -1,0 +1,111 @@
+using KvStore.Analysis.Common;
+
+namespace KvStore.Analysis.Bench;
+
+/// <summary>Measures workloads on running systems, and loads each data set when it is first needed.</summary>
+internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, BenchSettings settings)
+{
+    private const int LoadConnections = 4;
+    private const double MaxRepeatableLatencyMs = 2000;
+
+    // KvStore and Garnet are JIT-compiled, and need longer to reach their full speed than Redis and Valkey.
+    private const double JitWarmUpRounds = 1.5;
+    private const double NativeWarmUpRounds = 0.2;
+
+    private readonly HashSet<(LocalCluster Cluster, DataSet Data)> _loaded = [];
+
+    /// <summary>
+    /// Measures a workload in interleaved rounds, so that drift in the machine's speed affects all systems equally.
+    /// A system's errors are recorded in its cell, and do not stop the run.
+    /// </summary>
+    public async Task<WorkloadResult> RunAsync(Workload workload, CancellationToken cancellationToken)
+    {
+        var cells = systems
+            .Where(system => workload.HasWrites || system.WaitReplicas == 0)
+            .Select(system => new WorkloadCell(workload, system))
+            .ToList();
+
+        // Round 0 is the warm-up.
+        for (var round = 0; round <= settings.Rounds; round++)
+        {
+            foreach (var cell in cells.Where(cell => cell.Error is null && !cell.Rounds.Exists(IsTooSlowToRepeat)))
+            {
+                try
+                {
+                    await LoadAsync(cell.System, workload.Data, cancellationToken);
+                    await RunRoundAsync(workload, cell, round, cancellationToken);
+                }
+                catch (AnalysisException e)
+                {
+                    cell.Error = e.Message;
+                }
+            }
+        }
+
+        return new WorkloadResult(workload, cells);
+    }
+
+    // Applies a load, and then waits for the followers, whose backlog would slow down the next system's measurement.
+    private static async Task<Measurement> MeasureAsync(
+        WorkloadSystem system,
+        Func<IProtocol> createProtocol,
+        int connections,
+        int maxRequests,
+        TimeSpan duration,
+        CancellationToken cancellationToken)
+    {
+        var target = new BenchTarget(system.Name, system.Cluster, system.Server, createProtocol);
+        var requests = Enumerable.Range(0, maxRequests);
+        var measurement = Measurement.Run(target, connections, requests, duration, cancellationToken);
+        await system.Cluster.WaitForFollowersAsync(cancellationToken);
+        return measurement.Errors == 0
+            ? measurement
+            : throw new AnalysisException(
+                $"{measurement.Errors:N0} requests to {system.Name} failed. First error: {measurement.FirstError}");
+    }
+
+    // A round lasts until every connection has its response, which takes a very slow system many times the planned
+    // duration. Such a system is measured only once, even if that was the warm-up.
+    private static bool IsTooSlowToRepeat(Measurement measurement) => measurement.MedianMs > MaxRepeatableLatencyMs;
+
+    private async Task LoadAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)
+    {
+        if (data is null || _loaded.Contains((system.Cluster, data)))
+        {
+            return;
+        }
+
+        var random = new Random(0);
+        await MeasureAsync(
+            system,
+            () => new WorkloadProtocol(data.WriteRequest, waitReplicas: 0, random),
+            LoadConnections,
+            data.RequestCount,
+            TimeSpan.MaxValue,
+            cancellationToken);
+        _loaded.Add((system.Cluster, data));
+    }
+
+    private async Task RunRoundAsync(
+        Workload workload, WorkloadCell cell, int round, CancellationToken cancellationToken)
+    {
+        var system = cell.System;
+        var warmUpRounds = system.Cluster is RedisReplicationGroup ? NativeWarmUpRounds : JitWarmUpRounds;
+
+        // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
+        // its cache, and a repeated PFADD would write nothing.
+        var seed = workload.Id.Aggregate((round * 10) + system.WaitReplicas, (hash, letter) => (31 * hash) + letter);
+        var random = new Random(seed);
+        var measurement = await MeasureAsync(
+            system,
+            () => new WorkloadProtocol((request, _) => workload.WritePipeline(request), system.WaitReplicas, random),
+            settings.Connections[0],
+            maxRequests: int.MaxValue,
+            TimeSpan.FromSeconds(settings.Seconds * (round == 0 ? warmUpRounds : 1)),
+            cancellationToken);
+        if (round > 0 || IsTooSlowToRepeat(measurement))
+        {
+            cell.Rounds.Add(measurement);
+        }
+    }
+}

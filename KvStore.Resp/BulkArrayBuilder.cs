@@ -1,0 +1,52 @@
+using System.Runtime.CompilerServices;
+
+namespace KvStore.Resp;
+
+/// <summary>
+/// Collects bulk strings into an array reply. They are encoded as they come, which spares each a <see cref="Reply"/> of
+/// its own, unless they are so large that copying them twice would cost more.
+/// </summary>
+internal ref struct BulkArrayBuilder
+{
+    private const int MaxEncodedBytes = 64 << 10;
+
+    [ThreadStatic]
+    private static byte[]? _threadBuffer;
+
+    private readonly byte[] _buffer;
+    private int _length;
+    private int _count;
+    private List<Reply>? _items; // Replaces the buffer once that is full.
+
+    public BulkArrayBuilder()
+    {
+        _buffer = _threadBuffer ?? new byte[MaxEncodedBytes];
+        _threadBuffer = null;
+    }
+
+    /// <summary>Appends a bulk string.</summary>
+    /// <param name="value">The string. It may be used without being copied, and must not change.</param>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public void Add(ReadOnlyMemory<byte> value)
+    {
+        if (_items is null && value.Length <= MaxEncodedBytes - ReplyWriter.MaxFramingBytes - _length)
+        {
+            _length += ReplyWriter.WriteBulk(_buffer.AsSpan(_length), value.Span);
+            _count++;
+            return;
+        }
+
+        _items ??= [.. CopyEncoded().Items!];
+        _items.Add(value);
+    }
+
+    /// <summary>Returns the strings as an aggregate, or an error if they exceed the size limit of a reply.</summary>
+    public readonly Reply Build(ReplyKind kind = ReplyKind.Array)
+    {
+        var array = _items is null ? CopyEncoded() : Reply.Array(_items.ToArray());
+        _threadBuffer = _buffer;
+        return array.As(kind);
+    }
+
+    private readonly Reply CopyEncoded() => Reply.EncodedArray(_buffer.AsSpan(0, _length).ToArray(), _count);
+}

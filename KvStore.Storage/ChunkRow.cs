@@ -1,0 +1,109 @@
+namespace KvStore.Storage;
+
+/// <summary>The layout of the element rows of a <see cref="DataType.ChunkedString"/>.</summary>
+/// <remarks>
+/// The bytes are in two kinds of rows. Extents are large, hold the value with which the string was created, and never
+/// change. Pages are small, hold later changes, and override the extents. Whatever neither covers reads as zeros.
+/// A row's name is its kind followed by its big-endian number, so extents sort before pages.
+/// </remarks>
+internal static class ChunkRow
+{
+    /// <summary>The size of an extent, which keeps it off the large object heap.</summary>
+    public const int ExtentBytes = 64 << 10;
+
+    /// <summary>The size of a page, and so the least that a change adds to the log.</summary>
+    public const int PageBytes = 256;
+
+    public const byte ExtentKind = 0;
+    public const byte PageKind = 1;
+
+    private const int NameBytes = 1 + sizeof(int);
+
+    /// <summary>Assembles a whole value outside a transaction.</summary>
+    /// <param name="elements">All element rows of the string, in key order.</param>
+    public static byte[] Assemble(CollectionMetadata metadata, IEnumerable<StateRow> elements)
+    {
+        var value = new byte[metadata.StringBytes];
+        foreach (var element in elements)
+        {
+            CopyRow(ElementRow.GetElement(element.Key).Span, element.Value.Span, offset: 0, value);
+        }
+
+        return value;
+    }
+
+    /// <summary>
+    /// Returns an entry's writes, with each chunked string that the entry holds in full as one write of a plain string.
+    /// </summary>
+    public static IEnumerable<Entry> AssembleWrites(Entry entry)
+    {
+        var writes = entry.Writes.ToList();
+        if (!writes.Exists(static write => write.Type == DataType.ChunkedString))
+        {
+            return writes;
+        }
+
+        var elementsById = writes.Where(IsElement).ToLookup(GetCollectionId, StateRow.FromWrite);
+        var assembledIds = new HashSet<ByteString>();
+        for (var i = 0; i < writes.Count; i++)
+        {
+            if (writes[i].Type != DataType.ChunkedString)
+            {
+                continue;
+            }
+
+            // Only the entry that creates a string writes extents, so such an entry has all of the string's rows.
+            var metadata = CollectionMetadata.Parser.ParseFrom(writes[i].Value);
+            var elements = elementsById[metadata.Id];
+            if (elements.Any(static element => ElementRow.GetElement(element.Key).Span[0] == ExtentKind))
+            {
+                var value = UnsafeByteOperations.UnsafeWrap(Assemble(metadata, elements));
+                writes[i] = new Entry(writes[i]) { Type = DataType.String, Value = value };
+                assembledIds.Add(metadata.Id);
+            }
+        }
+
+        return writes.Where(write => !IsElement(write) || !assembledIds.Contains(GetCollectionId(write)));
+
+        static bool IsElement(Entry write) => ElementRow.IsElementKey(write.Key.Span);
+
+        static ByteString GetCollectionId(Entry write) =>
+            ByteString.CopyFrom(write.Key.Span.Slice(1, ElementRow.IdBytes));
+    }
+
+    /// <summary>Copies the bytes that two ranges of one string have in common.</summary>
+    public static void CopyOverlap(int sourceOffset, ReadOnlySpan<byte> source, int offset, Span<byte> destination)
+    {
+        var start = Math.Max(sourceOffset, offset);
+        var count = Math.Min(sourceOffset + source.Length, offset + destination.Length) - start;
+        if (count > 0)
+        {
+            source.Slice(start - sourceOffset, count).CopyTo(destination[(start - offset)..]);
+        }
+    }
+
+    /// <summary>Copies what a row holds of the range that starts at an offset of the string.</summary>
+    public static void CopyRow(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value, int offset, Span<byte> destination)
+    {
+        var number = BinaryPrimitives.ReadInt32BigEndian(name[1..]);
+        if (name[0] == ExtentKind)
+        {
+            CopyOverlap(number * ExtentBytes, value, offset, destination);
+            return;
+        }
+
+        // A page is stored without its trailing zeros.
+        Span<byte> page = stackalloc byte[PageBytes];
+        value.CopyTo(page);
+        page[value.Length..].Clear();
+        CopyOverlap(number * PageBytes, page, offset, destination);
+    }
+
+    public static byte[] CreateName(byte kind, int number)
+    {
+        var name = new byte[NameBytes];
+        name[0] = kind;
+        BinaryPrimitives.WriteInt32BigEndian(name.AsSpan(1), number);
+        return name;
+    }
+}

@@ -1,0 +1,34 @@
+namespace KvStore.Storage;
+
+/// <summary>Totals over the stored keys, which include the expired keys that have not been deleted yet.</summary>
+/// <param name="ExpirySumMs">The sum of the expiry times of the keys with a TTL, for their average.</param>
+internal sealed record KeyCounts(long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)
+{
+    public static readonly KeyCounts Zero = new(0, 0, 0, 0);
+
+    /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
+    public static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
+        BinaryPrimitives.ReadInt64BigEndian(bytes),
+        BinaryPrimitives.ReadInt64BigEndian(bytes[8..]),
+        BinaryPrimitives.ReadInt64BigEndian(bytes[16..]),
+        BinaryPrimitives.ReadInt128BigEndian(bytes[24..]));
+
+    /// <summary>Returns the totals after one key has changed.</summary>
+    public KeyCounts Replace(in KeySummary before, in KeySummary after) => new(
+        Keys + Change(before.Exists, after.Exists),
+        KeysWithExpiry + Change(before.ExpiresAtMs != 0, after.ExpiresAtMs != 0),
+        HashesWithFieldExpiry + Change(before.FieldExpiryMs != 0, after.FieldExpiryMs != 0),
+        ExpirySumMs + after.ExpiresAtMs - before.ExpiresAtMs);
+
+    public byte[] Encode()
+    {
+        var bytes = new byte[40];
+        BinaryPrimitives.WriteInt64BigEndian(bytes, Keys);
+        BinaryPrimitives.WriteInt64BigEndian(bytes.AsSpan(8), KeysWithExpiry);
+        BinaryPrimitives.WriteInt64BigEndian(bytes.AsSpan(16), HashesWithFieldExpiry);
+        BinaryPrimitives.WriteInt128BigEndian(bytes.AsSpan(24), ExpirySumMs);
+        return bytes;
+    }
+
+    private static int Change(bool before, bool after) => (after ? 1 : 0) - (before ? 1 : 0);
+}

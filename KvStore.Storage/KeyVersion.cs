@@ -1,0 +1,102 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// One version of a key in memory, as in MVCC. The table holds the newest version, which links to the older ones.
+/// The version of an unapplied entry is the only copy outside the log, so it is never evicted. An applied version is a
+/// cached row of the state machine.
+/// </summary>
+internal sealed class KeyVersion : CacheItem
+{
+    // This object, the header of its array, and its share of the table's slots.
+    private const int OverheadBytes = 96 + 24 + 40;
+
+    private readonly long _expiresAtMs;
+    private readonly byte _type;
+    private volatile UnappliedEntry? _unapplied;
+    private volatile KeyVersion? _older;
+
+    /// <summary>Creates a version that refers to the memory of its key and value.</summary>
+    /// <param name="unapplied">The entry that writes the version, or null if it is applied.</param>
+    public KeyVersion(ReadOnlyMemory<byte> key, int hash, in ReadResult row, UnappliedEntry? unapplied)
+        : base(key, hash)
+    {
+        Value = row.Value ?? default;
+        Exists = row.Value is not null;
+        _expiresAtMs = row.ExpiresAtMs;
+        _type = (byte)row.Type;
+        Position = row.Position;
+        _unapplied = unapplied;
+    }
+
+    public LogPosition Position { get; }
+
+    public bool Exists { get; }
+
+    public ReadOnlyMemory<byte> Value { get; }
+
+    public ReadResult Row => Exists
+        ? new ReadResult(Value, Position, _expiresAtMs, (DataType)_type)
+        : new ReadResult(null, Position);
+
+    public bool IsHidden => _unapplied is { IsVisible: false };
+
+    public KeyVersion? Older
+    {
+        get => _older;
+        set => _older = value;
+    }
+
+    /// <summary>Whether this node has read the key, and should therefore keep it once it is applied.</summary>
+    public bool WasRead { get; set; }
+
+    /// <summary>Whether this version counts toward the budget. If so, it is applied.</summary>
+    public bool IsCharged { get; private init; }
+
+    /// <summary>Whether a later entry has written the key. Only the replication loop uses it.</summary>
+    public bool IsSuperseded { get; set; }
+
+    public int Bytes => OverheadBytes + Key.Length + Value.Length;
+
+    /// <summary>Creates an applied version in one array of its own, so that it keeps no larger buffer alive.</summary>
+    public static KeyVersion CreateCached(ReadOnlySpan<byte> key, int hash, in ReadResult row)
+    {
+        byte[] bytes = [.. key, .. row.Value.GetValueOrDefault().Span];
+        var copy = row.Value is null ? row : row with { Value = bytes.AsMemory(key.Length) };
+        return new KeyVersion(bytes.AsMemory(0, key.Length), hash, copy, null) { IsCharged = true, WasRead = true };
+    }
+
+    /// <summary>Lets go of the entry and of the older versions, which no new reader can need.</summary>
+    public void OnApplied()
+    {
+        _unapplied = null;
+        _older = null;
+    }
+
+    public override bool Sweep(CacheTable table, long wantedBytes)
+    {
+        if (BugInjection.IsActive(InjectedBug.EvictsUnappliedKey) && !IsCharged)
+        {
+            IsSuperseded |= Remove(table);
+        }
+
+        if (IsCharged && !IsReferenced && Remove(table))
+        {
+            table.Counters.AddEvictions(1);
+        }
+
+        IsReferenced = false;
+        return true;
+    }
+
+    /// <summary>Removes this version from the table, unless a newer one has replaced it.</summary>
+    public bool Remove(CacheTable table)
+    {
+        var isRemoved = table.Remove(this);
+        if (isRemoved && IsCharged)
+        {
+            table.Charge(-Bytes);
+        }
+
+        return isRemoved;
+    }
+}

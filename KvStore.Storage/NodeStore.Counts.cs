@@ -1,0 +1,79 @@
+namespace KvStore.Storage;
+
+/// <content>
+/// The key counts and the expiry index on disk. Both are derived from the keys, and each apply updates them. They are
+/// computed from scratch for a snapshot, and for a store that an older release has written to.
+/// </content>
+internal sealed partial class NodeStore
+{
+    private const int MaxIndexRowsPerBatch = 50_000;
+
+    // The applied index followed by the KeyCounts at that index. An older release advances only the applied index.
+    private static readonly byte[] CountsKey = "counts"u8.ToArray();
+
+    private static void PutCounts(IStorageBatch batch, long index, KeyCounts counts) =>
+        batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
+
+    /// <summary>Adds a row of the state machine, in its stored form, to the counts and to the expiry index.</summary>
+    private static KeyCounts IndexRow(
+        KeyCounts counts, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    {
+        if (ElementRow.IsElementKey(key))
+        {
+            return counts;
+        }
+
+        var summary = KeySummary.OfStored(row);
+        if (summary.NextExpiryMs > 0)
+        {
+            batch.Put(family, ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key)), []);
+        }
+
+        return counts.Replace(KeySummary.Missing, summary);
+    }
+
+    private KeyCounts LoadCounts(ColumnFamily family) =>
+        _engine.Get(ColumnFamily.Meta, CountsKey) is { } row && BinaryPrimitives.ReadInt64BigEndian(row) == AppliedIndex
+            ? KeyCounts.Decode(row.AsSpan(sizeof(long)))
+            : RecomputeCounts(family);
+
+    // Scans all keys, and rebuilds the expiry index, in which older releases leave stale rows.
+    private KeyCounts RecomputeCounts(ColumnFamily family)
+    {
+        var counts = KeyCounts.Zero;
+        if (AppliedIndex == 0)
+        {
+            return counts;
+        }
+
+        using var state = _engine.OpenView(family);
+        byte[] firstKey = [ExpiryIndexRow.Marker + 1];
+        var next = firstKey;
+        var hasIndexRows = state.Rows().Take(1).Any(row => row.Key[0] == ExpiryIndexRow.Marker);
+        while (next is not null)
+        {
+            using var batch = _engine.CreateBatch();
+            if (next == firstKey && hasIndexRows)
+            {
+                batch.Delete(ColumnFamily.Meta, CountsKey);
+                batch.DeleteRange(family, [], firstKey);
+            }
+
+            var limit = counts.Keys + MaxIndexRowsPerBatch;
+            next = state.Visit(next, (key, row) =>
+            {
+                counts = IndexRow(counts, batch, family, key, row);
+                return counts.Keys < limit && !ElementRow.IsElementKey(key);
+            });
+            if (next is null || ElementRow.IsElementKey(next))
+            {
+                next = null;
+                PutCounts(batch, AppliedIndex, counts);
+            }
+
+            _engine.Commit(batch, sync: false);
+        }
+
+        return counts;
+    }
+}

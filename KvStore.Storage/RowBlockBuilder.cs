@@ -1,0 +1,72 @@
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage;
+
+/// <summary>Encodes rows, which must be added in ascending key order, as a <see cref="RowBlock"/>.</summary>
+internal sealed class RowBlockBuilder
+{
+    private const int MaxReusedBytes = 64 << 10;
+
+    [ThreadStatic]
+    private static RowBlockBuilder? _reusable;
+
+    private readonly ArrayBufferWriter<byte> _bytes = new();
+    private readonly List<int> _endOffsets = [];
+
+    private RowBlockBuilder()
+    {
+    }
+
+    public int Count => _endOffsets.Count;
+
+    /// <summary>Returns an empty builder, which must not be used after <see cref="Build"/>.</summary>
+    public static RowBlockBuilder Create()
+    {
+        var builder = _reusable ?? new RowBlockBuilder();
+        _reusable = null;
+        return builder;
+    }
+
+    public void Add(in StateRow row) => Add(default, row);
+
+    /// <summary>Adds a write to an element of a collection.</summary>
+    /// <param name="prefix">The marker and the ID of the element's collection.</param>
+    public void AddElement(ReadOnlySpan<byte> prefix, in Row row) =>
+        Add(prefix, row.IsDeleted ? StateRow.Deletion(row.Key) : new StateRow(row.Key, 0, row.Value, row.ExpiresAtMs));
+
+    public ByteString Build()
+    {
+        _endOffsets.Add(Count); // The row count follows the offsets.
+        foreach (var number in _endOffsets)
+        {
+            BinaryPrimitives.WriteInt32LittleEndian(_bytes.GetSpan(sizeof(int)), number);
+            _bytes.Advance(sizeof(int));
+        }
+
+        if (_bytes.Capacity > MaxReusedBytes)
+        {
+            return UnsafeByteOperations.UnsafeWrap(_bytes.WrittenMemory);
+        }
+
+        var block = ByteString.CopyFrom(_bytes.WrittenSpan);
+        _bytes.ResetWrittenCount();
+        _endOffsets.Clear();
+        _reusable = this;
+        return block;
+    }
+
+    private void Add(ReadOnlySpan<byte> prefix, in StateRow row)
+    {
+        var keyLength = prefix.Length + row.Key.Length;
+        var length = RowBlock.HeaderBytes + keyLength + row.Value.Length;
+        var destination = _bytes.GetSpan(length);
+        BinaryPrimitives.WriteInt32LittleEndian(destination, keyLength);
+        BinaryPrimitives.WriteInt64LittleEndian(destination[sizeof(int)..], row.ExpiresAtMs);
+        destination[RowBlock.HeaderBytes - 1] = (byte)row.Type;
+        prefix.CopyTo(destination[RowBlock.HeaderBytes..]);
+        row.Key.Span.CopyTo(destination[(RowBlock.HeaderBytes + prefix.Length)..]);
+        row.Value.Span.CopyTo(destination[(RowBlock.HeaderBytes + keyLength)..]);
+        _bytes.Advance(length);
+        _endOffsets.Add(_bytes.WrittenCount);
+    }
+}

@@ -1,0 +1,321 @@
+using System.Runtime.InteropServices;
+
+namespace KvStore.Storage;
+
+/// <content>
+/// The life of an unapplied entry: it is added, made visible, and applied. Members are for the replication loop unless
+/// they are documented as thread-safe.
+/// </content>
+internal sealed partial class StateCache
+{
+    private readonly List<UnappliedEntry> _entries = []; // In log order, from the one after the applied index.
+    private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
+
+    /// <summary>The counts at the applied index.</summary>
+    public KeyCounts AppliedCounts { get; private set; }
+
+    public long LastIndex => AppliedIndex + _entries.Count;
+
+    /// <summary>The unapplied entries, in log order.</summary>
+    public ReadOnlySpan<UnappliedEntry> Entries => CollectionsMarshal.AsSpan(_entries);
+
+    /// <summary>Returns the entry at an index, or null if it is already applied or does not exist.</summary>
+    public UnappliedEntry? GetEntry(long index) =>
+        index > AppliedIndex && index <= LastIndex ? _entries[(int)(index - AppliedIndex - 1)] : null;
+
+    /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
+    /// <exception cref="StorageException">
+    /// The entry comes from an older release, and reading its keys failed.
+    /// </exception>
+    public void Add(Entry entry)
+    {
+        if (entry.Replaced.IsEmpty && entry.KeyCount > 0)
+        {
+            entry.Replaced = ReadReplaced(entry);
+        }
+
+        var added = new UnappliedEntry(entry, _tail, entry.DeletesAll ? KeyCounts.Zero : _tail.Counts)
+        {
+            ChangesKeyspace = entry.DeletesAll,
+        };
+
+        // A reader of the log tail that finds a collection's new metadata must also find its new elements.
+        AddCollections(added);
+        AddKeys(added);
+        added.Items = [.. _addedItems];
+        _addedItems.Clear();
+        MarkKeyspaceChange(added);
+        if (entry.DeletesAll)
+        {
+            _lastFlush = added;
+        }
+
+        _entries.Add(added);
+        _keys.Changes = added;
+        _expiryIndex.Changes = added;
+        _tail = added;
+        _changes.EndChange();
+    }
+
+    /// <summary>Makes all writes of an entry visible atomically.</summary>
+    public void MakeVisible(UnappliedEntry entry)
+    {
+        foreach (var item in entry.Items)
+        {
+            _changes.BeginChange(item.Hash);
+        }
+
+        // Out of order, even an overwrite can be the first that a reader sees of a key.
+        MarkKeyspaceChange(entry, isOutOfOrder: entry.Index != _visiblePrefix.Index + 1);
+        Volatile.Write(ref _lastVisibleIndex, Math.Max(_lastVisibleIndex, entry.Index));
+
+        var prefix = _visiblePrefix;
+        if (entry.Entry.DeletesAll && entry.Index > prefix.Index)
+        {
+            _lastVisibleFlush = _nextVisibleFlush;
+            _nextVisibleFlush = entry;
+            prefix = entry;
+        }
+
+        entry.IsVisible = true;
+        while (GetEntry(prefix.Index + 1) is { IsVisible: true } next)
+        {
+            prefix = next;
+        }
+
+        _visiblePrefix = prefix;
+        _changes.EndChange();
+    }
+
+    /// <summary>Prepares readers for entries to reach the disk. Thread-safe.</summary>
+    /// <param name="entries">The first unapplied entries, which must be visible.</param>
+    /// <returns>The trees to pass to <see cref="EndApply"/>.</returns>
+    public HashSet<CachedTree> BeginApply(ReadOnlySpan<UnappliedEntry> entries)
+    {
+        HashSet<CachedTree> trees = [_keys, _expiryIndex];
+        foreach (var entry in entries)
+        {
+            if (entry.Entry.DeletesAll)
+            {
+                Volatile.Write(ref _applyingFlushIndex, entry.Index);
+            }
+
+            // The trees precede the keys.
+            for (var i = 0; i < entry.Items.Length - entry.Entry.KeyCount; i++)
+            {
+                trees.Add((CachedTree)entry.Items[i]);
+            }
+        }
+
+        foreach (var tree in trees)
+        {
+            tree.BeginApply(_table, entries[^1].Index);
+        }
+
+        return trees;
+    }
+
+    /// <summary>Removes the first entries, which the state machine now contains.</summary>
+    public void EndApply(int count, HashSet<CachedTree> trees)
+    {
+        // Advance the applied index first. Once a deletion has left the table, readers report the applied index as the
+        // position of the missing key, and that position must not precede the deletion.
+        var applied = Entries[..count];
+        var isFlushed = _applyingFlushIndex > AppliedIndex;
+        Volatile.Write(ref _appliedIndex, applied[^1].Index);
+        AppliedCounts = applied[^1].Counts;
+        foreach (var entry in applied)
+        {
+            foreach (var item in entry.Items.AsSpan(^entry.Entry.KeyCount..))
+            {
+                OnApplied((KeyVersion)item);
+            }
+
+            entry.Items = [];
+        }
+
+        foreach (var tree in trees)
+        {
+            tree.EndApply(_table);
+        }
+
+        // Some applied entries stay reachable, and must not keep all earlier ones alive.
+        foreach (var entry in applied)
+        {
+            entry.Older = null;
+        }
+
+        _entries.RemoveRange(0, count);
+        if (isFlushed)
+        {
+            RemoveFlushedItems();
+        }
+
+        _table.Trim();
+    }
+
+    // Computes Entry.Replaced for an entry of an older release, which lacks it. This may read the disk.
+    private ByteString ReadReplaced(Entry entry)
+    {
+        var replaced = new ArrayBufferWriter<byte>();
+        for (var i = 0; i < entry.KeyCount; i++)
+        {
+            var key = entry.GetRow(i).Key.Span;
+            var hash = KeyChangeTracker.HashKey(key);
+            var summary = entry.DeletesAll
+                ? KeySummary.Missing
+                : KeySummary.Of(Read(key, hash, includeHidden: true, cacheOnly: false, fillCache: false));
+            replaced.Advance(summary.WriteTo(replaced.GetSpan(summary.EncodedBytes)));
+        }
+
+        return ByteString.CopyFrom(replaced.WrittenSpan);
+    }
+
+    private void AddKeys(UnappliedEntry added)
+    {
+        var entry = added.Entry;
+        var replaced = entry.Replaced.Span;
+        for (var i = 0; i < entry.KeyCount; i++)
+        {
+            var row = entry.GetRow(i);
+            var before = KeySummary.Decode(replaced);
+            var after = KeySummary.Of(row);
+            replaced = replaced[before.EncodedBytes..];
+            if (before != after)
+            {
+                added.Counts = added.Counts.Replace(before, after);
+                added.ChangesKeyspace = true;
+            }
+
+            var hash = KeyChangeTracker.HashKey(row.Key.Span);
+            var version = new KeyVersion(row.Key, hash, ReadResult.FromRow(row, added.Position), added);
+            _addedItems.Add(version);
+            _changes.BeginChange(hash);
+            lock (_table.GetLock(hash))
+            {
+                var older = (KeyVersion?)_table.Find(row.Key.Span, hash);
+                if (older is not null)
+                {
+                    older.IsSuperseded = true;
+                    version.Older = older;
+                    version.WasRead = older.WasRead;
+                    version.IsReferenced = older.IsReferenced;
+                    if (older.IsCharged)
+                    {
+                        _table.Charge(-older.Bytes);
+                    }
+                }
+
+                _table.Set(version, older);
+            }
+        }
+    }
+
+    private void AddCollections(UnappliedEntry added)
+    {
+        var entry = added.Entry;
+        ReadOnlySpan<byte> previous = default;
+        for (var i = entry.KeyCount; i < entry.RowCount; i++)
+        {
+            var prefix = ElementRow.GetCollectionPrefix(entry.Block!.GetKey(i));
+            if (!prefix.SequenceEqual(previous))
+            {
+                AddChange(added, prefix);
+                previous = prefix;
+            }
+
+            if (ElementRow.IsReservedKey(prefix) && entry.Block[i].IsDeleted)
+            {
+                _changes.BeginChange(KeyChangeTracker.HashRemoval(KeyChangeTracker.HashKey(prefix)));
+            }
+        }
+
+        for (var i = 0; i < entry.DroppedCollectionIds.Count; i++)
+        {
+            AddChange(added, ElementRow.CreateKey(entry.DroppedCollectionIds[i].Span, default));
+        }
+    }
+
+    private void AddChange(UnappliedEntry added, ReadOnlySpan<byte> prefix)
+    {
+        var hash = KeyChangeTracker.HashKey(prefix);
+        _changes.BeginChange(hash);
+        lock (_table.GetLock(hash))
+        {
+            if (_table.Find(prefix, hash) is not CachedTree tree)
+            {
+                var id = new TreeId(prefix.ToArray());
+                var startsEmpty = added.Entry.NewCollections?.Contains(id.Prefix) == true && !_table.IsFull;
+                tree = new CachedTree(id, _changes.Sequence, startsEmpty);
+                _table.Set(tree, current: null);
+            }
+
+            if (tree.Changes?.Owner != added)
+            {
+                tree.Changes = new Change(added, tree.Changes);
+                _addedItems.Add(tree);
+            }
+        }
+    }
+
+    private void MarkKeyspaceChange(UnappliedEntry entry, bool isOutOfOrder = false)
+    {
+        if (entry.ChangesKeyspace || isOutOfOrder)
+        {
+            _changes.BeginChange(KeyChangeTracker.KeyspaceHash);
+        }
+
+        for (var i = 0; entry.ChangesKeyspace && i < entry.Items.Length; i++)
+        {
+            if (entry.Items[i] is KeyVersion { Exists: true } version)
+            {
+                _changes.BeginChange(KeyChangeTracker.HashCreation(version.Hash));
+            }
+        }
+
+        if (entry.Entry.DeletesAll)
+        {
+            _changes.BeginFlush();
+        }
+    }
+
+    // A node keeps only the keys that are read on it, so a follower without clients holds nothing.
+    private void OnApplied(KeyVersion version)
+    {
+        version.OnApplied();
+        if (version.IsSuperseded)
+        {
+            return;
+        }
+
+        var row = version.Row;
+        if (!version.WasRead || row.Value is null || !FitsBudget(version.Key.Length, row))
+        {
+            version.Remove(_table);
+            return;
+        }
+
+        var cached = KeyVersion.CreateCached(version.Key.Span, version.Hash, row);
+        cached.IsReferenced = version.IsReferenced;
+        lock (_table.GetLock(version.Hash))
+        {
+            _table.Set(cached, version);
+            _table.Charge(cached.Bytes);
+        }
+    }
+
+    private void RemoveFlushedItems()
+    {
+        foreach (var item in _table.Items)
+        {
+            if (item is KeyVersion { IsCharged: true } version && version.Position.Index < _applyingFlushIndex)
+            {
+                version.Remove(_table);
+            }
+            else if (item is CachedTree { Id: { IsCollection: true, IsReserved: false } } tree)
+            {
+                tree.Drop(_table);
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Transactions;
+
+/// <summary>
+/// All keys, as a <see cref="Transaction"/> sees them: in byte order, with their types and TTLs but without their
+/// values, and including the transaction's own writes. A key that has expired is left out whether or not active
+/// expiration has deleted it.
+/// </summary>
+/// <remarks>
+/// Using the keyspace makes the transaction conflict with every write that creates or deletes a key, or changes a key's
+/// type or TTL.
+/// </remarks>
+internal sealed class Keyspace
+{
+    private readonly Transaction _txn;
+    private readonly OrderedRows _expiryIndex;
+    private KeyCounts _counts;
+
+    public Keyspace(Transaction txn, KeyspaceSnapshot snapshot)
+    {
+        _txn = txn;
+        _counts = snapshot.Counts;
+        Rows = new OrderedRows(txn, TreeId.Keys, snapshot.Position.Index);
+        _expiryIndex = new OrderedRows(txn, TreeId.ExpiryIndex, snapshot.Position.Index);
+        foreach (var entry in snapshot.LaterEntries)
+        {
+            for (var i = 0; i < entry.KeyCount; i++)
+            {
+                var row = entry.GetRow(i);
+                OnWrite(row.Key, KeySummary.Of(row));
+            }
+        }
+    }
+
+    /// <summary>
+    /// One row per stored key, expired or not, for access by rank. Pass a row to <see cref="Resolve"/> before using it.
+    /// </summary>
+    public OrderedRows Rows { get; }
+
+    /// <summary>The number of <see cref="Rows"/>, in O(1).</summary>
+    public long RowCount => _counts.Keys;
+
+    /// <summary>Lazily enumerates the live keys in a range.</summary>
+    public IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> Scan(KeyRange range, bool isReverse = false)
+    {
+        foreach (var row in Rows.Scan(range, isReverse))
+        {
+            if (Resolve(row) is { } summary)
+            {
+                yield return (row.Key, summary);
+            }
+        }
+    }
+
+    /// <summary>Decodes one of the <see cref="Rows"/>, or returns null if its key has expired.</summary>
+    public KeySummary? Resolve(in Row row)
+    {
+        var summary = KeySummary.Decode(row.Value.Span);
+        return IsLive(row.Key.Span, summary) ? summary : null;
+    }
+
+    /// <summary>
+    /// Counts the live keys. This takes constant time, plus O(log n) to discount the keys that await active expiration.
+    /// Only while some hash has field TTLs does it look at each of those keys.
+    /// </summary>
+    /// <returns>
+    /// The counts. <see cref="KeyCounts.ExpirySumMs"/> is an estimate while expired keys await deletion.
+    /// </returns>
+    public KeyCounts Count()
+    {
+        var counts = _counts;
+        if (counts.HashesWithFieldExpiry == 0)
+        {
+            var expired = counts.KeysWithExpiry == 0 ? 0 : _expiryIndex.Count(ExpiryIndexRow.GetDueRange(_txn.NowMs));
+            var expirySumMs = counts.ExpirySumMs - ((Int128)expired * _txn.StartTimeMs);
+            return new KeyCounts(counts.Keys - expired, counts.KeysWithExpiry - expired, 0, expirySumMs);
+        }
+
+        foreach (var key in ScanDue())
+        {
+            if (Rows.Find(key.Span) is { } row && Resolve(row) is null)
+            {
+                counts = counts.Replace(KeySummary.Decode(row.Value.Span), KeySummary.Missing);
+            }
+        }
+
+        return counts;
+    }
+
+    /// <summary>Lazily enumerates the keys that have expired or may have expired fields, most overdue first.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> ScanDue() => _counts is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
+        ? []
+        : _expiryIndex.Scan(ExpiryIndexRow.GetDueRange(_txn.NowMs)).Select(row => ExpiryIndexRow.GetKey(row.Key));
+
+    /// <summary>Reflects a write of the transaction.</summary>
+    public void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
+    {
+        var previous = Rows.Find(key.Span) is { } row ? KeySummary.Decode(row.Value.Span) : KeySummary.Missing;
+        if (previous == summary)
+        {
+            return;
+        }
+
+        _counts = _counts.Replace(previous, summary);
+        if (previous.NextExpiryMs > 0)
+        {
+            _expiryIndex.Delete(ExpiryIndexRow.CreateName(previous.NextExpiryMs, key.Span));
+        }
+
+        if (summary.NextExpiryMs > 0)
+        {
+            _expiryIndex.Put(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key.Span), default);
+        }
+
+        if (summary.Exists)
+        {
+            Rows.Put(key, summary.Encode().Memory);
+        }
+        else
+        {
+            Rows.Delete(key);
+        }
+    }
+
+    /// <summary>Reflects that the transaction has deleted all keys.</summary>
+    public void OnDeleteAll()
+    {
+        _counts = KeyCounts.Zero;
+        Rows.Detach();
+        _expiryIndex.Detach();
+    }
+
+    private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary)
+    {
+        if (summary.NextExpiryMs == 0 || summary.NextExpiryMs > _txn.NowMs)
+        {
+            return true;
+        }
+
+        // If only fields have expired, the hash lives on unless they were all of its fields.
+        return (summary.ExpiresAtMs == 0 || summary.ExpiresAtMs > _txn.NowMs) && _txn.Read(key).Value is not null;
+    }
+}

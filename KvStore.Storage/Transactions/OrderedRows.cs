@@ -1,0 +1,247 @@
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Transactions;
+
+/// <summary>
+/// The rows of one <see cref="TreeId"/> in a <see cref="Transaction"/>: a snapshot of its <see cref="RowTree"/>
+/// together with the transaction's own writes. The keys of a collection are element names. Expired rows are included,
+/// because only the data type knows what their TTLs mean.
+/// </summary>
+/// <remarks>
+/// Lookups, counts and ranks take O(log n) steps once the leaves involved have been loaded. Any read may throw
+/// <see cref="OffloadRequiredException"/>. Writes read nothing, and the snapshot is not opened before the first read.
+/// </remarks>
+internal sealed class OrderedRows
+{
+    // Within one scan or count, each load reads twice as much as the previous one: a lookup should be cheap, and a scan
+    // should seek rarely.
+    private const int FirstLoadBytes = 2 * RowLeaf.MaxBytes;
+    private const int MaxLoadBytes = 128 << 10;
+
+    // After this much, the snapshot lets go of what it has loaded, so that a scan does not hold the whole collection.
+    private const int MaxRetainedBytes = 1 << 20;
+
+    private readonly Transaction _txn;
+    private readonly TreeId _id;
+    private WriteSet<Row>? _writes;
+    private List<Row>? _unmergedWrites; // The writes that _tree lacks.
+    private TreeSnapshot _snapshot;
+    private bool _isOpen;
+    private RowTree _tree;
+    private RowTree _treeBeforeLoads;
+    private int _loadBytes = FirstLoadBytes;
+
+    /// <param name="version">The log index as of which the rows are read; see <see cref="TreeId"/>.</param>
+    public OrderedRows(Transaction txn, TreeId id, long version)
+    {
+        _txn = txn;
+        _id = id;
+        Version = version;
+    }
+
+    public TreeId Id => _id;
+
+    public long Version { get; }
+
+    /// <summary>Whether the rows on disk do not matter, because the collection is new or was cleared.</summary>
+    public bool IsDetached { get; private set; }
+
+    public bool HasWrites => _writes is not null;
+
+    /// <summary>Adds the transaction's last write to each row to a block.</summary>
+    public void PackWrites(RowBlockBuilder block)
+    {
+        foreach (ref readonly var row in _writes is null ? default : _writes.GetSorted())
+        {
+            block.AddElement(_id.Prefix, row);
+        }
+    }
+
+    /// <summary>Returns the row with a key, or null if there is none.</summary>
+    public Row? Find(ReadOnlySpan<byte> key)
+    {
+        var row = Peek(key);
+        _txn.ChargeRead(row?.Value.Length ?? 0);
+        return row;
+    }
+
+    /// <summary>Looks up a row like <see cref="Find"/>, without counting its value toward the read limit.</summary>
+    public Row? Peek(ReadOnlySpan<byte> key)
+    {
+        _txn.CountLookup();
+        if (_writes is not null && _writes.TryFind(key, out var write))
+        {
+            return write.IsDeleted ? null : write;
+        }
+
+        if (IsDetached || _txn.IsTooLarge)
+        {
+            return null;
+        }
+
+        // The transaction's own writes are ruled out above, so they need not be merged into the tree.
+        Open();
+        while (true)
+        {
+            var leaf = _tree.FindLeaf(key, out _).Leaf!;
+            var position = leaf.Search(key);
+            if (position >= 0 || leaf.IsComplete)
+            {
+                leaf.IsReferenced = true;
+                return position >= 0 && leaf[position] is { IsDeleted: false } row ? row : null;
+            }
+
+            _loadBytes = FirstLoadBytes;
+            Load(new KeyRange(key.ToArray(), KeyRange.Successor(key)), isReverse: false);
+        }
+    }
+
+    /// <summary>Lazily enumerates a range.</summary>
+    /// <param name="skip">The number of rows to leave out at the beginning of the scan, which costs O(log n).</param>
+    /// <param name="limit">The maximum number of rows to return.</param>
+    public RowCursor Scan(KeyRange range, bool isReverse = false, long skip = 0, long limit = long.MaxValue)
+    {
+        if (skip > 0 && limit > 0)
+        {
+            var walk = Walk(range, isReverse, skip);
+            range = walk.Rest;
+            limit = walk.HasRest ? limit : 0;
+        }
+
+        _loadBytes = FirstLoadBytes; // This may be one of many short scans in different places.
+        return new RowCursor(this, _txn, range, isReverse, limit);
+    }
+
+    /// <summary>Enumerates the keys of a <see cref="Scan"/>, without counting toward the read limit.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> ScanKeys(KeyRange range, long skip = 0, long limit = long.MaxValue)
+    {
+        var remainingReadBytes = _txn.RemainingReadBytes;
+        foreach (var row in Scan(range, isReverse: false, skip, limit))
+        {
+            _txn.RemainingReadBytes = remainingReadBytes;
+            yield return row.Key;
+        }
+    }
+
+    /// <summary>Counts the rows in a range, in O(log n).</summary>
+    /// <param name="limit">The count at which to stop, which also bounds the number of rows to be loaded.</param>
+    public long Count(KeyRange range, long limit = long.MaxValue) => Walk(range, isReverse: false, limit).Skipped;
+
+    /// <summary>Adds or replaces a row. The key and the value are not copied and must not change.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    public void Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0) =>
+        Write(new Row(key, value, expiresAtMs));
+
+    /// <summary>Deletes a row, whether or not it exists. The key is not copied and must not change.</summary>
+    public void Delete(ReadOnlyMemory<byte> key) => Write(Row.Deletion(key));
+
+    /// <summary>Forgets all rows and all writes. The caller is responsible for the rows on disk.</summary>
+    public void Detach()
+    {
+        _writes = null;
+        _unmergedWrites = null;
+        _tree = RowTree.CreateEmpty(version: 0);
+        _isOpen = true;
+        IsDetached = true;
+    }
+
+    /// <summary>
+    /// Returns the complete leaf at which a scan of a non-empty range starts, loading it if necessary.
+    /// </summary>
+    /// <param name="end">The upper bound of the leaf's range, or null for the last leaf.</param>
+    public RowTree GetLeaf(in KeyRange range, bool isReverse, out byte[]? end)
+    {
+        while (true)
+        {
+            MergeWrites();
+            var found = _tree.FindLeaf(range, isReverse, out end);
+            if (found.Leaf!.IsComplete)
+            {
+                found.Leaf.IsReferenced = true;
+                return found;
+            }
+
+            Load(range, isReverse);
+        }
+    }
+
+    private void Write(in Row row)
+    {
+        if (_id.IsCollection && !_txn.TryChargeWrite(ElementRow.PrefixBytes + row.Key.Length + row.Value.Length))
+        {
+            return;
+        }
+
+        _writes ??= new WriteSet<Row>(capacity: 3);
+        _writes.Set(row);
+        _unmergedWrites?.Add(row);
+    }
+
+    private RankWalk Walk(KeyRange range, bool isReverse, long limit)
+    {
+        _txn.CountLookup();
+        _loadBytes = FirstLoadBytes;
+        var walk = new RankWalk(range, isReverse, limit);
+        MergeWrites();
+        while (!walk.TryRun(_tree))
+        {
+            Load(walk.Rest, isReverse);
+            MergeWrites();
+        }
+
+        return walk;
+    }
+
+    private void Open()
+    {
+        if (!_isOpen)
+        {
+            _snapshot = _txn.OpenTree(_id, Version);
+            _tree = _snapshot.Tree;
+            _treeBeforeLoads = _tree;
+            _unmergedWrites = null;
+            _isOpen = true;
+        }
+    }
+
+    // Until the first ordered read, the write set alone records the writes.
+    private void MergeWrites()
+    {
+        Open();
+        if (_writes is null)
+        {
+            return;
+        }
+
+        _unmergedWrites ??= [.. _writes.Items];
+        if (_unmergedWrites.Count > 0)
+        {
+            _txn.Steps += _unmergedWrites.Count;
+            _tree = _tree.Write(_unmergedWrites, version: 0);
+            _treeBeforeLoads = _tree;
+            _unmergedWrites.Clear();
+        }
+    }
+
+    private void Load(in KeyRange range, bool isReverse)
+    {
+        // Only a load that follows many others lets go, so the leaf that the caller is waiting for cannot be lost.
+        var retained = _tree.Bytes - _treeBeforeLoads.Bytes > MaxRetainedBytes ? _treeBeforeLoads : _tree;
+        var request = LoadRequest.Create(_tree, range, isReverse, _loadBytes);
+        _loadBytes = Math.Min(2 * _loadBytes, MaxLoadBytes);
+        if (_txn.TryLoad(_id, _snapshot, request, ref retained))
+        {
+            _tree = retained;
+        }
+        else if (_id.IsCollection)
+        {
+            throw new OffloadRequiredException();
+        }
+        else
+        {
+            // A scan of the keyspace is either validated or allowed to see later writes, so it can move on.
+            _isOpen = false;
+            Open();
+        }
+    }
+}

@@ -1,0 +1,84 @@
+using System.Collections;
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Transactions;
+
+/// <summary>
+/// A lazy scan of <see cref="OrderedRows"/>. <c>foreach</c> allocates nothing, and the rows refer to the memory of the
+/// tree, which never changes. Writes made during the scan may or may not be seen.
+/// </summary>
+/// <remarks>The default value is an empty scan.</remarks>
+internal struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, bool isReverse, long limit)
+    : IEnumerable<Row>, IEnumerator<Row>
+{
+    private KeyRange _rest = range; // What lies beyond the current leaf.
+    private long _remaining = limit; // How many rows may follow those of the current leaf.
+    private bool _isCollection; // Only elements count toward the read limit: a keyspace scan discards many keys.
+    private RowLeaf? _leaf;
+    private int _position;
+    private int _leftInLeaf;
+
+    public readonly Row Current => _leaf![_position];
+
+    readonly object IEnumerator.Current => Current;
+
+    public readonly RowCursor GetEnumerator() => this;
+
+    public bool MoveNext()
+    {
+        if (_leftInLeaf == 0 && !MoveToNextLeaf())
+        {
+            return false;
+        }
+
+        _leftInLeaf--;
+        _position += isReverse ? -1 : 1;
+        var offsets = _leaf!.Offsets;
+        txn.ChargeScannedRow(_isCollection ? offsets[(2 * _position) + 2] - offsets[2 * _position] : 0);
+        return true;
+    }
+
+    readonly IEnumerator<Row> IEnumerable<Row>.GetEnumerator() => this;
+
+    readonly IEnumerator IEnumerable.GetEnumerator() => this;
+
+    readonly void IEnumerator.Reset() => throw new NotSupportedException();
+
+    readonly void IDisposable.Dispose()
+    {
+    }
+
+    private bool MoveToNextLeaf()
+    {
+        while (_remaining > 0 && !_rest.IsEmpty && !txn.IsTooLarge)
+        {
+            var tree = rows.GetLeaf(_rest, isReverse, out var leafEnd);
+            _isCollection = rows.Id.IsCollection;
+            _leaf = tree.Leaf!;
+            var first = _leaf.CountBefore(_rest.Start.Span);
+            var end = _leaf.CountBelow(_rest.End);
+            _position = isReverse ? end : first - 1;
+            _leftInLeaf = (int)Math.Min(end - first, _remaining);
+            _remaining -= _leftInLeaf;
+            if (isReverse)
+            {
+                _rest = _rest with { End = tree.Start };
+            }
+            else if (leafEnd is not null)
+            {
+                _rest = _rest with { Start = leafEnd };
+            }
+            else
+            {
+                _remaining = 0;
+            }
+
+            if (_leftInLeaf > 0)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+}

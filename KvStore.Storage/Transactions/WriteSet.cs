@@ -1,0 +1,67 @@
+using System.Runtime.InteropServices;
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Transactions;
+
+/// <summary>A transaction's last write to each key, in the order in which the keys were first written.</summary>
+/// <param name="capacity">The number of writes that most commands make.</param>
+internal sealed class WriteSet<T>(int capacity)
+    where T : struct, IKeyed
+{
+    private const int MaxUnindexedCount = 8; // Most commands write a few rows, for which a linear search is faster.
+
+    private readonly List<T> _items = new(capacity);
+    private Dictionary<ReadOnlyMemory<byte>, int>? _positions;
+
+    public ReadOnlySpan<T> Items => CollectionsMarshal.AsSpan(_items);
+
+    /// <summary>Returns the writes in key order.</summary>
+    public ReadOnlySpan<T> GetSorted() =>
+        WriteSorter.IsAscending(Items) ? Items : CollectionsMarshal.AsSpan(WriteSorter.Sort<T>([.. Items]));
+
+    public bool TryFind(ReadOnlySpan<byte> key, out T write)
+    {
+        var position = IndexOf(key);
+        write = position >= 0 ? _items[position] : default;
+        return position >= 0;
+    }
+
+    public void Set(in T write)
+    {
+        var position = IndexOf(write.Key.Span);
+        if (position >= 0)
+        {
+            _items[position] = write;
+            return;
+        }
+
+        _items.Add(write);
+        if (_items.Count > MaxUnindexedCount)
+        {
+            _positions ??= new(KeyComparer.Instance);
+            for (var i = _positions.Count; i < _items.Count; i++)
+            {
+                _positions[_items[i].Key] = i;
+            }
+        }
+    }
+
+    private int IndexOf(ReadOnlySpan<byte> key)
+    {
+        if (_positions is not null)
+        {
+            return _positions.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out var found) ? found : -1;
+        }
+
+        var items = Items;
+        for (var i = 0; i < items.Length; i++)
+        {
+            if (key.SequenceEqual(items[i].Key.Span))
+            {
+                return i;
+            }
+        }
+
+        return -1;
+    }
+}

@@ -1,0 +1,7 @@
+namespace KvStore.Storage.Trees;
+
+/// <summary>A write that <see cref="WriteSorter"/> can order.</summary>
+internal interface IKeyed
+{
+    ReadOnlyMemory<byte> Key { get; }
+}

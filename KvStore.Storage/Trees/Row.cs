@@ -1,0 +1,14 @@
+namespace KvStore.Storage.Trees;
+
+/// <summary>A row of a <see cref="RowTree"/>, or a deletion of one.</summary>
+/// <param name="Key">The row's key within its tree. For a collection, this is the element's name.</param>
+/// <param name="ExpiresAtMs">The expiry in cluster time, or 0 if the row has no TTL. Trees only store it.</param>
+internal readonly record struct Row(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, long ExpiresAtMs = 0) : IKeyed
+{
+    private const long DeletedMs = long.MinValue;
+
+    public bool IsDeleted => ExpiresAtMs == DeletedMs;
+
+    /// <summary>Returns the write that deletes a key.</summary>
+    public static Row Deletion(ReadOnlyMemory<byte> key) => new(key, default, DeletedMs);
+}

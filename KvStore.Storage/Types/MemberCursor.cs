@@ -1,0 +1,29 @@
+using System.Collections;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Storage.Types;
+
+/// <summary>A lazy scan of a <see cref="RedisSortedSet"/>. <c>foreach</c> allocates nothing.</summary>
+/// <remarks>The default value is an empty scan.</remarks>
+internal struct MemberCursor(RowCursor rows) : IEnumerable<ScoredMember>, IEnumerator<ScoredMember>
+{
+    private RowCursor _rows = rows;
+
+    public readonly ScoredMember Current => RedisSortedSet.Decode(_rows.Current);
+
+    readonly object IEnumerator.Current => Current;
+
+    public readonly MemberCursor GetEnumerator() => this;
+
+    public bool MoveNext() => _rows.MoveNext();
+
+    readonly IEnumerator<ScoredMember> IEnumerable<ScoredMember>.GetEnumerator() => this;
+
+    readonly IEnumerator IEnumerable.GetEnumerator() => this;
+
+    readonly void IEnumerator.Reset() => throw new NotSupportedException();
+
+    readonly void IDisposable.Dispose()
+    {
+    }
+}

@@ -1,0 +1,204 @@
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Types;
+
+/// <summary>
+/// The pending entries list (PEL) of a <see cref="ConsumerGroup"/>: one row per entry that was delivered but not
+/// acknowledged, in ID order.
+/// </summary>
+/// <remarks>
+/// <para>
+/// Two secondary indexes, whose rows have no value, order the list by (consumer, ID) and by (delivery time, ID). Only
+/// <c>XREADGROUP CLAIM</c> needs the second, so a group does not pay for it before <see cref="EnableTimeIndex"/>.
+/// </para>
+/// <para>
+/// Releases before format 2 would not maintain the indexes, so a list may lack them, and it may be too long to index in
+/// one log entry. Each command that changes the list therefore indexes a further batch. Until that backfill is
+/// complete, reads scan the list instead.
+/// </para>
+/// </remarks>
+internal sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
+{
+    private const int MinFormatForIndexes = 2;
+    private const int BackfillBatchBytes = 1 << 20;
+
+    private readonly byte[] _prefix = StreamRow.CreatePrefix(StreamRow.PendingTag, group.Name.Span);
+    private bool _hasBackfilled;
+
+    private OrderedRows Rows => stream.Collection.Rows;
+
+    // The group's name with its length, as it follows the tag in every key.
+    private ReadOnlySpan<byte> GroupKey => _prefix.AsSpan(1);
+
+    private bool CanWriteIndexes => stream.Transaction.Format >= MinFormatForIndexes;
+
+    private StreamId BackfillId => StreamId.Read(group.State.BackfillId.Span);
+
+    private bool IsIndexed => BackfillId == StreamId.Max;
+
+    /// <summary>Counts the items, in O(log n).</summary>
+    public long Count() => Rows.Count(KeyRange.WithPrefix(_prefix));
+
+    /// <summary>Enumerates the group's consumers by name, each with its number of items.</summary>
+    public IEnumerable<(ReadOnlyMemory<byte> Name, ConsumerState State, long PendingCount)> CountByConsumer()
+    {
+        var scannedCounts = IsIndexed ? null : Scan().CountBy(item => item.Entry.Consumer).ToDictionary();
+        foreach (var (name, state) in group.Consumers())
+        {
+            var count = scannedCounts?.GetValueOrDefault(UnsafeByteOperations.UnsafeWrap(name))
+                ?? Rows.Count(KeyRange.WithPrefix(GetConsumerPrefix(name.Span)));
+            yield return (name, state, count);
+        }
+    }
+
+    /// <summary>Returns the item for an ID, or null if the entry is not pending.</summary>
+    public PendingEntry? Find(StreamId id) =>
+        Rows.Find(StreamRow.CreateKey(_prefix, id)) is { } row ? PendingEntry.Parser.ParseFrom(row.Value.Span) : null;
+
+    /// <summary>Lazily enumerates the items in an inclusive ID range.</summary>
+    /// <param name="to">The highest ID, or null for no limit.</param>
+    public IEnumerable<(StreamId Id, PendingEntry Entry)> Scan(
+        StreamId from = default, StreamId? to = null, bool isReverse = false) =>
+        Rows.Scan(StreamRow.GetRange(_prefix, from, to ?? StreamId.Max), isReverse)
+            .Select(static row => (StreamRow.GetId(row), PendingEntry.Parser.ParseFrom(row.Value.Span)));
+
+    /// <summary>Lazily enumerates one consumer's items in an inclusive ID range.</summary>
+    /// <param name="to">The highest ID, or null for no limit.</param>
+    public IEnumerable<(StreamId Id, PendingEntry Entry)> ScanConsumer(
+        ReadOnlyMemory<byte> consumer, StreamId from = default, StreamId? to = null) => IsIndexed
+        ? ScanIndex(StreamRow.GetRange(GetConsumerPrefix(consumer.Span), from, to ?? StreamId.Max))
+        : Scan(from, to).Where(item => item.Entry.Consumer.Span.SequenceEqual(consumer.Span));
+
+    /// <summary>Enumerates the items last delivered at or before a time, ordered by that time and then by ID.</summary>
+    public IEnumerable<(StreamId Id, PendingEntry Entry)> ScanDeliveredBy(long timeMs)
+    {
+        if (!IsIndexed || !group.State.HasTimeIndex)
+        {
+            return Scan().Where(item => item.Entry.DeliveryTimeMs <= timeMs).OrderBy(item => item.Entry.DeliveryTimeMs);
+        }
+
+        var start = StreamRow.CreatePrefix(StreamRow.PendingByTimeTag, group.Name.Span);
+        return ScanIndex(new KeyRange(start, KeyRange.Successor(GetTimeKey(StreamId.Max, timeMs))));
+    }
+
+    /// <summary>Starts or continues to build the index behind <see cref="ScanDeliveredBy"/>.</summary>
+    public void EnableTimeIndex()
+    {
+        if (!CanWriteIndexes)
+        {
+            return;
+        }
+
+        if (!group.State.HasTimeIndex)
+        {
+            group.State.HasTimeIndex = true;
+            group.State.BackfillId = ByteString.Empty;
+            _hasBackfilled = false;
+        }
+
+        Backfill();
+    }
+
+    /// <summary>Adds or replaces the item for an ID.</summary>
+    public void Put(StreamId id, PendingEntry entry)
+    {
+        if (CanWriteIndexes)
+        {
+            Backfill();
+            if (Find(id) is { } previous)
+            {
+                RemoveFromIndexes(id, previous);
+            }
+
+            AddToIndexes(id, entry);
+        }
+
+        stream.Collection.PutRow(StreamRow.CreateKey(_prefix, id), entry.ToByteArray());
+    }
+
+    /// <summary>Removes the item for an ID, which acknowledges the entry.</summary>
+    /// <returns>True if the entry was pending.</returns>
+    public bool Remove(StreamId id)
+    {
+        if (Find(id) is not { } entry)
+        {
+            return false;
+        }
+
+        if (CanWriteIndexes)
+        {
+            Backfill();
+            RemoveFromIndexes(id, entry);
+        }
+
+        stream.Collection.RemoveRow(StreamRow.CreateKey(_prefix, id));
+        return true;
+    }
+
+    /// <summary>Removes all items and their index rows.</summary>
+    public void Clear()
+    {
+        foreach (var tag in (byte[])[StreamRow.PendingTag, StreamRow.PendingByConsumerTag, StreamRow.PendingByTimeTag])
+        {
+            stream.RemoveRows(StreamRow.CreatePrefix(tag, group.Name.Span));
+        }
+    }
+
+    // An index row lacks its item only if the transaction has become too large, and then the result is discarded.
+    private IEnumerable<(StreamId Id, PendingEntry Entry)> ScanIndex(KeyRange range) =>
+        Rows.Scan(range).Select(StreamRow.GetId).Select(id => (id, Find(id) ?? new PendingEntry()));
+
+    private void Backfill()
+    {
+        if (_hasBackfilled || IsIndexed)
+        {
+            return;
+        }
+
+        _hasBackfilled = true;
+        var maxWrittenBytes = stream.Transaction.WrittenBytes + BackfillBatchBytes;
+        var reachedId = StreamId.Max;
+        foreach (var (id, entry) in Scan(BackfillId))
+        {
+            AddToIndexes(id, entry);
+            if (stream.Transaction.WrittenBytes > maxWrittenBytes)
+            {
+                reachedId = id;
+                break;
+            }
+        }
+
+        group.State.BackfillId = UnsafeByteOperations.UnsafeWrap(reachedId.ToBytes());
+        group.Save();
+    }
+
+    private void AddToIndexes(StreamId id, PendingEntry entry)
+    {
+        stream.Collection.PutRow(StreamRow.CreateKey(GetConsumerPrefix(entry.Consumer.Span), id), default);
+        if (group.State.HasTimeIndex)
+        {
+            stream.Collection.PutRow(GetTimeKey(id, entry.DeliveryTimeMs), default);
+        }
+    }
+
+    private void RemoveFromIndexes(StreamId id, PendingEntry entry)
+    {
+        stream.Collection.RemoveRow(StreamRow.CreateKey(GetConsumerPrefix(entry.Consumer.Span), id));
+        if (group.State.HasTimeIndex)
+        {
+            stream.Collection.RemoveRow(GetTimeKey(id, entry.DeliveryTimeMs));
+        }
+    }
+
+    private byte[] GetConsumerPrefix(ReadOnlySpan<byte> consumer) =>
+        [StreamRow.PendingByConsumerTag, .. GroupKey, (byte)(consumer.Length >> 8), (byte)consumer.Length, .. consumer];
+
+    private byte[] GetTimeKey(StreamId id, long timeMs)
+    {
+        // Flipping the sign bit makes the bytes of negative times sort first.
+        Span<byte> time = stackalloc byte[sizeof(long)];
+        BinaryPrimitives.WriteInt64BigEndian(time, timeMs ^ long.MinValue);
+        return StreamRow.CreateKey([StreamRow.PendingByTimeTag, .. GroupKey, .. time], id);
+    }
+}

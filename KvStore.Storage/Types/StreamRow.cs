@@ -1,0 +1,57 @@
+using KvStore.Storage.Trees;
+
+namespace KvStore.Storage.Types;
+
+/// <summary>
+/// The key layout of a stream's element rows, which is part of the disk format. A key starts with a tag. A name that is
+/// followed by more is preceded by its length (16 bits), which keeps apart two names of which one is a prefix.
+/// </summary>
+internal static class StreamRow
+{
+    /// <summary>(ID) → <see cref="StreamEntry"/>.</summary>
+    public const byte EntryTag = 0;
+
+    /// <summary>(group) → <see cref="ConsumerGroupState"/>.</summary>
+    public const byte GroupTag = 1;
+
+    /// <summary>(group, consumer) → <see cref="ConsumerState"/>.</summary>
+    public const byte ConsumerTag = 2;
+
+    /// <summary>(group, ID) → <see cref="PendingEntry"/>.</summary>
+    public const byte PendingTag = 3;
+
+    /// <summary>(producer, idempotent ID) → (time, ID).</summary>
+    public const byte IdempotentLookupTag = 4;
+
+    /// <summary>(producer, sequence number) → (time, idempotent ID).</summary>
+    public const byte IdempotentEvictionTag = 5;
+
+    /// <summary>(group, consumer, ID), from format 2 on.</summary>
+    public const byte PendingByConsumerTag = 6;
+
+    /// <summary>(group, delivery time, ID), from format 2 on.</summary>
+    public const byte PendingByTimeTag = 7;
+
+    /// <summary>Returns the prefix of the rows with a tag that belong to one group or producer.</summary>
+    public static byte[] CreatePrefix(byte tag, ReadOnlySpan<byte> name) =>
+        [tag, (byte)(name.Length >> 8), (byte)name.Length, .. name];
+
+    /// <summary>Appends an entry ID to a prefix.</summary>
+    public static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id) => CreateKey(prefix, id, padding: 0);
+
+    /// <summary>Returns the range of the keys made of a prefix and an ID between inclusive bounds.</summary>
+    public static KeyRange GetRange(ReadOnlySpan<byte> prefix, StreamId from, StreamId to) =>
+        new(CreateKey(prefix, from), CreateKey(prefix, to, padding: 1));
+
+    /// <summary>Returns the ID with which a row's key ends.</summary>
+    public static StreamId GetId(Row row) => StreamId.Read(row.Key.Span[^StreamId.Bytes..]);
+
+    // A trailing zero byte turns a key into its successor.
+    private static byte[] CreateKey(ReadOnlySpan<byte> prefix, StreamId id, int padding)
+    {
+        var key = new byte[prefix.Length + StreamId.Bytes + padding];
+        prefix.CopyTo(key);
+        id.WriteTo(key.AsSpan(prefix.Length));
+        return key;
+    }
+}

@@ -1,0 +1,32 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// A log entry that the state machine does not contain yet. It also serves as the <see cref="Change"/> in the lists of
+/// the two keyspace trees, which saves an object per entry.
+/// </summary>
+internal sealed class UnappliedEntry(Entry entry, UnappliedEntry? previous, KeyCounts counts) : Change(null, previous)
+{
+    private volatile bool _isVisible;
+
+    public Entry Entry => entry;
+
+    public long Index { get; } = entry.Index;
+
+    public LogPosition Position => new(entry.Term, Index);
+
+    /// <summary>The counts after this entry and all before it.</summary>
+    public KeyCounts Counts { get; set; } = counts;
+
+    /// <summary>Whether the entry changes the <see cref="KeySummary"/> of any key.</summary>
+    public bool ChangesKeyspace { get; set; }
+
+    /// <summary>The trees of the collections, and then the versions of the keys, that the entry has written.</summary>
+    public CacheItem[] Items { get; set; } = [];
+
+    /// <summary>Whether <see cref="NodeStore.Visible"/> includes the entry. All its writes appear at once.</summary>
+    public bool IsVisible
+    {
+        get => _isVisible;
+        set => _isVisible = value;
+    }
+}

@@ -1,0 +1,54 @@
+using KvStore.Node.Redis.Connection;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests which changes to a key between <c>WATCH</c> and <c>EXEC</c> abort the transaction.</summary>
+public sealed class WatchedKeyTests : IDisposable
+{
+    private readonly CommandHarness _store = new();
+
+    public void Dispose() => _store.Dispose();
+
+    [Fact]
+    public void Sweeping_a_key_that_had_already_expired_is_not_a_change()
+    {
+        _store.Run("SET", "k", "v", "PX", "10");
+        _store.NowMs += 20;
+        var watched = Watch();
+
+        _store.SweepExpired();
+
+        Assert.Equal(0, _store.CountRows());
+        Assert.False(HasChanged(watched));
+    }
+
+    [Fact]
+    public void Creating_and_deleting_a_key_is_a_change()
+    {
+        var watched = Watch();
+
+        _store.Run("SET", "k", "v");
+        _store.Run("DEL", "k");
+
+        Assert.True(HasChanged(watched));
+    }
+
+    [Fact]
+    public void The_expiry_of_a_hash_field_is_a_change_before_and_after_the_sweep()
+    {
+        _store.Run("HSET", "k", "expiring", "1", "lasting", "2");
+        _store.Run("HPEXPIRE", "k", "10", "FIELDS", "1", "expiring");
+        var watched = Watch();
+        Assert.False(HasChanged(watched));
+
+        _store.NowMs += 20;
+        Assert.True(HasChanged(watched));
+
+        _store.SweepExpired();
+        Assert.True(HasChanged(watched));
+    }
+
+    private WatchedKey Watch() => WatchedKey.Capture(_store.BeginTransaction(), "k"u8);
+
+    private bool HasChanged(WatchedKey watched) => watched.HasChanged(_store.BeginTransaction());
+}

@@ -1,0 +1,312 @@
+using Google.Protobuf;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Tests.Simulation;
+
+namespace KvStore.Tests.Storage;
+
+/// <summary>
+/// Does to a store everything that the replication loop and readers do, in a random order on one thread, and checks
+/// every read against a <see cref="StoreModel"/>.
+/// </summary>
+internal sealed class RandomHistory : IDisposable
+{
+    private const int MaxOpenReads = 5;
+
+    private readonly MemoryDisk _disk = new();
+    private readonly Random _random;
+    private readonly long _cacheBytes;
+    private readonly int _format;
+    private readonly List<LoggedEntry> _log = [new(new Entry { IsConfig = true }, StoreModel.Empty)]; // By index.
+    private readonly HashSet<long> _hiddenIndexes = [];
+    private readonly List<OpenRead> _openReads = [];
+    private readonly Queue<Action> _remainingApplySteps = [];
+    private NodeStore _store;
+    private long _applyTarget;
+    private long _nowMs = 1;
+
+    /// <param name="format">The cluster's format. Below the latest, an older release writes some entries.</param>
+    public RandomHistory(int seed, long cacheBytes, int format)
+    {
+        _random = new Random(seed);
+        _cacheBytes = cacheBytes;
+        _format = format;
+        _store = Open(_disk);
+        _store.Commit(new HardState(Format: format) { Terms = [new TermStart(1, 1)] });
+    }
+
+    private long VisibleIndex => _hiddenIndexes.Count == 0 ? _store.LastIndex : _hiddenIndexes.Min() - 1;
+
+    private bool IsApplying => _remainingApplySteps.Count > 0;
+
+    /// <summary>Takes one random action.</summary>
+    public void Step()
+    {
+        _nowMs += _random.Next(2);
+        Action action = _random.Next(200) switch
+        {
+            0 when !IsApplying => Reopen,
+            1 => InstallSnapshot,
+            2 => Truncate,
+            < 6 => DeleteExpired,
+            < 45 => Write,
+            < 95 => MakeVisible,
+            < 125 => ContinueApply,
+            < 145 => ContinueOpenRead,
+            _ => Read,
+        };
+        action();
+    }
+
+    public void Dispose() => _store.Dispose();
+
+    private NodeStore Open(MemoryDisk disk)
+    {
+        var store = NodeStore.Open(new MemoryEngine(disk), "node", _random, cacheBytes: _cacheBytes);
+        store.MinIngestRows = 50;
+        return store;
+    }
+
+    private Transaction Begin(KeySource source)
+    {
+        var txn = new Transaction(source);
+        txn.Begin(_nowMs);
+        return txn;
+    }
+
+    private string PickKey() => StoreModel.AllKeys[_random.Next(StoreModel.AllKeys.Length)];
+
+    // A transaction must also see its own writes.
+    private void Write()
+    {
+        var txn = Begin(_store.LogTail);
+        var state = _log[^1].State;
+        for (var i = _random.Next(3) == 0 ? _random.Next(6) : 0; i >= 0; i--)
+        {
+            state = state.ExecuteRandom(txn, _random);
+            if (_random.Next(4) == 0)
+            {
+                state.AssertKey(txn, PickKey(), _random);
+            }
+
+            if (_random.Next(10) == 0)
+            {
+                state.AssertKeyspace(txn);
+            }
+        }
+
+        Append(txn, state);
+    }
+
+    private void DeleteExpired()
+    {
+        var txn = Begin(_store.LogTail);
+        var state = _log[^1].State;
+        var expired = state.Keys.Keys.Where(key => state.Find(key, _nowMs) is null).ToList();
+
+        var found = ActiveExpiration.FindExpired(_store.LogTail, _nowMs, int.MaxValue);
+        ActiveExpiration.DeleteExpired(txn, found);
+
+        Assert.Equal(expired, found.Select(Encoding.UTF8.GetString).Order(StringComparer.Ordinal));
+        Append(txn, new StoreModel(state.Keys.RemoveRange(expired)));
+    }
+
+    private void Append(Transaction txn, StoreModel state)
+    {
+        txn.CreateEntry(_random.Next(3) == 0 ? 1 : RowBlock.MinLargeRows);
+        Assert.True(txn.Validate(_nowMs));
+        if (txn.Entry is not { } entry)
+        {
+            return;
+        }
+
+        if (_format < FormatVersions.Latest && _random.Next(2) == 0)
+        {
+            entry.Replaced = ByteString.Empty;
+        }
+
+        entry.SetPosition(term: 1, _store.LastIndex + 1);
+        var encoded = new EntryBatch { Entries = { entry } }.ToByteString();
+        _store.Add(entry);
+        _store.AppendRow(new LogSlice(entry.Index, 1, encoded));
+        _store.Commit(null);
+        _log.Add(new LoggedEntry(entry, state));
+        _hiddenIndexes.Add(entry.Index);
+    }
+
+    private void MakeVisible()
+    {
+        if (_hiddenIndexes.Count > 0)
+        {
+            var index = _hiddenIndexes.Order().ElementAt(_random.Next(2) * _random.Next(_hiddenIndexes.Count));
+            _hiddenIndexes.Remove(index);
+            _store.MakeVisible(index);
+        }
+    }
+
+    private void ContinueApply()
+    {
+        if (_remainingApplySteps.TryDequeue(out var step))
+        {
+            step();
+        }
+        else if (VisibleIndex > _store.AppliedIndex)
+        {
+            _applyTarget = VisibleIndex;
+            _remainingApplySteps.Enqueue(_store.BeginApply(_applyTarget, maxEntries: _random.Next(1, 30), out _));
+            _remainingApplySteps.Enqueue(EndApply);
+        }
+    }
+
+    private void EndApply()
+    {
+        _store.EndApply();
+        AssertDisk();
+
+        // Leaves with unapplied writes cannot be evicted, so only now must the cache fit its budget.
+        if (_store.AppliedIndex == _store.LastIndex)
+        {
+            Assert.InRange(_store.CacheUsage.UsedBytes, 0, _cacheBytes);
+        }
+    }
+
+    private void Truncate()
+    {
+        var committedIndex = Math.Max(_store.AppliedIndex, _applyTarget);
+        if (committedIndex < _store.LastIndex)
+        {
+            var lastIndex = (int)_random.NextInt64(committedIndex, _store.LastIndex);
+            _store.Truncate(lastIndex);
+            _store.Commit(null);
+            _log.RemoveRange(lastIndex + 1, _log.Count - lastIndex - 1);
+            _hiddenIndexes.RemoveWhere(index => index > lastIndex);
+        }
+    }
+
+    // The snapshot comes from a node that has the same log, and has applied all of it.
+    private void InstallSnapshot()
+    {
+        using var leader = Open(_disk.Copy());
+        if (leader.AppliedIndex == leader.LastIndex)
+        {
+            return;
+        }
+
+        leader.Apply(leader.LastIndex, int.MaxValue);
+        using var snapshot = leader.OpenSnapshot(chunkBytes: 5_000);
+        for (var isLast = false; !isLast;)
+        {
+            var chunk = snapshot.ReadChunk();
+            _store.InstallSnapshot(chunk);
+            isLast = chunk.IsLast;
+        }
+
+        _store.Commit(null);
+        _hiddenIndexes.Clear();
+        AssertDisk();
+    }
+
+    private void Reopen()
+    {
+        _store.Dispose();
+        if (_format < FormatVersions.Latest && _store.AppliedIndex > 0)
+        {
+            // An older release stores no counts, and leaves stale rows in the expiry index.
+            var staleRow = ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(expiresAtMs: 1, "k0"u8));
+            _disk.Apply([
+                new DiskChange(DiskChangeKind.Delete, ColumnFamily.Meta, "counts"u8.ToArray(), []),
+                new DiskChange(DiskChangeKind.Put, _store.Cache.Family, staleRow, [])]);
+        }
+
+        _store = Open(_disk);
+        _hiddenIndexes.Clear();
+        _openReads.Clear();
+        AssertDisk();
+    }
+
+    private void Read()
+    {
+        var isVisible = _random.Next(2) == 0;
+        var txn = Begin(isVisible ? _store.Visible : _store.LogTail);
+        var state = isVisible ? GetVisibleState() : _log[^1].State;
+        if (_random.Next(5) == 0)
+        {
+            state.AssertKeyspace(txn);
+            return;
+        }
+
+        var key = PickKey();
+        var read = new OpenRead(txn, txn.Read(StoreModel.ToBytes(key)), state.Find(key, _nowMs));
+        if (read.Expected?.Elements is null || _random.Next(4) > 0)
+        {
+            StoreModel.AssertValue(txn, read.Row, read.Expected, _random);
+        }
+
+        if (read.Expected?.Elements is not null && _openReads.Count < MaxOpenReads)
+        {
+            _openReads.Add(read);
+        }
+    }
+
+    // Whatever has happened since a transaction read a key, it either reads the elements of that version or gives up.
+    private void ContinueOpenRead()
+    {
+        if (_openReads.Count == 0)
+        {
+            return;
+        }
+
+        var read = _openReads[_random.Next(_openReads.Count)];
+        try
+        {
+            StoreModel.AssertValue(read.Txn, read.Row, read.Expected, _random);
+            if (_random.Next(4) == 0)
+            {
+                _openReads.Remove(read);
+            }
+        }
+        catch (OffloadRequiredException)
+        {
+            _openReads.Remove(read);
+        }
+    }
+
+    // Each key is as the last visible entry that wrote it has left it.
+    private StoreModel GetVisibleState()
+    {
+        var state = _log[(int)VisibleIndex].State;
+        foreach (var (entry, after) in _log.Skip((int)VisibleIndex + 1))
+        {
+            if (!_hiddenIndexes.Contains(entry.Index))
+            {
+                state = ElementRow.GetTopLevelWrites(entry)
+                    .Select(write => write.Key.ToStringUtf8())
+                    .Aggregate(
+                        entry.DeletesAll ? StoreModel.Empty : state,
+                        (visible, key) => visible.With(key, after.Keys.GetValueOrDefault(key)));
+            }
+        }
+
+        return state;
+    }
+
+    // The disk must hold one row per key, per element and per TTL, and nothing else.
+    private void AssertDisk()
+    {
+        var expected = _log[(int)_store.AppliedIndex].State.Keys;
+        var rows = _disk[_store.Cache.Family];
+        var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);
+        Assert.Equal(
+            expected.Where(key => key.Value.ExpiresAtMs > 0)
+                .OrderBy(key => key.Value.ExpiresAtMs)
+                .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, StoreModel.ToBytes(key.Key))),
+            Enumerable.Range(0, indexRowCount).Select(position => rows[position].Key[1..]));
+        Assert.Equal(expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)), rows.Count - indexRowCount);
+    }
+
+    /// <param name="State">The keyspace after the entry.</param>
+    private sealed record LoggedEntry(Entry Entry, StoreModel State);
+
+    /// <summary>A transaction that has read a key, and may read the key's elements at any later time.</summary>
+    private sealed record OpenRead(Transaction Txn, ReadResult Row, ModelValue? Expected);
+}

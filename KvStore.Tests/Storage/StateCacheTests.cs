@@ -1,0 +1,155 @@
+using System.Collections.Concurrent;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
+using KvStore.Storage.Types;
+using KvStore.Tests.Simulation;
+
+namespace KvStore.Tests.Storage;
+
+/// <summary>Checks a <see cref="NodeStore"/> and its cache against a <see cref="StoreModel"/>.</summary>
+public sealed class StateCacheTests
+{
+    private const int SeedCount = 4;
+
+    [Theory]
+    [InlineData(1_000, FormatVersions.Latest)]
+    [InlineData(10_000, FormatVersions.Latest)]
+    [InlineData(40_000, FormatVersions.Latest)]
+    [InlineData(NodeStore.DefaultCacheBytes, FormatVersions.Latest)]
+    [InlineData(10_000, 0)]
+    [InlineData(10_000, 1)]
+    public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes, int format)
+    {
+        for (var seed = 0; seed < SeedCount; seed++)
+        {
+            using var history = new RandomHistory(seed, cacheBytes, format);
+            for (var step = 0; step < 2_000; step++)
+            {
+                try
+                {
+                    history.Step();
+                }
+                catch (Exception e)
+                {
+                    Assert.Fail($"Seed {seed}, step {step}: {e}");
+                }
+            }
+        }
+    }
+
+    [Fact]
+    public async Task Concurrent_readers_find_the_rows_that_the_metadata_counts()
+    {
+        using var folder = new TemporaryFolder();
+        using var store = NodeStore.Open(new RocksDbEngine(folder.Path), "node", Random.Shared, cacheBytes: 20_000);
+        store.Commit(new HardState(Format: FormatVersions.Latest) { Terms = [new TermStart(1, 1)] });
+        var states = new ConcurrentDictionary<long, StoreModel> { [0] = StoreModel.Empty };
+        var writer = StartThread(() => WriteEntries(store, states));
+
+        await Task.WhenAll(
+            writer,
+            StartThread(() => ReadUntil(writer, store.Visible, states, new Random(1))),
+            StartThread(() => ReadUntil(writer, store.Visible, states, new Random(2))),
+            StartThread(() => ReadUntil(writer, store.LogTail, states, new Random(3))));
+
+        Assert.True(store.CacheUsage.Evictions > 0);
+    }
+
+    [Fact]
+    public async Task The_log_tail_shows_no_key_before_the_elements_of_the_same_entry()
+    {
+        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", Random.Shared);
+        var key = "a set"u8.ToArray();
+        var writer = StartThread(() =>
+        {
+            for (var index = 1; index <= 20; index++)
+            {
+                var txn = new Transaction(store.LogTail);
+                txn.Begin(nowMs: 1);
+                RedisSet.FindOrCreate(txn, key).Add(BitConverter.GetBytes(index));
+                txn.FlushCollections();
+
+                // Adding these keys takes long enough for the reader to see the entry half added.
+                for (var i = 0; i < 5_000; i++)
+                {
+                    txn.Put(StoreModel.ToBytes($"k{i}"), key);
+                }
+
+                txn.CreateEntry();
+                txn.Entry!.SetPosition(term: 1, index);
+                store.Add(txn.Entry);
+            }
+        });
+
+        await Task.WhenAll(writer, StartThread(() =>
+        {
+            var txn = new Transaction(store.LogTail);
+            while (!writer.IsCompleted)
+            {
+                txn.Begin(nowMs: 1);
+                var set = RedisSet.Find(txn, key);
+                Assert.Equal(set?.Count, set?.Scan().LongCount());
+            }
+        }));
+    }
+
+    private static Task StartThread(Action action) =>
+        Task.Factory.StartNew(action, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    private static void WriteEntries(NodeStore store, ConcurrentDictionary<long, StoreModel> states)
+    {
+        var random = new Random(0);
+        while (store.LastIndex < 2_000)
+        {
+            var txn = new Transaction(store.LogTail);
+            txn.Begin(nowMs: 1);
+            var index = store.LastIndex + 1;
+            states[index] = states[index - 1].ExecuteRandom(txn, random);
+            txn.CreateEntry();
+            if (txn.Entry is { } entry)
+            {
+                entry.SetPosition(term: 1, index);
+                store.Add(entry); // The log on disk plays no part in reads.
+                store.MakeVisible(index);
+                if (random.Next(4) == 0)
+                {
+                    store.Apply(index, maxEntries: random.Next(1, 10));
+                }
+            }
+        }
+    }
+
+    private static void ReadUntil(
+        Task writer, KeySource source, ConcurrentDictionary<long, StoreModel> states, Random random)
+    {
+        var txn = new Transaction(source);
+        while (!writer.IsCompleted)
+        {
+            txn.Begin(nowMs: 1);
+            try
+            {
+                var key = StoreModel.AllKeys[random.Next(StoreModel.AllKeys.Length)];
+                var read = txn.Read(StoreModel.ToBytes(key));
+                if (read.Value is not null)
+                {
+                    StoreModel.AssertValue(txn, read, states[read.Position.Index].Find(key, txn.NowMs), random);
+                }
+
+                if (read.Type == DataType.Set)
+                {
+                    var collection = StoredCollection.Open(txn, key: default, read);
+                    Assert.Equal(collection.Count, collection.Rows.Scan(KeyRange.All).LongCount());
+                }
+
+                txn.Begin(nowMs: 1);
+                var keyCount = txn.Keyspace.Scan(KeyRange.All).Count();
+                Assert.True(keyCount == txn.Keyspace.Count().Keys || !txn.Validate(nowMs: 1));
+            }
+            catch (OffloadRequiredException)
+            {
+                // The disk has moved past the snapshot, so a command would start over.
+            }
+        }
+    }
+}

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -9,6 +11,8 @@ internal sealed class KeyVersion : CacheItem
 {
     // This object, the header of its array, and its share of the table's slots.
     private const int OverheadBytes = 96 + 24 + 40;
+
+    private const int MaxFramingBytes = 48; // What a SET request has besides its key and value.
 
     private readonly long _expiresAtMs;
     private readonly byte _type;
@@ -50,10 +54,18 @@ internal sealed class KeyVersion : CacheItem
     public bool WasRead { get; set; }
 
     /// <summary>Whether this version counts toward the budget. If so, it is applied.</summary>
-    public bool IsCharged { get; private init; }
+    public bool IsCharged { get; set; }
 
     /// <summary>Whether a later entry has written the key. Only the replication loop uses it.</summary>
     public bool IsSuperseded { get; set; }
+
+    /// <summary>
+    /// Whether the key and the value are in one array with little else, so that no copy need be cached.
+    /// </summary>
+    public bool IsCompact => MemoryMarshal.TryGetArray(Key, out var key)
+        && MemoryMarshal.TryGetArray(Value, out var value)
+        && key.Array == value.Array
+        && key.Array!.Length <= key.Count + value.Count + MaxFramingBytes;
 
     public int Bytes => OverheadBytes + Key.Length + Value.Length;
 

@@ -11,7 +11,7 @@ internal sealed partial class NodeStore
 {
     // A batch takes several times its size in memory, and a regular one blocks the loop while it is committed.
     private const int MaxBatchBytes = 4 << 20;
-    private const int MaxInlineRows = 500; // A batch with more rows is prepared off the replication loop.
+    private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
 
     private ApplyOperation? _applyInProgress;
 

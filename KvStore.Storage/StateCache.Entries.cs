@@ -295,11 +295,16 @@ internal sealed partial class StateCache
             return;
         }
 
-        var cached = KeyVersion.CreateCached(version.Key.Span, version.Hash, row);
+        var cached = version.IsCompact ? version : KeyVersion.CreateCached(version.Key.Span, version.Hash, row);
         cached.IsReferenced = version.IsReferenced;
         lock (_table.GetLock(version.Hash))
         {
-            _table.Set(cached, version);
+            if (cached != version)
+            {
+                _table.Set(cached, version);
+            }
+
+            cached.IsCharged = true;
             _table.Charge(cached.Bytes);
         }
     }

@@ -9,7 +9,7 @@ internal sealed partial class Replica
     // This many bytes count as one entry towards _applyThreshold.
     private const int BytesPerEntry = 512;
 
-    private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ApplyInterval = TimeSpan.FromMilliseconds(150);
 
     // Bulk writes are ingested as SST files. Fewer, larger files cause less compaction.
     private static readonly TimeSpan BlockApplyInterval = TimeSpan.FromSeconds(3);

@@ -34,4 +34,5 @@ internal sealed record Workload(string Id, string Title, Action<RequestWriter> W
 /// <summary>Data that one or more workloads need. It is loaded once into each store.</summary>
 /// <param name="RequestCount">The number of requests that load the data.</param>
 /// <param name="WriteRequest">Writes the request with the given number, counting from 0.</param>
-internal sealed record DataSet(int RequestCount, Action<RequestWriter, int> WriteRequest);
+/// <param name="WarmUp">Requests that then read the data once, for stores that cache only what is read.</param>
+internal sealed record DataSet(int RequestCount, Action<RequestWriter, int> WriteRequest, DataSet? WarmUp = null);

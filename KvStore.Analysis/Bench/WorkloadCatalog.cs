@@ -15,6 +15,7 @@ internal static class WorkloadCatalog
     // The size of the requests that load data.
     private const int BatchElements = 1000;
     private const int BatchBytes = 100_000;
+    private const int MaxWarmUpKeys = 200_000;
 
     private const string RateLimiterScript =
         "local count = redis.call('INCR', KEYS[1]) redis.call('PEXPIRE', KEYS[1], ARGV[1]) return count";
@@ -159,13 +160,22 @@ internal static class WorkloadCatalog
     private static DataSet CreateStringData(int keys, int valueBytes)
     {
         var batchKeys = Math.Clamp(BatchBytes / valueBytes, 1, BatchElements);
-        return new DataSet((keys + batchKeys - 1) / batchKeys, (request, batch) =>
+        var warmUp = new DataSet(CountBatches(Math.Min(keys, MaxWarmUpKeys)), (request, batch) =>
         {
-            var first = batch * batchKeys;
-            var count = Math.Min(batchKeys, keys - first);
-            request.WriteCommand("MSET", 2 * count);
-            Repeat(count, index => request.Name("key", first + index).RandomValue(valueBytes));
+            request.WriteCommand("MGET", CountKeys(batch));
+            Repeat(CountKeys(batch), index => request.Name("key", (batch * batchKeys) + index));
         });
+        return new DataSet(CountBatches(keys), WriteBatch, warmUp);
+
+        int CountBatches(int keyCount) => (keyCount + batchKeys - 1) / batchKeys;
+
+        int CountKeys(int batch) => Math.Min(batchKeys, keys - (batch * batchKeys));
+
+        void WriteBatch(RequestWriter request, int batch)
+        {
+            request.WriteCommand("MSET", 2 * CountKeys(batch));
+            Repeat(CountKeys(batch), index => request.Name("key", (batch * batchKeys) + index).RandomValue(valueBytes));
+        }
     }
 
     private static void AddEntry(RequestWriter request, string stream) =>

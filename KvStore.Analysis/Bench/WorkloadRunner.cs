@@ -84,6 +84,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             TimeSpan.MaxValue,
             cancellationToken);
         _loaded.Add((system.Cluster, data));
+        await LoadAsync(system, data.WarmUp, cancellationToken);
     }
 
     private async Task RunRoundAsync(

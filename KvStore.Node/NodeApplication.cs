@@ -49,7 +49,7 @@ internal static class NodeApplication
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
         });
         builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.UseDefaultAddress(options);
+        builder.UseDefaultPort(FirstDefaultPort + options.NodeIndex);
         builder.Services.AddNode(options);
         configureServices?.Invoke(builder.Services);
 
@@ -153,16 +153,5 @@ internal static class NodeApplication
                 return certificate is null or X509Certificate2;
             };
         };
-    }
-
-    // Unless an address is configured, the nodes listen on consecutive ports in the order of NODES.
-    private static void UseDefaultAddress(this WebApplicationBuilder builder, NodeOptions options)
-    {
-        string[] sections = ["urls", "http_ports", "https_ports", "Kestrel:Endpoints"];
-        var settings = sections.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
-        if (settings.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
-        {
-            builder.WebHost.UseUrls($"http://localhost:{FirstDefaultPort + options.NodeIndex}");
-        }
     }
 }

@@ -1,4 +1,5 @@
 using KvStore.Node;
+using KvStore.Node.Proxy;
 using KvStore.Node.Replication;
 using KvStore.ServiceDefaults.Hosting;
 using KvStore.Storage;
@@ -8,14 +9,15 @@ const string Usage = """
     Runs one node of a KvStore cluster, a replicated key-value store.
 
     Usage:
-      KvStore.Node [--NAME=value ...]   Run a node.
-      KvStore.Node --health-check       Exit with 0 if the node on this machine is healthy, and with 1 if not.
-      KvStore.Node --help               Show this text.
+      KvStore.Node [--NAME=value ...]         Run a node.
+      KvStore.Node proxy [--NAME=value ...]   Run the primary endpoint, which relays clients to the leader.
+      KvStore.Node --health-check             Exit with 0 if the node on this machine is healthy, and with 1 if not.
+      KvStore.Node --help                     Show this text.
 
     Settings are environment variables, which can also be passed as arguments (--NODE_ID=leader). Two are required:
       NODE_ID   The name of this node.
       NODES     The names and addresses of all nodes: leader=http://localhost:8000,follower1=http://localhost:8001,...
-    See docs/operations.md for the others.
+    A proxy requires only NODES. See docs/operations.md for the others.
 
     To save or restore a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
     (kvstore --help).
@@ -28,6 +30,8 @@ switch (args)
     case ["--help" or "-h" or "help", ..]:
         await Console.Out.WriteLineAsync(Usage);
         return 0;
+    case ["proxy", .. var settings]:
+        return await RunAsync("proxy", () => RunProxyAsync(settings));
     case [("snapshot" or "import") and var command, ..]:
         // The arguments are not echoed, because an import's URL can contain a password.
         await Console.Error.WriteLineAsync(
@@ -39,25 +43,35 @@ switch (args)
     default:
         KeyComparer.RandomizeHashes();
         NativeHeap.LimitRetainedMemory();
-        return await RunNodeAsync(args);
+        return await RunAsync("node", () => RunNodeAsync(args));
 }
 
 // Settings have the form --NAME=value, /NAME=value or NAME=value.
 static bool IsCommandName(string argument) => argument is [not ('-' or '/'), ..] && !argument.Contains('=');
 
-static async Task<int> RunNodeAsync(string[] args)
+static async Task RunNodeAsync(string[] args)
+{
+    await using var node = NodeApplication.Build(args);
+    using var compactor = new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
+    await node.RunAsync();
+}
+
+static async Task RunProxyAsync(string[] args)
+{
+    await using var proxy = ProxyApplication.Build(args);
+    await proxy.RunAsync();
+}
+
+static async Task<int> RunAsync(string role, Func<Task> run)
 {
     try
     {
-        await using var node = NodeApplication.Build(args);
-        using var compactor =
-            new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
-        await node.RunAsync();
+        await run();
         return Environment.ExitCode;
     }
     catch (OperationCanceledException)
     {
-        return 0; // The node was asked to stop during startup.
+        return 0; // The process was asked to stop during startup.
     }
     catch (Exception e)
         when (e is OptionsValidationException or StorageException or IOException or UnauthorizedAccessException)
@@ -66,7 +80,7 @@ static async Task<int> RunNodeAsync(string[] args)
         var errors = e is OptionsValidationException invalid
             ? string.Join(Environment.NewLine, invalid.Failures)
             : e.Message;
-        await Console.Error.WriteLineAsync($"The node cannot start.{Environment.NewLine}{errors}");
+        await Console.Error.WriteLineAsync($"The {role} cannot start.{Environment.NewLine}{errors}");
         return 1;
     }
 }

@@ -92,7 +92,7 @@ internal sealed record NodeOptions : ReplicaOptions
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),
             RedisPublicPort = GetPort("REDIS_PUBLIC_PORT", min: 1, "the port at which Redis clients reach this node"),
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
-            UsesRuntimeSockets = !OperatingSystem.IsLinux() || settings.GetString("SOCKETS") == "runtime",
+            UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") == "true",
         };
         options.ValidateCombinations(settings);
@@ -103,16 +103,8 @@ internal sealed record NodeOptions : ReplicaOptions
         int? GetPort(string name, int min, string description) =>
             settings.GetString(name) is null ? null : GetInteger(name, min, ushort.MaxValue, 0, description);
 
-        int GetInteger(string name, int min, int max, int defaultValue, string description)
-        {
-            var number = settings.GetNumber(name, min, max, defaultValue, description);
-            if (number != Math.Floor(number))
-            {
-                settings.AddError(name, $"an integer: {description}");
-            }
-
-            return (int)number;
-        }
+        int GetInteger(string name, int min, int max, int defaultValue, string description) =>
+            settings.GetInteger(name, min, max, defaultValue, description);
     }
 
     /// <summary>Returns the default of <c>CACHE_SIZE_MB</c>: a quarter of the memory limit, if there is one.</summary>
@@ -139,34 +131,13 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError("ALLOW_FLUSH", "true or false: whether Redis clients can delete all keys at once");
         }
 
-        if (settings.GetString("SOCKETS") is not (null or "runtime"))
-        {
-            settings.AddError("SOCKETS", "'runtime' for the .NET runtime's sockets, or no value for epoll");
-        }
-
         // Some shells and env files keep the quotes, which would then become part of the directory name.
         if (settings.GetString("DATA_DIR") is ['"' or '\'', ..])
         {
             settings.AddError("DATA_DIR", "a path without quotes");
         }
 
-        if (settings.GetString(WebHostDefaults.ServerUrlsKey) is { } urls && !urls.Split(';').All(IsBindingAddress))
-        {
-            settings.AddError(
-                WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
-        }
-    }
-
-    private static bool IsBindingAddress(string text)
-    {
-        try
-        {
-            return text.Length == 0 || BindingAddress.Parse(text).Scheme is "http" or "https";
-        }
-        catch (FormatException)
-        {
-            return false;
-        }
+        settings.ValidateUrls();
     }
 
     private void ValidateCombinations(SettingsReader settings)

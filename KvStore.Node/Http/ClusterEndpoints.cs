@@ -20,8 +20,15 @@ internal static class ClusterEndpoints
             .Produces<ReplicationInfo>();
     }
 
-    private static async Task<IResult> GetNodeInfoAsync(ReplicationLoop loop)
+    private static async Task<IResult> GetNodeInfoAsync(
+        HttpResponse response, ReplicationLoop loop, NodeOptions options)
     {
+        if (loop.RedisPort is { } port)
+        {
+            var usesTls = options.Certificates?.LocalCertificate is not null;
+            response.Headers[RedisListenerHeader.Name] = RedisListenerHeader.Format(port, usesTls);
+        }
+
         var status = await loop.ReadStatusAsync();
         return JsonResponse.Create(new NodeInfo(
             GetRoleName(status),

@@ -233,14 +233,6 @@ internal sealed partial class PeerConnectionManager(
         }
     }
 
-    private async Task ResolveAsync(RemoteNode peer)
-    {
-        var configured = options.GetAddress(peer.Id);
-        var resolved = await resolver.GetEndpointsAsync(configured.GetLeftPart(UriPartial.Authority), _stopping.Token);
-        if (resolved.Endpoints is [var first, ..] && first.ToString() is { } endpoint)
-        {
-            var hasScheme = endpoint.Contains("://", StringComparison.Ordinal);
-            peer.Address = new Uri(hasScheme ? endpoint : $"{configured.Scheme}://{endpoint}");
-        }
-    }
+    private async Task ResolveAsync(RemoteNode peer) =>
+        peer.Address = await resolver.ResolveAsync(options.GetAddress(peer.Id), _stopping.Token);
 }

@@ -1,8 +1,8 @@
 namespace KvStore.Node.Telemetry;
 
 /// <summary>
-/// The node's log messages. Event IDs are unique: 1xx for startup and configuration, 2xx for clients and commands, and
-/// 3xx for peers and membership. IDs from 1000 belong to Raft events.
+/// The node's log messages. Event IDs are unique: 1xx for startup and configuration, 2xx for clients and commands,
+/// 3xx for peers and membership, and 4xx for the proxy. IDs from 1000 belong to Raft events.
 /// </summary>
 internal static partial class Log
 {
@@ -55,4 +55,10 @@ internal static partial class Log
 
     [LoggerMessage(305, LogLevel.Error, "{NodeId} cannot participate in the cluster: {Reason}")]
     public static partial void NodeExcluded(this ILogger logger, string nodeId, string reason);
+
+    [LoggerMessage(400, LogLevel.Information, "Relaying to {NodeId}, the leader of term {Term}")]
+    public static partial void LeaderFound(this ILogger logger, string nodeId, long term);
+
+    [LoggerMessage(401, LogLevel.Warning, "Cannot reach {NodeId}: {Reason}")]
+    public static partial void NodeUnreachable(this ILogger logger, string nodeId, string reason);
 }

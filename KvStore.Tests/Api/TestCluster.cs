@@ -52,6 +52,9 @@ public sealed class TestCluster : IAsyncLifetime
     /// <summary>The URLs of all nodes other than <see cref="Leader"/>, including stopped ones.</summary>
     public IReadOnlyList<string> FollowerUrls => [.. NodeIds.Skip(1).Select(GetUrl)];
 
+    /// <summary>The value of <c>NODES</c>.</summary>
+    public string NodesSetting => string.Join(',', NodeIds.Select(id => $"{id}={GetUrl(id)}"));
+
     private IEnumerable<string> NodeIds => Enumerable.Range(1, Size - 1).Select(i => $"follower{i}").Prepend(LeaderId);
 
     /// <summary>Initializes a cluster that is not an xunit fixture, and disposes it if that fails.</summary>
@@ -260,7 +263,7 @@ public sealed class TestCluster : IAsyncLifetime
 
     private KeyValuePair<string, string>[] GetSettings(string dataDirectory) =>
     [
-        new("NODES", string.Join(',', NodeIds.Select(id => $"{id}={GetUrl(id)}"))),
+        new("NODES", NodesSetting),
         new("DATA_DIR", dataDirectory),
         new("CLUSTER_SECRET", Secret),
         .. Settings,

@@ -16,7 +16,7 @@ public sealed class TestNode : IAsyncDisposable
     public const int WriteTimeoutMs = 20_000;
 
     // An empty value masks the environment variable, which leaves the node's own default in effect.
-    private static readonly Dictionary<string, string> DefaultSettings = new()
+    internal static readonly Dictionary<string, string> DefaultSettings = new()
     {
         ["environment"] = "Production",
         ["Logging:LogLevel:Default"] = "None",

@@ -1,0 +1,67 @@
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Node.Configuration;
+
+/// <summary>Reads the settings that a node and a proxy have in common.</summary>
+internal static class ServerSettings
+{
+    private static readonly string[] AddressSections = ["urls", "http_ports", "https_ports", "Kestrel:Endpoints"];
+
+    /// <summary>Returns an integer setting. An invalid value records an error.</summary>
+    /// <param name="description">What the number means, for the error message.</param>
+    public static int GetInteger(
+        this SettingsReader settings, string name, int min, int max, int defaultValue, string description)
+    {
+        var number = settings.GetNumber(name, min, max, defaultValue, description);
+        if (number != Math.Floor(number))
+        {
+            settings.AddError(name, $"an integer: {description}");
+        }
+
+        return (int)number;
+    }
+
+    /// <summary>Reads <c>SOCKETS</c>, and returns whether the runtime's sockets replace the epoll transport.</summary>
+    public static bool GetUsesRuntimeSockets(this SettingsReader settings)
+    {
+        var sockets = settings.GetString("SOCKETS");
+        if (sockets is not (null or "runtime"))
+        {
+            settings.AddError("SOCKETS", "'runtime' for the .NET runtime's sockets, or no value for epoll");
+        }
+
+        return sockets == "runtime" || !OperatingSystem.IsLinux();
+    }
+
+    /// <summary>Records an error if <c>ASPNETCORE_URLS</c> is not a list of HTTP addresses.</summary>
+    public static void ValidateUrls(this SettingsReader settings)
+    {
+        if (settings.GetString(WebHostDefaults.ServerUrlsKey) is { } urls && !urls.Split(';').All(IsBindingAddress))
+        {
+            settings.AddError(
+                WebHostDefaults.ServerUrlsKey, "addresses without quotes, as in ASPNETCORE_URLS=http://localhost:8000");
+        }
+    }
+
+    /// <summary>Makes the HTTP server listen on a port of localhost, unless an address is configured.</summary>
+    public static void UseDefaultPort(this WebApplicationBuilder builder, int port)
+    {
+        var settings = AddressSections.SelectMany(name => builder.Configuration.GetSection(name).AsEnumerable());
+        if (settings.All(setting => string.IsNullOrWhiteSpace(setting.Value)))
+        {
+            builder.WebHost.UseUrls($"http://localhost:{port}");
+        }
+    }
+
+    private static bool IsBindingAddress(string text)
+    {
+        try
+        {
+            return text.Length == 0 || BindingAddress.Parse(text).Scheme is "http" or "https";
+        }
+        catch (FormatException)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,39 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Telemetry;
+using KvStore.Node.Transport;
+
+namespace KvStore.Node.Proxy;
+
+/// <summary>
+/// The composition root of a proxy, the stateless process that serves the primary endpoint: it relays Redis and HTTP
+/// clients to whichever node is the leader.
+/// </summary>
+internal static class ProxyApplication
+{
+    /// <summary>Builds a proxy from environment variables and <paramref name="args"/>.</summary>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
+    /// A setting is missing or invalid.
+    /// </exception>
+    public static WebApplication Build(string[] args)
+    {
+        var builder = WebApplication.CreateSlimBuilder(["--hostBuilder:reloadConfigOnChange=false", .. args]);
+        var options = ProxyOptions.Read(builder.Configuration);
+        builder.AddServiceDefaults();
+        builder.UseDefaultPort(ProxyOptions.DefaultHttpPort);
+        builder.Services.AddSingleton(options);
+        builder.Services.AddSingleton(TimeProvider.System);
+        builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
+        builder.Services.AddSingleton<LeaderTracker>();
+        builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
+
+        var app = builder.Build();
+        if (options.Certificates is { } certificates)
+        {
+            certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
+        }
+
+        app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
+        app.MapDefaultEndpoints();
+        return app;
+    }
+}

@@ -1,0 +1,63 @@
+using KvStore.Node.Configuration;
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Node.Proxy;
+
+/// <summary>The settings of a proxy, which are read from environment variables and validated at startup.</summary>
+internal sealed record ProxyOptions
+{
+    /// <summary>The HTTP port of the primary endpoint, unless <c>ASPNETCORE_URLS</c> names another.</summary>
+    public const int DefaultHttpPort = 8090;
+
+    private const int DefaultRedisPort = 6390;
+    private const int DefaultLeaderTimeoutMs = 10_000;
+    private const int MaxLeaderTimeoutMs = 600_000;
+
+    /// <summary><c>NODES</c>: the ID and HTTP address of every node of the cluster.</summary>
+    public required IReadOnlyList<NodeAddress> Nodes { get; init; }
+
+    /// <summary><c>REDIS_PORT</c>: the port for Redis clients; 0 for any free port.</summary>
+    public int RedisPort { get; init; }
+
+    /// <summary><c>LEADER_TIMEOUT_MS</c>: how long a request waits for a leader before it is rejected.</summary>
+    public TimeSpan LeaderTimeout { get; init; }
+
+    /// <summary><c>CLUSTER_SECRET</c>, or the content of <c>CLUSTER_SECRET_FILE</c>; null if neither is set.</summary>
+    public string? ClusterSecret { get; init; }
+
+    /// <summary><c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>; null if none is set.</summary>
+    public Certificates? Certificates { get; init; }
+
+    /// <summary>
+    /// <c>SOCKETS=runtime</c>: whether the .NET runtime's sockets replace the epoll transport. They always do on
+    /// systems other than Linux.
+    /// </summary>
+    public bool UsesRuntimeSockets { get; init; }
+
+    /// <summary>Reads and validates all settings.</summary>
+    /// <exception cref="Microsoft.Extensions.Options.OptionsValidationException">
+    /// Settings are invalid. There is one failure for each, with its name, its value and what is expected.
+    /// </exception>
+    public static ProxyOptions Read(IConfiguration configuration)
+    {
+        var settings = new SettingsReader(configuration);
+        var options = new ProxyOptions
+        {
+            Nodes = settings.GetNodes(),
+            RedisPort = settings.GetInteger(
+                "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
+            LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(
+                "LEADER_TIMEOUT_MS",
+                min: 1,
+                MaxLeaderTimeoutMs,
+                DefaultLeaderTimeoutMs,
+                "how long a request waits for a leader")),
+            ClusterSecret = settings.GetClusterSecret(),
+            Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
+            UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
+        };
+        settings.ValidateUrls();
+        settings.ThrowIfInvalid();
+        return options;
+    }
+}

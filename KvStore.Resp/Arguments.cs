@@ -1,4 +1,4 @@
-using System.Buffers.Text;
+using KvStore.Storage.Types;
 
 namespace KvStore.Resp;
 
@@ -43,15 +43,9 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     public static long ParseInteger(ReadOnlySpan<byte> text, string error = CommandException.NotAnInteger) =>
         TryParseInteger(text, out var number) ? number : throw new CommandException(error);
 
-    /// <summary>Parses an integer as strictly as Redis: no plus sign, whitespace, leading zeros or "-0".</summary>
-    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number)
-    {
-        number = 0;
-        var hasCanonicalStart = text is [(byte)'0']
-            or [>= (byte)'1' and <= (byte)'9', ..]
-            or [(byte)'-', >= (byte)'1' and <= (byte)'9', ..];
-        return hasCanonicalStart && Utf8Parser.TryParse(text, out number, out var consumed) && consumed == text.Length;
-    }
+    /// <inheritdoc cref="IntegerText.TryParse"/>
+    public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number) =>
+        IntegerText.TryParse(text, out number);
 
     /// <summary>Copies the request into memory of its own.</summary>
     public Arguments Copy() => new(bytes.ToArray(), ranges[..count], count);

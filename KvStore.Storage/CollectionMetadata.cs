@@ -28,7 +28,8 @@ internal sealed partial class CollectionMetadata
         return 0;
     }
 
-    private static long ReadVarint(ref ReadOnlySpan<byte> bytes)
+    /// <summary>Reads a Protocol Buffers varint, and advances past it.</summary>
+    public static long ReadVarint(ref ReadOnlySpan<byte> bytes)
     {
         var number = 0L;
         for (var shift = 0; !bytes.IsEmpty; shift += 7)

@@ -58,7 +58,7 @@ internal static class RdbConverter
                 value.Elements.ForEach(element => list.Push(element.Name, isLeft: false));
                 break;
             case DataType.Set:
-                var set = new RedisSet(collection);
+                var set = new RedisSet(txn, collection);
                 value.Elements.ForEach(member => set.AddNew(member.Name));
                 break;
             case DataType.SortedSet:
@@ -88,18 +88,11 @@ internal static class RdbConverter
 
     private static void RestoreHash(RedisHash hash, List<RdbElement> fields, long nowMs)
     {
-        foreach (var field in fields)
+        // Fields with equal expiries are listed last added first, so adding them in reverse preserves their order.
+        var expiring = fields.Where(field => field.ExpiresAtMs > nowMs).Reverse();
+        foreach (var field in fields.Where(field => field.ExpiresAtMs == 0).Concat(expiring))
         {
-            if (field.ExpiresAtMs == 0)
-            {
-                // The hash is new and its fields are distinct, so there is no need to read each one first.
-                hash.Collection.PutRow(field.Name, field.Value);
-                hash.Collection.Metadata.Count++;
-            }
-            else if (field.ExpiresAtMs > nowMs)
-            {
-                hash.Put(field.Name, field.Value, field.ExpiresAtMs);
-            }
+            hash.AddNew(field.Name, field.Value, field.ExpiresAtMs);
         }
 
         // If every field has expired, the flush must still delete the key.

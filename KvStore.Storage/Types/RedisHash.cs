@@ -9,6 +9,7 @@ namespace KvStore.Storage.Types;
 /// </summary>
 /// <remarks>
 /// An expired field stays stored until <see cref="ActiveExpiration"/> deletes it, and counts as missing meanwhile.
+/// In a hash created from format 3 on, each stored value starts with the field's <see cref="InsertionOrder"/>.
 /// </remarks>
 internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 {
@@ -22,6 +23,8 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 
     private CollectionMetadata Metadata => collection.Metadata;
 
+    private bool HasSequences => Metadata.LastSequence > 0;
+
     private OrderedRows ExpiryIndex => collection.OpenRows(Metadata.ExpiryIndexId);
 
     /// <inheritdoc cref="StoredCollection.Find"/>
@@ -32,53 +35,76 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
     public static RedisHash FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Hash));
 
+    /// <summary>
+    /// Enumerates the fields that have not expired. A small hash has Redis's order: fields with a TTL by their expiry,
+    /// then the others in insertion order. Any other hash is enumerated lazily, in byte order.
+    /// </summary>
+    /// <param name="withValues">Whether the values count toward the read limit.</param>
+    public IEnumerable<Row> Fields(bool withValues = true) =>
+        HasSequences && collection.Count <= InsertionOrder.MaxHashFields ? ReadInOrder(withValues) : Scan(withValues);
+
     /// <summary>Lazily enumerates the fields that have not expired, in byte order.</summary>
-    public IEnumerable<Row> Fields() => StoredFields().Where(IsLive);
+    /// <param name="withValues">Whether the values count toward the read limit.</param>
+    public IEnumerable<Row> Scan(bool withValues = true)
+    {
+        foreach (var stored in ScanStored())
+        {
+            if (IsLive(stored, withValues))
+            {
+                yield return Decode(stored);
+            }
+        }
+    }
 
-    /// <summary>Lazily enumerates the fields in byte order, including those that have expired.</summary>
-    public RowCursor StoredFields() => collection.Rows.Scan(KeyRange.All, limit: collection.Count);
+    /// <summary>Returns whether Redis would keep these fields in a listpack.</summary>
+    public bool FitsListpack() => Count <= InsertionOrder.MaxHashFields && Scan(withValues: false).All(
+        static field => Math.Max(field.Key.Length, field.Value.Length) <= InsertionOrder.MaxListpackValueBytes);
 
-    /// <summary>Returns one of the <see cref="StoredFields"/> by its rank, or null if it has expired.</summary>
-    public Row? GetAt(long rank) =>
-        collection.GetByRank(KeyRange.All, rank) is { } field && IsLive(field) ? field : null;
+    /// <summary>Converts a row of the <see cref="Collection"/> to a field.</summary>
+    public Row Decode(in Row stored) => Decode(stored, out _);
+
+    /// <summary>Returns a field by its rank among the stored rows, or null if it has expired.</summary>
+    /// <param name="withValue">Whether the value counts toward the read limit.</param>
+    public Row? GetAt(long rank, bool withValue) =>
+        collection.GetByRank(KeyRange.All, rank) is { } stored && IsLive(stored, withValue) ? Decode(stored) : null;
 
     /// <summary>Returns a field's value, or null if the field is missing or expired.</summary>
-    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> name) => collection.Get(name);
+    public ReadOnlyMemory<byte>? Get(ReadOnlySpan<byte> name) =>
+        collection.Rows.Find(name) is { } stored && collection.IsLive(stored)
+            ? Decode(stored).Value
+            : (ReadOnlyMemory<byte>?)null;
 
     /// <summary>
     /// Returns a field, or null if it is missing or expired. Its value does not count toward the read limit.
     /// </summary>
     public Row? FindField(ReadOnlySpan<byte> name) =>
-        FindStored(name) is { } field && collection.IsLive(field) ? field : null;
+        collection.Rows.Peek(name) is { } stored && collection.IsLive(stored) ? Decode(stored) : null;
 
     /// <summary>Sets a field's value and expiry.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     /// <returns>True if the field was missing or expired.</returns>
     public bool Put(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs = 0)
     {
-        var previous = FindStored(name.Span);
-        if (previous is null)
-        {
-            Metadata.Count++;
-        }
-
-        UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);
-        collection.PutRow(name, value, expiresAtMs);
+        var previous = collection.Rows.Peek(name.Span);
+        Write(name, value, expiresAtMs, previous);
         return previous is not { } replaced || !collection.IsLive(replaced);
     }
 
-    /// <summary>Sets a field's value and keeps its TTL.</summary>
-    /// <param name="current">The result of <see cref="FindField"/> for <paramref name="name"/>.</param>
-    public void Update(ReadOnlyMemory<byte> name, Row? current, ReadOnlyMemory<byte> value)
+    /// <summary>Adds a field that the caller knows not to be stored, which saves a read.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
+    public void AddNew(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs) =>
+        Write(name, value, expiresAtMs, previous: null);
+
+    /// <summary>Replaces a field's value with one computed from it, and keeps the field's TTL.</summary>
+    /// <param name="compute">Receives the current value, or null if the field is missing or expired.</param>
+    /// <returns>The new value.</returns>
+    public byte[] Update(ReadOnlyMemory<byte> name, Func<ReadOnlyMemory<byte>?, byte[]> compute)
     {
-        if (current is { } field)
-        {
-            collection.PutRow(name, value, field.ExpiresAtMs);
-        }
-        else
-        {
-            Put(name, value);
-        }
+        var previous = collection.Rows.Peek(name.Span);
+        var field = previous is { } stored && collection.IsLive(stored) ? Decode(stored) : (Row?)null;
+        var value = compute(field?.Value);
+        Write(name, value, field?.ExpiresAtMs ?? 0, previous);
+        return value;
     }
 
     /// <summary>Deletes a field.</summary>
@@ -105,19 +131,74 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
         return true;
     }
 
-    // The value of an expired field does not count toward the read limit, just as if the field had been deleted.
-    private bool IsLive(Row field)
+    private RowCursor ScanStored() => collection.Rows.Scan(KeyRange.All, limit: collection.Count);
+
+    private ArraySegment<Row> ReadInOrder(bool withValues)
     {
-        var isLive = collection.IsLive(field);
-        collection.IgnoreValue(isLive ? default : field);
-        return isLive;
+        var fields = new Row[collection.Count];
+        if (Metadata.LastSequence == fields.Length && Metadata.NextFieldExpiryMs == 0)
+        {
+            // No field was ever deleted or moved, so the sequence numbers are the positions.
+            foreach (var stored in ScanStored())
+            {
+                collection.IgnoreValue(withValues ? default : stored);
+                var field = Decode(stored, out var sequence);
+                fields[sequence - 1] = field;
+            }
+
+            return fields;
+        }
+
+        var sortKeys = new (long ExpiresAtMs, long Sequence)[fields.Length];
+        var count = 0;
+        foreach (var stored in ScanStored())
+        {
+            if (IsLive(stored, withValues))
+            {
+                // Redis inserts a field before those that expire at the same time.
+                fields[count] = Decode(stored, out var sequence);
+                var expiresAtMs = stored.ExpiresAtMs;
+                sortKeys[count++] = expiresAtMs > 0 ? (expiresAtMs, -sequence) : (long.MaxValue, sequence);
+            }
+        }
+
+        Array.Sort(sortKeys, fields, 0, count);
+        return new ArraySegment<Row>(fields, 0, count);
     }
 
-    private Row? FindStored(ReadOnlySpan<byte> name)
+    private Row Decode(in Row stored, out long sequence)
     {
-        var field = collection.Rows.Find(name);
-        collection.IgnoreValue(field.GetValueOrDefault());
-        return field;
+        var length = 0;
+        sequence = HasSequences ? InsertionOrder.Decode(stored.Value.Span, out length) : 0;
+        return new Row(stored.Key, stored.Value[length..], stored.ExpiresAtMs);
+    }
+
+    private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
+    {
+        if (HasSequences || (collection.Count == 0 && txn.Format >= InsertionOrder.MinFormat))
+        {
+            // As in Redis, a field keeps its position unless its expiry changes.
+            var sequence = previous is { } stored && stored.ExpiresAtMs == expiresAtMs
+                ? InsertionOrder.Decode(stored.Value.Span, out _)
+                : ++Metadata.LastSequence;
+            value = InsertionOrder.Encode(before: default, sequence, after: value.Span);
+        }
+
+        if (previous is null)
+        {
+            Metadata.Count++;
+        }
+
+        UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);
+        collection.PutRow(name, value, expiresAtMs);
+    }
+
+    // The value of an expired field does not count toward the read limit, just as if the field had been deleted.
+    private bool IsLive(in Row stored, bool withValue)
+    {
+        var isLive = collection.IsLive(stored);
+        collection.IgnoreValue(isLive && withValue ? default : stored);
+        return isLive;
     }
 
     // Keeps the metadata's next expiry exact, so that active expiration never rewrites a hash in which nothing has

@@ -8,10 +8,15 @@ namespace KvStore.Storage.Types;
 /// two rows: member to slot, and slot to member. A uniformly random member can therefore be found with one read, also
 /// in a set that is not in memory.
 /// </summary>
-internal sealed class RedisSet(StoredCollection collection) : IScoredSet
+/// <remarks>
+/// A member's row can also hold its <see cref="InsertionOrder"/>, after the slot. As in Redis, a set is in numeric
+/// order while it has received only integers, so sequence numbers start with the first other member.
+/// </remarks>
+internal sealed class RedisSet(Transaction txn, StoredCollection collection) : IScoredSet
 {
     private const byte MemberTag = 0;
     private const byte SlotTag = 1;
+    private const int SlotElementBytes = 1 + sizeof(long);
 
     private static readonly KeyRange MemberRows = KeyRange.WithPrefix(new[] { MemberTag });
 
@@ -23,27 +28,56 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
 
     public long Count => Collection.Count;
 
+    private bool HasSequences => Collection.Metadata.LastSequence > 0;
+
+    private bool IsInInsertionOrder => HasSequences && Count <= InsertionOrder.MaxSetMembers;
+
     /// <inheritdoc cref="StoredCollection.Find"/>
     public static RedisSet? Find(Transaction txn, ReadOnlyMemory<byte> key) =>
-        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(collection) : null;
+        StoredCollection.Find(txn, key, DataType.Set) is { } collection ? new RedisSet(txn, collection) : null;
 
     /// <inheritdoc cref="StoredCollection.FindOrCreate"/>
     public static RedisSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
-        new(StoredCollection.FindOrCreate(txn, key, DataType.Set));
+        new(txn, StoredCollection.FindOrCreate(txn, key, DataType.Set));
 
-    /// <summary>Extracts the member from a row of <see cref="Scan"/>.</summary>
+    /// <summary>Extracts the member from a row with the <see cref="MemberPrefix"/>.</summary>
     public static ReadOnlyMemory<byte> GetMember(Row row) => row.Key[1..];
 
     public bool Contains(ReadOnlySpan<byte> member) => Collection.Get(GetMemberElement(member)) is not null;
 
     public double? GetScore(ReadOnlySpan<byte> member) => Contains(member) ? 1 : null;
 
-    public IEnumerable<ScoredMember> Members() => Scan().Select(row => new ScoredMember(GetMember(row), 1));
+    public IEnumerable<ScoredMember> Members() => Enumerate().Select(member => new ScoredMember(member, 1));
 
-    /// <summary>Lazily enumerates the member rows in byte order. See <see cref="GetMember"/>.</summary>
+    /// <summary>
+    /// Enumerates the members. A small set has Redis's order. Any other set is enumerated lazily, in byte order.
+    /// </summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
-    public RowCursor Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false) =>
-        Collection.ScanByRank(MemberRows, skip, limit, isReverse);
+    public IEnumerable<ReadOnlyMemory<byte>> Enumerate(
+        long skip = 0, long limit = long.MaxValue, bool isReverse = false)
+    {
+        if (Count > (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers))
+        {
+            return Scan(skip, limit, isReverse);
+        }
+
+        var members = ReadInOrder();
+        if (isReverse)
+        {
+            members.AsSpan().Reverse();
+        }
+
+        var start = (int)Math.Min(skip, members.Count);
+        return members.Slice(start, (int)Math.Min(limit, members.Count - start));
+    }
+
+    /// <summary>Returns whether Redis would keep these members in an intset.</summary>
+    public bool FitsIntset() => Count <= InsertionOrder.MaxIntegerSetMembers
+        && Scan().All(static member => IntegerText.TryParse(member.Span, out _));
+
+    /// <summary>Returns whether Redis would keep these members in a listpack, unless they fit an intset.</summary>
+    public bool FitsListpack() => Count <= InsertionOrder.MaxSetMembers
+        && Scan().All(static member => member.Length <= InsertionOrder.MaxListpackValueBytes);
 
     /// <summary>Returns the member in a slot, or null if the slot is not in use.</summary>
     public ReadOnlyMemory<byte>? GetAt(long slot) => Collection.Get(GetSlotElement(slot));
@@ -65,8 +99,11 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
     public void AddNew(ReadOnlyMemory<byte> member)
     {
         var slotElement = GetSlotElement(Count);
+        var hasSequence = Count < InsertionOrder.MaxSetMembers
+            && txn.Format >= InsertionOrder.MinFormat
+            && (HasSequences || !IntegerText.TryParse(member.Span, out _));
         Collection.Metadata.Count++;
-        AssignSlot(member, slotElement);
+        AssignSlot(member, slotElement, hasSequence ? ++Collection.Metadata.LastSequence : 0);
     }
 
     /// <summary>Removes a member.</summary>
@@ -74,7 +111,7 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
     public bool Remove(ReadOnlySpan<byte> member)
     {
         var memberElement = GetMemberElement(member);
-        if (Collection.Get(memberElement) is not { } freedSlotElement)
+        if (Collection.Get(memberElement) is not { } memberValue)
         {
             return false;
         }
@@ -82,9 +119,12 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
         // The member in the last slot moves into the freed one, so that no gap remains.
         Collection.Metadata.Count--;
         var lastSlotElement = GetSlotElement(Count);
+        var freedSlotElement = memberValue[..Math.Min(SlotElementBytes, memberValue.Length)];
         if (!freedSlotElement.Span.SequenceEqual(lastSlotElement))
         {
-            AssignSlot(Collection.Get(lastSlotElement) ?? default, freedSlotElement);
+            var moved = Collection.Get(lastSlotElement) ?? default;
+            var movedValue = IsInInsertionOrder ? Collection.Get(GetMemberElement(moved.Span)) : null;
+            AssignSlot(moved, freedSlotElement, GetSequence(movedValue ?? default));
         }
 
         Collection.RemoveRow(lastSlotElement);
@@ -96,15 +136,46 @@ internal sealed class RedisSet(StoredCollection collection) : IScoredSet
 
     private static byte[] GetSlotElement(long slot)
     {
-        var element = new byte[1 + sizeof(long)];
+        var element = new byte[SlotElementBytes];
         element[0] = SlotTag;
         BinaryPrimitives.WriteInt64BigEndian(element.AsSpan(1), slot);
         return element;
     }
 
-    private void AssignSlot(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> slotElement)
+    private static long GetSequence(ReadOnlyMemory<byte> memberValue) =>
+        memberValue.Length > SlotElementBytes ? InsertionOrder.Decode(memberValue.Span[SlotElementBytes..], out _) : 0;
+
+    private IEnumerable<ReadOnlyMemory<byte>> Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
     {
-        Collection.PutRow(GetMemberElement(member.Span), slotElement);
+        foreach (var row in Collection.ScanByRank(MemberRows, skip, limit, isReverse))
+        {
+            yield return GetMember(row);
+        }
+    }
+
+    // Members without a sequence number come first: integers by value, then any others in byte order.
+    private ArraySegment<ReadOnlyMemory<byte>> ReadInOrder()
+    {
+        var members = new ReadOnlyMemory<byte>[Count];
+        var sortKeys = new (long Group, long Value)[members.Length];
+        var count = 0;
+        foreach (var row in Collection.Rows.Scan(MemberRows, limit: Count))
+        {
+            members[count] = GetMember(row);
+            sortKeys[count] = GetSequence(row.Value) is > 0 and var sequence ? (2, sequence)
+                : IntegerText.TryParse(members[count].Span, out var number) ? (0, number)
+                : (1, count);
+            count++;
+        }
+
+        Array.Sort(sortKeys, members, 0, count);
+        return new ArraySegment<ReadOnlyMemory<byte>>(members, 0, count);
+    }
+
+    private void AssignSlot(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> slotElement, long sequence)
+    {
+        var value = sequence > 0 ? InsertionOrder.Encode(slotElement.Span, sequence, after: default) : slotElement;
+        Collection.PutRow(GetMemberElement(member.Span), value);
         Collection.PutRow(slotElement, member);
     }
 }

@@ -48,6 +48,10 @@ internal sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     public static RedisSortedSet FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key) =>
         new(StoredCollection.FindOrCreate(txn, key, DataType.SortedSet));
 
+    /// <summary>Returns whether Redis would keep these members in a listpack.</summary>
+    public bool FitsListpack() => Count <= InsertionOrder.MaxSetMembers
+        && ScanByRank().All(static scored => scored.Member.Length <= InsertionOrder.MaxListpackValueBytes);
+
     /// <summary>Returns the range bound just before, or just after, all members with a score.</summary>
     public static byte[] ScoreBound(double score, bool isAfter) =>
         GetScoreElement(Score.ToSortable(score) + (isAfter ? 1UL : 0), member: default);

@@ -13,6 +13,7 @@ public sealed class ReplyTableTests
     [MemberData(nameof(BitmapTests.ReplyTables), MemberType = typeof(BitmapTests))]
     [MemberData(nameof(CommandTests.ReplyTables), MemberType = typeof(CommandTests))]
     [MemberData(nameof(DumpTests.ReplyTables), MemberType = typeof(DumpTests))]
+    [MemberData(nameof(ElementOrderTests.ReplyTables), MemberType = typeof(ElementOrderTests))]
     [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]
     [MemberData(nameof(NewerCommandTests.ReplyTables), MemberType = typeof(NewerCommandTests))]
     [MemberData(nameof(SortTests.ReplyTables), MemberType = typeof(SortTests))]

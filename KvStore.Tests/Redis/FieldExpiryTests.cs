@@ -254,7 +254,7 @@ public sealed class FieldExpiryTests
                     expected.Remove(expired);
                 }
 
-                var actual = store.Execute("HKEYS", "h").AsStrings();
+                var actual = store.Execute("HKEYS", "h").AsStrings().Order(StringComparer.Ordinal);
                 Assert.Equal(
                     $"seed {seed}, step {i}: {string.Join(' ', expected.Keys)}",
                     $"seed {seed}, step {i}: {string.Join(' ', actual)}");

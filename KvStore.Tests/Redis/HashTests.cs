@@ -107,7 +107,7 @@ public sealed class HashTests
     public void A_paged_scan_returns_every_field_exactly_once()
     {
         using var store = new CommandHarness();
-        var fields = Enumerable.Range(0, 100).Select(i => $"f{i:00}").ToList();
+        var fields = Enumerable.Range(0, 600).Select(i => $"f{i:000}").ToList();
         fields.ForEach(field => store.Run("HSET", "h", field, "v"));
         var scanned = new List<string>();
         var cursor = "0";

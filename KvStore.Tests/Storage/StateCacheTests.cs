@@ -89,7 +89,7 @@ public sealed class StateCacheTests
             {
                 txn.Begin(nowMs: 1);
                 var set = RedisSet.Find(txn, key);
-                Assert.Equal(set?.Count, set?.Scan().LongCount());
+                Assert.Equal(set?.Count, set?.Enumerate().LongCount());
             }
         }));
     }

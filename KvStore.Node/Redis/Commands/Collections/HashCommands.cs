@@ -68,7 +68,11 @@ internal static class HashCommands
 
     /// <summary><c>HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]</c></summary>
     private static Reply HScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
-        request, () => RedisHash.Find(txn, request[1])?.Collection, static (field, value) => [field, value]);
+        request,
+        () => RedisHash.Find(txn, request[1]) is { } hash
+            ? new(hash.Collection, RowPrefix: default, row => hash.Decode(row), hash.FitsListpack, () => hash.Fields())
+            : null,
+        hasValues: true);
 
     /// <summary><c>HRANDFIELD key [count [WITHVALUES]]</c></summary>
     private static Reply HRandField(Transaction txn, Arguments request)
@@ -124,9 +128,12 @@ internal static class HashCommands
     {
         var increment = request.GetInteger(3);
         var hash = RedisHash.FindOrCreate(txn, request[1]);
-        var field = hash.FindField(request[2].Span);
-        var sum = NumericString.AddInteger(field?.Value, increment, "ERR hash value is not an integer");
-        hash.Update(request[2], field, Encoding.ASCII.GetBytes($"{sum}"));
+        var sum = 0L;
+        hash.Update(request[2], current =>
+        {
+            sum = NumericString.AddInteger(current, increment, "ERR hash value is not an integer");
+            return Encoding.ASCII.GetBytes($"{sum}");
+        });
         return sum;
     }
 
@@ -134,11 +141,8 @@ internal static class HashCommands
     private static Reply HIncrByFloat(Transaction txn, Arguments request)
     {
         var hash = RedisHash.FindOrCreate(txn, request[1]);
-        var field = hash.FindField(request[2].Span);
-        var sum = NumericString.AddFloat(
-            field?.Value, request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity");
-        hash.Update(request[2], field, sum);
-        return sum;
+        return hash.Update(request[2], current => NumericString.AddFloat(
+            current, request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity"));
     }
 
     private static Row? FindField(Transaction txn, Arguments request) =>
@@ -151,42 +155,23 @@ internal static class HashCommands
             return Array.Empty<Reply>();
         }
 
-        var collection = hash.Collection;
         var reply = new BulkArrayBuilder();
-        foreach (var field in hash.StoredFields())
+        foreach (var field in hash.Fields(withValues))
         {
-            var isLive = collection.IsLive(field);
-            if (isLive && withNames)
+            if (withNames)
             {
                 reply.Add(field.Key);
             }
 
-            if (isLive && withValues)
+            if (withValues)
             {
                 reply.Add(field.Value);
-            }
-            else
-            {
-                collection.IgnoreValue(field);
             }
         }
 
         return reply.Build();
     }
 
-    // Values that the reply leaves out do not count toward the read limit.
-    private static Population<Row> GetPopulation(RedisHash hash, bool withValues)
-    {
-        return new Population<Row>(
-            hash.Fields().Select(Read),
-            hash.Count,
-            hash.Collection.Count,
-            rank => hash.GetAt(rank) is { } field ? Read(field) : null);
-
-        Row Read(Row field)
-        {
-            hash.Collection.IgnoreValue(withValues ? default : field);
-            return field;
-        }
-    }
+    private static Population<Row> GetPopulation(RedisHash hash, bool withValues) =>
+        new(() => hash.Fields(withValues), hash.Count, hash.Collection.Count, rank => hash.GetAt(rank, withValues));
 }

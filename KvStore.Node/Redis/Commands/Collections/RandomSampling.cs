@@ -36,7 +36,7 @@ internal static class RandomSampling
         var size = int.CreateSaturating(Math.Abs(count));
         if (size > population.Count / MinElementsPerLookup)
         {
-            return DrawFromAll([.. population.Elements], size, allowsRepetition: count < 0);
+            return DrawFromAll([.. population.GetAll()], size, allowsRepetition: count < 0);
         }
 
         txn.Steps += size;
@@ -71,9 +71,10 @@ internal static class RandomSampling
 }
 
 /// <summary>The elements that <see cref="RandomSampling"/> draws from. Each one occupies one numbered slot.</summary>
-/// <param name="Elements">All elements, enumerated lazily.</param>
+/// <param name="GetAll">Returns all elements, in the order of a sample that includes them all.</param>
 /// <param name="Count">The number of elements.</param>
 /// <param name="SlotCount">The number of slots, which includes those of expired elements.</param>
 /// <param name="GetAt">Returns the element in a slot, or null if it has expired.</param>
-internal readonly record struct Population<T>(IEnumerable<T> Elements, long Count, long SlotCount, Func<long, T?> GetAt)
+internal readonly record struct Population<T>(
+    Func<IEnumerable<T>> GetAll, long Count, long SlotCount, Func<long, T?> GetAt)
     where T : struct;

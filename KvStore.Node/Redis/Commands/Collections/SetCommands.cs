@@ -3,6 +3,7 @@ using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -52,9 +53,9 @@ internal static class SetCommands
         }
 
         var reply = new BulkArrayBuilder();
-        foreach (var row in set.Scan())
+        foreach (var member in set.Enumerate())
         {
-            reply.Add(RedisSet.GetMember(row));
+            reply.Add(member);
         }
 
         return reply.Build(ReplyKind.Set);
@@ -156,13 +157,19 @@ internal static class SetCommands
     /// <summary><c>SSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
     private static Reply SScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
         request,
-        () => RedisSet.Find(txn, request[1])?.Collection,
-        static (member, _) => [member],
-        RedisSet.MemberPrefix);
+        () => RedisSet.Find(txn, request[1]) is { } set
+            ? new(
+                set.Collection,
+                RedisSet.MemberPrefix,
+                static row => new Row(RedisSet.GetMember(row), default),
+                () => set.FitsIntset() || set.FitsListpack(),
+                () => set.Enumerate().Select(static member => new Row(member, default)))
+            : null,
+        hasValues: false);
 
     private static List<ReadOnlyMemory<byte>> Draw(Transaction txn, RedisSet set, long count) =>
         RandomSampling.Draw<ReadOnlyMemory<byte>>(
-            txn, new(set.Scan().Select(RedisSet.GetMember), set.Count, set.Count, set.GetAt), count);
+            txn, new(() => set.Enumerate(), set.Count, set.Count, set.GetAt), count);
 
     private static Reply TestMembership(RedisSet? set, ReadOnlyMemory<byte> member) =>
         set?.Contains(member.Span) == true ? 1 : 0;

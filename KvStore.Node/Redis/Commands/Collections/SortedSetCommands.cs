@@ -4,6 +4,7 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -175,7 +176,7 @@ internal static class SortedSetCommands
         var count = RandomSampling.ParseCount(request, "WITHSCORES"u8, out var withScores);
         var members = set is null
             ? []
-            : RandomSampling.Draw<ScoredMember>(txn, new(set.Members(), set.Count, set.Count, set.GetAt), count ?? 1);
+            : RandomSampling.Draw<ScoredMember>(txn, new(set.Members, set.Count, set.Count, set.GetAt), count ?? 1);
         if (count is null)
         {
             return members is [var only] ? only.Member : Reply.Null;
@@ -187,9 +188,18 @@ internal static class SortedSetCommands
     /// <summary><c>ZSCAN key cursor [MATCH pattern] [COUNT count]</c></summary>
     private static Reply ZScan(Transaction txn, Arguments request) => ScanRequest.ScanCollection(
         request,
-        () => RedisSortedSet.Find(txn, request[1])?.Collection,
-        static (member, score) => [member, Score.Format(Score.Read(score.Span))],
-        RedisSortedSet.MemberPrefix);
+        () => RedisSortedSet.Find(txn, request[1]) is { } set
+            ? new(
+                set.Collection,
+                RedisSortedSet.MemberPrefix,
+                static row => ToScanElement(row.Key[RedisSortedSet.MemberPrefix.Length..], Score.Read(row.Value.Span)),
+                set.FitsListpack,
+                () => set.ScanByRank().Select(static scored => ToScanElement(scored.Member, scored.Score)))
+            : null,
+        hasValues: true);
+
+    private static Row ToScanElement(ReadOnlyMemory<byte> member, double score) =>
+        new(member, Encoding.ASCII.GetBytes(Score.Format(score)));
 
     // Replies with the new score, or with nil if the options prevent the update.
     private static Reply IncrementScore(Transaction txn, Arguments request, int incrementIndex, RequestOptions options)

@@ -41,7 +41,7 @@ internal static class LegacyDumpPayload
         // Dumped metadata has no IDs, so merging it keeps the new ID. With IDs, it would refer to the rows of others.
         var metadata = CollectionMetadata.Parser.ParseFrom(keyRow.Value);
         CommandException.ThrowIf(!metadata.Id.IsEmpty || !metadata.ExpiryIndexId.IsEmpty, "ERR Bad data format");
-        CommandException.ThrowIf(metadata.NextFieldExpiryMs != 0, "ERR Bad data format");
+        CommandException.ThrowIf(metadata.NextFieldExpiryMs != 0 || metadata.LastSequence != 0, "ERR Bad data format");
         var collection = StoredCollection.Create(txn, key, keyRow.Type, expiresAtMs);
         collection.Metadata.MergeFrom(metadata);
         collection.MarkModified();

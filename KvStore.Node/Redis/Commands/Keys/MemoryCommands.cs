@@ -87,7 +87,7 @@ internal static class MemoryCommands
         if (type == DataType.Hash)
         {
             var hash = new RedisHash(txn, collection);
-            return (hash.Fields(), hash.Count);
+            return (hash.Scan(), hash.Count);
         }
 
         var rows = type == DataType.List ? new RedisList(collection).Scan() : collection.Rows.Scan(KeyRange.All);

@@ -15,10 +15,6 @@ namespace KvStore.Node.Redis.Commands.Keys;
 internal static class ObjectCommands
 {
     private const int MaxEmbeddedStringBytes = 44;
-    private const int MaxHashListpackEntries = 512; // hash-max-listpack-entries
-    private const int MaxIntsetEntries = 512; // set-max-intset-entries
-    private const int MaxSetListpackEntries = 128; // set-max-listpack-entries and zset-max-listpack-entries
-    private const int MaxListpackValueBytes = 64; // hash-, set- and zset-max-listpack-value
     private const int MaxListListpackBytes = 8 << 10; // list-max-listpack-size -2
     private const int ListpackOverheadBytes = 7;
     private const int MinListpackEntryOverheadBytes = 2;
@@ -80,26 +76,13 @@ internal static class ObjectCommands
         var collection = StoredCollection.Find(txn, key, type)!;
         return type switch
         {
-            DataType.Hash => HashFitsListpack(new RedisHash(txn, collection)) ? "listpack" : "hashtable",
-            DataType.Set when FitsIntset() => "intset",
-            DataType.Set => MembersFitListpack() ? "listpack" : "hashtable",
-            DataType.SortedSet => MembersFitListpack() ? "listpack" : "skiplist",
+            DataType.Hash => new RedisHash(txn, collection).FitsListpack() ? "listpack" : "hashtable",
+            DataType.Set when new RedisSet(txn, collection).FitsIntset() => "intset",
+            DataType.Set => new RedisSet(txn, collection).FitsListpack() ? "listpack" : "hashtable",
+            DataType.SortedSet => new RedisSortedSet(collection).FitsListpack() ? "listpack" : "skiplist",
             DataType.List => ListFitsListpack(new RedisList(collection)) ? "listpack" : "quicklist",
             _ => "stream",
         };
-
-        static bool HashFitsListpack(RedisHash hash) =>
-            hash.Count <= MaxHashListpackEntries
-            && hash.Fields().All(field => IsShort(field.Key) && IsShort(field.Value));
-
-        bool FitsIntset() =>
-            collection.Count <= MaxIntsetEntries
-            && CollectionElements.Enumerate(txn, key).All(member => Arguments.TryParseInteger(member.Span, out _));
-
-        bool MembersFitListpack() =>
-            collection.Count <= MaxSetListpackEntries && CollectionElements.Enumerate(txn, key).All(IsShort);
-
-        static bool IsShort(ReadOnlyMemory<byte> element) => element.Length <= MaxListpackValueBytes;
     }
 
     // Estimates the listpack's size, and stops reading as soon as the limit is exceeded.

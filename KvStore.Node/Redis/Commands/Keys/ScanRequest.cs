@@ -1,7 +1,6 @@
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Trees;
-using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
@@ -36,33 +35,35 @@ internal readonly record struct ScanRequest(
 
     /// <summary>Executes <c>HSCAN</c>, <c>SSCAN</c> or <c>ZSCAN</c>.</summary>
     /// <param name="findCollection">Looks up the collection, or returns null if the key does not exist.</param>
-    /// <param name="format">Converts an element's name and value to reply items.</param>
-    /// <param name="rowPrefix">Restricts the scan to rows with this prefix, which is removed from their names.</param>
-    public static Reply ScanCollection(
-        Arguments request,
-        Func<StoredCollection?> findCollection,
-        Func<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>, Reply[]> format,
-        ReadOnlyMemory<byte> rowPrefix = default)
+    /// <param name="hasValues">Whether each name is followed by a value or a score.</param>
+    public static Reply ScanCollection(Arguments request, Func<ScannedCollection?> findCollection, bool hasValues)
     {
         // Redis validates the cursor, then the key's type, and the options only if the key exists.
         ScanCursor.Parse(request, 2);
-        if (findCollection() is not { } collection)
+        if (findCollection() is not { } source)
         {
             return new Reply[] { "0", Array.Empty<Reply>() };
         }
 
         var scan = Parse(request, cursorIndex: 2);
-        return scan.ReadPage(collection.Rows, KeyRange.WithPrefix(rowPrefix), Format);
-
-        Reply[] Format(Row row)
+        if (scan.Cursor == 0 && source.IsSmall())
         {
-            var name = row.Key[rowPrefix.Length..];
-            if (!collection.IsLive(row) || !scan.Matches(name.Span))
+            return new Reply[] { "0", source.GetAll().SelectMany(Format).ToArray() };
+        }
+
+        return scan.ReadPage(
+            source.Collection.Rows,
+            KeyRange.WithPrefix(source.RowPrefix),
+            row => source.Collection.IsLive(row) ? Format(source.Decode(row)) : []);
+
+        Reply[] Format(Row element)
+        {
+            if (!scan.Matches(element.Key.Span))
             {
                 return [];
             }
 
-            return scan.OmitsValues ? [name] : format(name, row.Value);
+            return hasValues && !scan.OmitsValues ? [element.Key, element.Value] : [element.Key];
         }
     }
 

@@ -176,6 +176,6 @@ internal static class SortCommands
             return txn.GetString(row);
         }
 
-        return row.Type == DataType.Hash ? StoredCollection.Open(txn, key, row).Get(field) : null;
+        return row.Type == DataType.Hash ? new RedisHash(txn, StoredCollection.Open(txn, key, row)).Get(field) : null;
     }
 }

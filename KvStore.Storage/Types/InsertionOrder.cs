@@ -1,0 +1,51 @@
+namespace KvStore.Storage.Types;
+
+/// <summary>
+/// The sequence numbers by which small hashes and sets remember the order in which their elements were added.
+/// </summary>
+/// <remarks>
+/// Redis keeps a small collection in a listpack, and applications have come to rely on its order. Rows are sorted by
+/// name here, so each row carries a number as a varint in its value, and a command that reads a whole small collection
+/// sorts by it. A write therefore touches no additional row.
+/// </remarks>
+internal static class InsertionOrder
+{
+    /// <summary>The format version that introduced sequence numbers.</summary>
+    public const int MinFormat = 3;
+
+    /// <summary>Redis's default <c>hash-max-listpack-entries</c>.</summary>
+    public const int MaxHashFields = 512;
+
+    /// <summary>Redis's default <c>set-max-listpack-entries</c> and <c>zset-max-listpack-entries</c>.</summary>
+    public const int MaxSetMembers = 128;
+
+    /// <summary>Redis's default <c>set-max-intset-entries</c>.</summary>
+    public const int MaxIntegerSetMembers = 512;
+
+    /// <summary>Redis's default <c>hash-max-listpack-value</c>, and the same setting of sets and sorted sets.</summary>
+    public const int MaxListpackValueBytes = 64;
+
+    /// <summary>Returns a sequence number as a varint, with other bytes before and after it.</summary>
+    public static byte[] Encode(ReadOnlySpan<byte> before, long sequence, ReadOnlySpan<byte> after)
+    {
+        Span<byte> varint = stackalloc byte[10];
+        var length = 0;
+        for (; sequence >= 0x80; sequence >>= 7)
+        {
+            varint[length++] = (byte)(sequence | 0x80);
+        }
+
+        varint[length++] = (byte)sequence;
+        return [.. before, .. varint[..length], .. after];
+    }
+
+    /// <summary>Reads the sequence number at the start of some bytes. Returns 0 if they are empty.</summary>
+    /// <param name="length">The number of bytes that it occupies.</param>
+    public static long Decode(ReadOnlySpan<byte> bytes, out int length)
+    {
+        var rest = bytes;
+        var sequence = CollectionMetadata.ReadVarint(ref rest);
+        length = bytes.Length - rest.Length;
+        return sequence;
+    }
+}

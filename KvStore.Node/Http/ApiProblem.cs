@@ -50,6 +50,10 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     /// <summary>The leader's public URL, when the request has to go there.</summary>
     public string? Leader { get; init; }
 
+    /// <summary>Whether the response has the header <see cref="LeaderRouting.NotLeaderHeader"/>.</summary>
+    [JsonIgnore]
+    public bool IsNotLeader { get; init; }
+
     /// <summary>The <c>Allow</c> header; null keeps the header that routing has set.</summary>
     [JsonIgnore]
     public string? Allow { get; init; }
@@ -85,6 +89,7 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
         var headers = httpContext.Response.Headers;
         headers.Location = Location;
         headers[SessionToken.HeaderName] = Token;
+        headers[LeaderRouting.NotLeaderHeader] = IsNotLeader ? "true" : null;
         headers.WWWAuthenticate = Challenge ?? headers.WWWAuthenticate;
         headers.Allow = Allow ?? headers.Allow;
 

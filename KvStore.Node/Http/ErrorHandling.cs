@@ -11,14 +11,18 @@ internal static class ErrorHandling
     /// <summary>Adds middleware that turns exceptions, unknown paths and wrong methods into problem details.</summary>
     public static void UseProblemDetails(this IApplicationBuilder app)
     {
+        app.UseExceptionProblems();
+        app.UseStatusCodePages(page => FromStatusCode(page.HttpContext).ExecuteAsync(page.HttpContext));
+    }
+
+    /// <summary>Adds middleware that turns exceptions into problem details.</summary>
+    public static void UseExceptionProblems(this IApplicationBuilder app) =>
         app.UseExceptionHandler(new ExceptionHandlerOptions
         {
             ExceptionHandler = HandleExceptionAsync,
             AllowStatusCode404Response = true,
             SuppressDiagnosticsCallback = context => IsExpected(context.Exception, context.HttpContext),
         });
-        app.UseStatusCodePages(page => FromStatusCode(page.HttpContext).ExecuteAsync(page.HttpContext));
-    }
 
     private static Task HandleExceptionAsync(HttpContext context)
     {

@@ -9,6 +9,12 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class LeaderRouting
 {
+    /// <summary>
+    /// The response header by which a node says that it executed nothing because it is not the leader, or is giving up
+    /// that role. The primary endpoint then sends the request to the next leader.
+    /// </summary>
+    public const string NotLeaderHeader = "KvStore-Not-Leader";
+
     private const string NoLeader =
         "The cluster has no leader. Retry in a moment, and check GET /replication if this persists.";
 
@@ -31,8 +37,8 @@ internal static class LeaderRouting
             return loop.Status switch
             {
                 { IsLeader: true } => next(context),
-                { LeaderId: { } leaderId } => new(NotFound with { Leader = loop.FindPeer(leaderId)?.Url }),
-                _ => new(ApiProblem.Unavailable(NoLeader)),
+                { LeaderId: { } leaderId } => new(NotFound.AsNotLeader(loop.FindPeer(leaderId)?.Url)),
+                _ => new(ApiProblem.Unavailable(NoLeader).AsNotLeader()),
             };
         });
 
@@ -60,13 +66,14 @@ internal static class LeaderRouting
         context.RequestServices.GetRequiredService<ClientConnections>().OnWriteRedirected(context);
         if (leaderId is null)
         {
-            return WriteProblems.Unavailable(NoLeader);
+            return WriteProblems.Unavailable(NoLeader).AsNotLeader();
         }
 
         return MethodNotAllowed with
         {
             Allow = GetFollowerMethods(context.Request.Path),
             Leader = loop.FindPeer(leaderId)?.Url,
+            IsNotLeader = true,
         };
     }
 
@@ -80,7 +87,7 @@ internal static class LeaderRouting
         var leaderUrl = loop.FindPeer(loop.Status.LeaderId)?.Url;
         if (leaderUrl is null)
         {
-            return ApiProblem.Unavailable(NoLeader);
+            return ApiProblem.Unavailable(NoLeader).AsNotLeader();
         }
 
         _ = RequestRewriting.TryGetEncodedKey(context, out var encodedKey);
@@ -89,9 +96,15 @@ internal static class LeaderRouting
             $"Only the leader serves reads with latest=true. Send the request to {leaderUrl}.")
         {
             Leader = leaderUrl,
+            IsNotLeader = true,
             Location = $"{leaderUrl}/keys/{encodedKey}{context.Request.QueryString}",
         };
     }
+
+    /// <summary>Marks a problem as the refusal of a request that the leader would have served.</summary>
+    /// <param name="leaderUrl">The leader's public URL; null if it is unknown.</param>
+    public static ApiProblem AsNotLeader(this ApiProblem problem, string? leaderUrl = null) =>
+        problem with { Leader = leaderUrl, IsNotLeader = true };
 
     // Returns a follower's Allow header for a path that accepts writes on the leader, or null for any other path.
     private static string? GetFollowerMethods(PathString path)

@@ -26,7 +26,7 @@ internal static class RequestRewriting
     /// <returns>False if the raw path does not start with <c>/keys/</c>.</returns>
     public static bool TryGetEncodedKey(HttpContext context, out ReadOnlySpan<char> encodedKey)
     {
-        var path = GetPathAndQuery(context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
+        var path = GetPathAndQuery(context);
         if (!path.StartsWith(KeyPathPrefix, StringComparison.OrdinalIgnoreCase)) // Routing ignores case too.
         {
             encodedKey = default;
@@ -63,9 +63,13 @@ internal static class RequestRewriting
         return next(context);
     }
 
-    // Strips the scheme and authority from a target in absolute form (RFC 9112, section 3.2.2), which proxies send.
-    private static ReadOnlySpan<char> GetPathAndQuery(string target)
+    /// <summary>
+    /// Returns the raw request target, without the scheme and authority of the absolute form (RFC 9112, section 3.2.2)
+    /// that proxies send.
+    /// </summary>
+    public static ReadOnlySpan<char> GetPathAndQuery(HttpContext context)
     {
+        var target = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget;
         var schemeLength = target.StartsWith('/') ? -1 : target.IndexOf(SchemeSeparator, StringComparison.Ordinal);
         if (schemeLength <= 0)
         {

@@ -11,7 +11,8 @@ namespace KvStore.Node.Http;
 /// </remarks>
 internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime, TimeProvider time)
 {
-    private const string EventStreamMediaType = "text/event-stream";
+    public const string EventStreamMediaType = "text/event-stream";
+
     private const string LastEventIdHeader = "Last-Event-ID";
     private const int MaxWatchers = 100;
 

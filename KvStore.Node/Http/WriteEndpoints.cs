@@ -157,11 +157,12 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
                 return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
 
             case WriteResult.Rejected rejected:
-                return WriteProblems.Unavailable(rejected.Reason);
+                var isStopping = rejected == WriteResult.Rejected.Stopping;
+                return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = isStopping };
 
             case WriteResult.NotLeader notLeader:
                 var leaderUrl = loop.FindPeer(notLeader.LeaderId)?.Url;
-                return WriteProblems.Unavailable("This node is no longer the leader.") with { Leader = leaderUrl };
+                return WriteProblems.Unavailable("This node is no longer the leader.").AsNotLeader(leaderUrl);
 
             case WriteResult.Unchanged unchanged:
                 // A request changes nothing only if a precondition failed or it deletes a key that does not exist.

@@ -20,6 +20,7 @@ internal static class ProxyApplication
         var options = ProxyOptions.Read(builder.Configuration);
         builder.AddServiceDefaults();
         builder.UseDefaultPort(ProxyOptions.DefaultHttpPort);
+        builder.AddHttpRelay(options);
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
@@ -33,7 +34,7 @@ internal static class ProxyApplication
         }
 
         app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
-        app.MapDefaultEndpoints();
+        app.UseHttpRelay();
         return app;
     }
 }

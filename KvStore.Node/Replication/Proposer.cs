@@ -162,7 +162,7 @@ internal sealed class Proposer(
     {
         if (_isStopping)
         {
-            return Reject("The node is stopping.");
+            return new Verdict.Respond(WriteResult.Rejected.Stopping);
         }
 
         var accessError = reads.CheckLeaderAccess(command.SessionPosition);

@@ -33,7 +33,11 @@ internal abstract record WriteResult
         : Logged(Index, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>The command was refused, and can safely be retried.</summary>
-    internal sealed record Rejected(string Reason) : WriteResult;
+    internal sealed record Rejected(string Reason) : WriteResult
+    {
+        /// <summary>The node is shutting down, so a retry has to go to its successor.</summary>
+        public static Rejected Stopping { get; } = new("The node is stopping.");
+    }
 
     /// <summary>This node is not the leader.</summary>
     /// <param name="LeaderId">The current leader; null if none is known.</param>

@@ -25,7 +25,7 @@ internal sealed class TraceSampler : Sampler
 
     // Paths that are polled or long-lived, and the cluster page's login link.
     private static readonly string[] UntracedPaths =
-        ["/health", "/alive", "/metrics", "/login", "/watch", "/replication", "/replication/writes"];
+        ["/health", "/alive", "/ready", "/metrics", "/login", "/watch", "/replication", "/replication/writes"];
 
     private readonly TimeProvider _time;
     private readonly long _ticksPerTrace;

@@ -33,18 +33,27 @@ public sealed class TestProxy : IAsyncDisposable
 
     /// <summary>Starts a proxy with the cluster's scheme, secret and settings.</summary>
     /// <param name="overrides">Environment variables that differ from those of the nodes.</param>
-    public static async Task<TestProxy> StartAsync(TestCluster cluster, Dictionary<string, string>? overrides = null)
+    public static Task<TestProxy> StartAsync(TestCluster cluster, Dictionary<string, string>? overrides = null) =>
+        StartAsync(
+        [
+            new("urls", $"{cluster.Scheme}://127.0.0.1:{FreePort.Next()}"),
+            new("NODES", cluster.NodesSetting),
+            new("CLUSTER_SECRET", cluster.Secret),
+            .. cluster.Settings,
+            .. overrides ?? [],
+        ]);
+
+    /// <summary>Starts a proxy with environment variables, which must include <c>NODES</c>.</summary>
+    public static async Task<TestProxy> StartAsync(IEnumerable<KeyValuePair<string, string>> variables)
     {
         var redisPort = FreePort.Next();
         var settings = new Dictionary<string, string>(TestNode.DefaultSettings)
         {
-            ["urls"] = $"{cluster.Scheme}://127.0.0.1:{FreePort.Next()}",
-            ["NODES"] = cluster.NodesSetting,
-            ["CLUSTER_SECRET"] = cluster.Secret,
+            ["urls"] = $"http://127.0.0.1:{FreePort.Next()}",
             ["REDIS_PORT"] = $"{redisPort}",
             ["LEADER_TIMEOUT_MS"] = "60000", // An election on a busy machine can take long.
         };
-        foreach (var (name, value) in cluster.Settings.Concat(overrides ?? []))
+        foreach (var (name, value) in variables)
         {
             settings[name] = value;
         }

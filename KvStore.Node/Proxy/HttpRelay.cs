@@ -1,0 +1,167 @@
+using System.Net.Sockets;
+using KvStore.Node.Http;
+
+namespace KvStore.Node.Proxy;
+
+/// <summary>
+/// Relays HTTP requests to the leader. A request moves on to the next leader only if it is a read, or if it provably
+/// was not executed: it was never sent, or a node answered with <see cref="LeaderRouting.NotLeaderHeader"/>.
+/// </summary>
+/// <remarks>
+/// This is not a general reverse proxy. Those stream a request's body and normalize its target, whereas this class must
+/// be able to send the body again, and the target contains a key whose every byte counts.
+/// </remarks>
+internal sealed class HttpRelay(
+    ProxyOptions options, LeaderTracker tracker, IHostApplicationLifetime lifetime, TimeProvider time) : IDisposable
+{
+    /// <summary>How long a probe waits for a leader. Orchestrators give up after a few seconds.</summary>
+    public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
+
+    private const int CopyBufferBytes = 16 << 10;
+
+    // A leader that has been replaced still answers the writes that it had accepted, unless it is unreachable.
+    private static readonly TimeSpan RetiredWriteTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly HttpMessageInvoker _http = new(CreateHandler(options));
+    private readonly RequestBodyBudget _budget = new();
+
+    /// <summary>Creates the response to a health probe while the proxy knows of no leader.</summary>
+    public static IResult Unhealthy()
+    {
+        const string Reason = "The proxy reaches no leader. GET /replication on a node shows which nodes are missing.";
+        return JsonResponse.Create(
+            new HealthInfo("unhealthy", "proxy", Id: null, Reason, [Reason]), StatusCodes.Status503ServiceUnavailable);
+    }
+
+    /// <summary>Sends the request to the leader, and its response to the client.</summary>
+    /// <exception cref="ApiException">The request cannot be relayed, and was not sent.</exception>
+    public async Task RelayAsync(HttpContext context)
+    {
+        using var request = await RelayedRequest.ReadAsync(context, _budget);
+        var isProbe = request.Target == "/health";
+        var timeout = isProbe ? ProbeTimeout : options.LeaderTimeout;
+        var startedAt = time.GetTimestamp();
+        var remaining = timeout;
+        while (remaining > TimeSpan.Zero
+            && await tracker.WaitForLeaderAsync(remaining, context.RequestAborted) is { } leader)
+        {
+            if (await TryRelayAsync(context, request, leader))
+            {
+                return;
+            }
+
+            tracker.ReportFailure(leader);
+            remaining = timeout - time.GetElapsedTime(startedAt);
+        }
+
+        await (isProbe ? Unhealthy() : NoLeader()).ExecuteAsync(context);
+    }
+
+    public void Dispose() => _http.Dispose();
+
+    private static SocketsHttpHandler CreateHandler(ProxyOptions options)
+    {
+        var handler = LeaderTracker.CreateHandler(options);
+        handler.RequestHeaderEncodingSelector = static (_, _) => Encoding.Latin1; // As Kestrel has decoded them.
+        handler.MaxResponseDrainSize = CopyBufferBytes; // An abandoned stream must release the node's resources.
+        handler.ResponseDrainTimeout = TimeSpan.FromMilliseconds(100);
+        return handler;
+    }
+
+    // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
+    private static bool IsConnectionFailure(Exception e) =>
+        e is HttpRequestException or IOException or SocketException or OperationCanceledException;
+
+    private static ApiProblem UnknownOutcome(Leader leader)
+    {
+        var detail = $"The leader, {leader.NodeId}, was lost before it responded. "
+            + "The write may or may not take effect; read the key with latest=true, "
+            + $"or repeat the write if it has an {WriteEndpoints.IdempotencyKeyHeader}.";
+        return ApiProblem.Unavailable(detail) with { Outcome = WriteProblems.UnknownOutcome };
+    }
+
+    private ApiProblem NoLeader() => WriteProblems.Unavailable(
+        $"No leader was reachable for {options.LeaderTimeout.TotalSeconds:0.###} s. "
+        + "Retry in a moment, and check GET /replication on a node if this persists.");
+
+    // Returns false if the client has not been answered, and the request can safely go to the next leader.
+    private async Task<bool> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
+    {
+        using var message = request.CreateMessage(leader.Address);
+        HttpResponseMessage response;
+        try
+        {
+            using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            await using var retirement = leader.Retired.Register(
+                () => abandon.CancelAfter(RelayedRequest.MayHaveWritten(message) ? RetiredWriteTimeout : default));
+            response = await _http.SendAsync(message, abandon.Token);
+        }
+        catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
+        {
+            if (!RelayedRequest.MayHaveWritten(message))
+            {
+                return false;
+            }
+
+            tracker.ReportFailure(leader);
+            await UnknownOutcome(leader).ExecuteAsync(context);
+            return true;
+        }
+
+        using (response)
+        {
+            if (response.Headers.NonValidated.Contains(LeaderRouting.NotLeaderHeader))
+            {
+                return false;
+            }
+
+            context.Response.StatusCode = (int)response.StatusCode;
+            RelayedHeaders.CopyResponse(response, context.Response.Headers);
+            await CopyBodyAsync(response.Content, context, leader);
+            return true;
+        }
+    }
+
+    private async Task CopyBodyAsync(HttpContent content, HttpContext context, Leader leader)
+    {
+        // An event stream has no end of its own. It ends with its leader or this proxy, and the client resumes it with
+        // Last-Event-ID. A download continues for as long as its node keeps sending.
+        var isEventStream = context.Response.ContentType == WatchEndpoint.EventStreamMediaType;
+        using var eventsEnd = isEventStream
+            ? CancellationTokenSource.CreateLinkedTokenSource(
+                context.RequestAborted, leader.Retired, lifetime.ApplicationStopping)
+            : null;
+        var buffer = ArrayPool<byte>.Shared.Rent(CopyBufferBytes);
+        try
+        {
+            await using var body = await content.ReadAsStreamAsync(context.RequestAborted);
+            while (await ReadAsync(body) is > 0 and var count)
+            {
+                await context.Response.Body.WriteAsync(buffer.AsMemory(0, count), context.RequestAborted);
+            }
+        }
+        catch (Exception e) when (IsConnectionFailure(e))
+        {
+            if (!isEventStream)
+            {
+                context.Abort(); // The client must not mistake a truncated body for a complete one.
+            }
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(buffer);
+        }
+
+        async ValueTask<int> ReadAsync(Stream body)
+        {
+            if (eventsEnd is not null)
+            {
+                return await body.ReadAsync(buffer, eventsEnd.Token);
+            }
+
+            using var stalled = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+            await using var retirement = leader.Retired.Register(() => stalled.CancelAfter(options.LeaderTimeout));
+            return await body.ReadAsync(buffer, stalled.Token);
+        }
+    }
+}

@@ -1,0 +1,54 @@
+using KvStore.Node.Http;
+
+namespace KvStore.Node.Proxy;
+
+/// <summary>Sets up a proxy's HTTP server, which relays everything except the proxy's own probes and metrics.</summary>
+internal static class HttpRelayExtensions
+{
+    private const string ReadinessPath = "/ready";
+
+    public static void AddHttpRelay(this WebApplicationBuilder builder, ProxyOptions options)
+    {
+        builder.Services.AddSingleton<HttpRelay>();
+        builder.WebHost.UseKestrelHttpsConfiguration();
+        builder.WebHost.ConfigureKestrel(kestrel =>
+        {
+            kestrel.AddServerHeader = false;
+            kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1; // The node explains a bad header.
+            if (options.Certificates is { LocalCertificate: not null } certificates)
+            {
+                kestrel.ConfigureHttpsDefaults(https =>
+                {
+                    https.ServerCertificateSelector = (_, _) => certificates.LocalCertificate!.TargetCertificate;
+                    https.OnAuthenticate = (_, tls) =>
+                    {
+                        tls.ServerCertificateSelectionCallback = null;
+                        tls.ServerCertificateContext = certificates.LocalCertificate;
+                    };
+                });
+            }
+        });
+    }
+
+    public static void UseHttpRelay(this WebApplication app)
+    {
+        var relay = app.Services.GetRequiredService<HttpRelay>();
+        app.UseExceptionProblems();
+        app.Use(next => context => IsAboutProxy(context) ? next(context) : relay.RelayAsync(context));
+        app.UseRouting();
+        app.MapDefaultEndpoints(mapHealth: false);
+        app.MapMethods(ReadinessPath, [HttpMethods.Get, HttpMethods.Head], CheckReadinessAsync).DisableHttpMetrics();
+    }
+
+    // Kestrel's path alone is not enough: it turns /keys/../alive, which names a key, into /alive.
+    private static bool IsAboutProxy(HttpContext context) =>
+        context.Request.Path.Value is "/alive" or ReadinessPath or "/metrics"
+        && (HttpMethods.IsGet(context.Request.Method) || HttpMethods.IsHead(context.Request.Method))
+        && !RequestRewriting.TryGetEncodedKey(context, out _);
+
+    // Unlike the leader's /health, this ignores the cluster's problems: the operator needs the proxy to fix them.
+    private static async Task<IResult> CheckReadinessAsync(LeaderTracker tracker, CancellationToken aborted) =>
+        await tracker.WaitForLeaderAsync(HttpRelay.ProbeTimeout, aborted) is null
+            ? HttpRelay.Unhealthy()
+            : JsonResponse.Create(new HealthInfo("healthy", "proxy", Id: null, Detail: null, Reasons: null));
+}

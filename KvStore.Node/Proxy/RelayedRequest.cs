@@ -1,0 +1,143 @@
+using System.Net;
+using KvStore.Node.Http;
+using Microsoft.AspNetCore.Http.Features;
+
+namespace KvStore.Node.Proxy;
+
+/// <summary>A client's HTTP request, held in memory so that it can be offered to one leader after another.</summary>
+internal sealed class RelayedRequest : IDisposable
+{
+    // A key can be any text, so dot segments and escapes must stay as they are (see RequestRewriting).
+    private static readonly UriCreationOptions Verbatim = new() { DangerousDisablePathAndQueryCanonicalization = true };
+
+    private readonly HttpContext _context;
+    private readonly RequestBodyBudget _budget;
+    private readonly ArrayBufferWriter<byte> _body = new();
+
+    private RelayedRequest(HttpContext context, RequestBodyBudget budget)
+    {
+        _context = context;
+        _budget = budget;
+        Target = RequestRewriting.GetPathAndQuery(context).ToString();
+    }
+
+    /// <summary>The path and query, exactly as the client sent them.</summary>
+    public string Target { get; }
+
+    private bool IsRead => HttpMethods.IsGet(_context.Request.Method) || HttpMethods.IsHead(_context.Request.Method);
+
+    /// <summary>Receives the whole request.</summary>
+    /// <exception cref="ApiException">404: the target is not a path. 413 or 503: the body does not fit.</exception>
+    public static async ValueTask<RelayedRequest> ReadAsync(HttpContext context, RequestBodyBudget budget)
+    {
+        var request = new RelayedRequest(context, budget);
+        if (!request.Target.StartsWith('/') || HttpMethods.IsConnect(context.Request.Method))
+        {
+            throw new ApiException(LeaderRouting.NotFound);
+        }
+
+        try
+        {
+            if (!request.IsRead)
+            {
+                await request.ReadBodyAsync();
+            }
+
+            return request;
+        }
+        catch
+        {
+            request.Dispose();
+            throw;
+        }
+    }
+
+    /// <summary>Returns whether a message is a write of which the node may have received any part.</summary>
+    public static bool MayHaveWritten(HttpRequestMessage message) => message.Content is WriteContent { IsSent: true };
+
+    /// <summary>Creates the message for one attempt.</summary>
+    public HttpRequestMessage CreateMessage(Uri node)
+    {
+        var url = new Uri($"{node.Scheme}://{node.Authority}{Target}", Verbatim);
+        var message = new HttpRequestMessage(HttpMethod.Parse(_context.Request.Method), url)
+        {
+            // Even an empty write has content: HttpClient silently resends a request that has none, such as a DELETE,
+            // if its connection breaks.
+            Content = IsRead ? null : new WriteContent(_body.WrittenMemory),
+        };
+        RelayedHeaders.CopyRequest(_context, message);
+        return message;
+    }
+
+    public void Dispose() => _budget.Release(_body.WrittenCount);
+
+    private async Task ReadBodyAsync()
+    {
+        // Without a limit of its own, Kestrel drains a rejected body, so that a client that is still sending sees why.
+        _context.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = null;
+        var declaredBytes = _context.Request.ContentLength;
+        var reader = _context.Request.BodyReader;
+        var isComplete = false;
+        while (!isComplete)
+        {
+            var result = await reader.ReadAsync(_context.RequestAborted);
+            try
+            {
+                if ((declaredBytes ?? _body.WrittenCount + result.Buffer.Length) > WriteRequest.MaxBodyBytes)
+                {
+                    throw new ApiException(WriteProblems.BodyTooLarge(declaredBytes));
+                }
+
+                Append(result.Buffer);
+                isComplete = result.IsCompleted;
+            }
+            finally
+            {
+                reader.AdvanceTo(result.Buffer.End);
+            }
+        }
+    }
+
+    private void Append(ReadOnlySequence<byte> bytes)
+    {
+        if (bytes.IsEmpty)
+        {
+            return;
+        }
+
+        if (!_budget.TryReserve(bytes.Length))
+        {
+            throw new ApiException(WriteProblems.Unavailable(
+                $"The proxy already holds {RequestBodyBudget.MaxBytes >> 20} MiB of requests. Retry in a moment."));
+        }
+
+        bytes.CopyTo(_body.GetSpan((int)bytes.Length));
+        _body.Advance((int)bytes.Length);
+    }
+
+    /// <summary>
+    /// The body of a write. HttpClient asks for it once it has a connection, and before it flushes the headers.
+    /// </summary>
+    private sealed class WriteContent(ReadOnlyMemory<byte> body) : HttpContent
+    {
+        private volatile bool _isSent;
+
+        public bool IsSent => _isSent;
+
+        protected override Task SerializeToStreamAsync(Stream stream, TransportContext? context) =>
+            SerializeToStreamAsync(stream, context, CancellationToken.None);
+
+        protected override Task SerializeToStreamAsync(
+            Stream stream, TransportContext? context, CancellationToken cancellationToken)
+        {
+            _isSent = true;
+            return stream.WriteAsync(body, cancellationToken).AsTask();
+        }
+
+        protected override bool TryComputeLength(out long length)
+        {
+            length = body.Length;
+            return true;
+        }
+    }
+}

@@ -1,0 +1,174 @@
+using System.Net;
+using System.Net.Sockets;
+using KvStore.Node.Http;
+using KvStore.Tests.Api;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Logging;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Tests what the HTTP primary endpoint repeats, in front of a stub that fails at an exact moment.</summary>
+public sealed class HttpRelayFailureTests : IAsyncLifetime
+{
+    private readonly string _url = $"http://127.0.0.1:{FreePort.Next()}";
+    private WebApplication _node = null!;
+    private TestProxy _proxy = null!;
+    private RequestDelegate _handleFirst = _ => Task.CompletedTask;
+    private volatile string _status = """{"role":"leader","term":1}""";
+    private int _requestCount;
+
+    public async Task InitializeAsync()
+    {
+        await StartNodeAsync();
+        _proxy = await StartProxyAsync(leaderTimeoutMs: 60_000);
+    }
+
+    public async Task DisposeAsync()
+    {
+        await _proxy.DisposeAsync();
+        await _node.DisposeAsync();
+    }
+
+    [Theory]
+    [InlineData("POST")]
+    [InlineData("DELETE")]
+    public async Task A_write_whose_connection_closes_has_an_unknown_outcome_and_is_not_repeated(string method)
+    {
+        // A graceful close, unlike a reset, tempts HttpClient to resend the request.
+        _handleFirst = context =>
+        {
+            context.Features.Get<IConnectionSocketFeature>()!.Socket.Shutdown(SocketShutdown.Send);
+            return Task.CompletedTask;
+        };
+
+        var response = await _proxy.Client.RequestAsync(HttpMethod.Parse(method), "/keys/city");
+
+        AssertUnknownOutcome(response);
+    }
+
+    [Fact]
+    public async Task A_write_to_a_silent_leader_has_an_unknown_outcome_once_there_is_a_new_term()
+    {
+        _handleFirst = HangUntilReplacedAsync;
+
+        AssertUnknownOutcome(await _proxy.Client.PutKeyAsync("city", "Soroca"));
+    }
+
+    [Fact]
+    public async Task A_read_from_a_silent_leader_goes_to_the_next()
+    {
+        _handleFirst = HangUntilReplacedAsync;
+
+        Assert.Equal(HttpStatusCode.OK, (await _proxy.Client.GetKeyAsync("city")).Status);
+        Assert.Equal(2, _requestCount);
+    }
+
+    [Fact]
+    public async Task A_write_that_a_follower_refused_is_sent_again_with_its_body()
+    {
+        _handleFirst = (new ApiProblem(405, "Method Not Allowed") { IsNotLeader = true }).ExecuteAsync;
+
+        var response = await _proxy.Client.PostRawAsync("/keys", "the body");
+
+        Assert.Equal((HttpStatusCode.OK, "the body", 2), (response.Status, response.Text, _requestCount));
+    }
+
+    [Fact]
+    public async Task A_write_that_could_not_be_sent_waits_for_the_leader()
+    {
+        var leader = await _proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default);
+        Assert.NotNull(leader);
+        await _node.DisposeAsync();
+
+        var write = _proxy.Client.PostRawAsync("/keys", "the body");
+        await Eventually.IsTrueAsync("the proxy to notice", () => Task.FromResult(_proxy.Tracker.Current is null));
+        await StartNodeAsync();
+
+        Assert.Equal((HttpStatusCode.OK, 1), ((await write).Status, _requestCount));
+    }
+
+    [Fact]
+    public async Task The_rejection_of_an_overloaded_leader_reaches_the_client()
+    {
+        _handleFirst = WriteProblems.Unavailable("The write queue is full.").ExecuteAsync;
+
+        (await _proxy.Client.PutKeyAsync("city", "Soroca")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal(1, _requestCount);
+    }
+
+    [Fact]
+    public async Task A_truncated_response_is_not_passed_on_as_a_complete_one()
+    {
+        var hasStarted = new TaskCompletionSource();
+        _handleFirst = async context =>
+        {
+            await context.Response.WriteAsync("""{"store":{""");
+            await hasStarted.Task;
+            context.Abort();
+        };
+
+        using var body = new StreamReader(await _proxy.Client.GetStreamAsync("/state"));
+        hasStarted.SetResult();
+
+        await Assert.ThrowsAnyAsync<IOException>(body.ReadToEndAsync);
+    }
+
+    [Fact]
+    public async Task Without_a_leader_a_write_is_rejected_and_the_proxy_is_alive_but_not_ready()
+    {
+        await Eventually.SucceedsAsync(() => _proxy.Client.GetJsonAsync("/ready"));
+        _status = """{"role":"follower","term":1}""";
+        await using var proxy = await StartProxyAsync(leaderTimeoutMs: 50);
+
+        var (health, readiness) = (proxy.Client.FetchAsync("/health"), proxy.Client.FetchAsync("/ready"));
+        var write = await proxy.Client.PutKeyAsync("city", "Soroca");
+
+        Assert.Equal("rejected", write.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
+        write.AssertRetryAfter();
+        Assert.Equal(HttpStatusCode.OK, (await proxy.Client.FetchAsync("/alive")).Status);
+        Assert.Equal("unhealthy", (await health).AssertJson(HttpStatusCode.ServiceUnavailable).GetString("status"));
+        (await readiness).AssertJson(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal(0, _requestCount);
+    }
+
+    private void AssertUnknownOutcome(ApiResponse response)
+    {
+        Assert.Equal("unknown", response.AssertProblem(HttpStatusCode.ServiceUnavailable).GetString("outcome"));
+        Assert.Null(response.Headers.RetryAfter);
+        Assert.Equal(1, _requestCount);
+    }
+
+    private async Task HangUntilReplacedAsync(HttpContext context)
+    {
+        _status = """{"role":"leader","term":2}""";
+        await Task.Delay(Timeout.Infinite, context.RequestAborted);
+    }
+
+    private Task<TestProxy> StartProxyAsync(int leaderTimeoutMs) => TestProxy.StartAsync(new Dictionary<string, string>
+    {
+        ["NODES"] = $"leader={_url},follower1=http://127.0.0.1:{FreePort.Next()}",
+        ["LEADER_TIMEOUT_MS"] = $"{leaderTimeoutMs}",
+    });
+
+    // The stub reports its status on /, hands the first other request to the test, and echoes the body of later ones.
+    private async Task StartNodeAsync()
+    {
+        var builder = WebApplication.CreateSlimBuilder([$"--urls={_url}", "--hostBuilder:reloadConfigOnChange=false"]);
+        builder.Logging.ClearProviders();
+        _node = builder.Build();
+        _node.Run(context =>
+        {
+            if (context.Request.Path == "/")
+            {
+                return context.Response.WriteAsync(_status);
+            }
+
+            return Interlocked.Increment(ref _requestCount) == 1
+                ? _handleFirst(context)
+                : context.Request.Body.CopyToAsync(context.Response.Body);
+        });
+        await _node.StartAsync();
+    }
+}

@@ -140,6 +140,18 @@ internal readonly record struct Reply(
         writer.Commit();
     }
 
+    /// <summary>Counts the text of the reply and of its items at every depth.</summary>
+    public long CountTextBytes()
+    {
+        long bytes = Text.Length;
+        foreach (ref readonly var item in _items.AsSpan())
+        {
+            bytes += item._items is null ? item.Text.Length : item.CountTextBytes();
+        }
+
+        return bytes;
+    }
+
     private Reply[] DecodeItems()
     {
         var items = new Reply[Number];
@@ -153,17 +165,5 @@ internal readonly record struct Reply(
         }
 
         return items;
-    }
-
-    // Counts the text of the reply and of its items at every depth.
-    private long CountTextBytes()
-    {
-        long bytes = Text.Length;
-        foreach (ref readonly var item in _items.AsSpan())
-        {
-            bytes += item._items is null ? item.Text.Length : item.CountTextBytes();
-        }
-
-        return bytes;
     }
 }

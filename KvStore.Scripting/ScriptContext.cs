@@ -98,7 +98,7 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             {
                 Publications ??= [];
                 Publications.AddRange(publications);
-                reply = 0; // PUBLISH returns the number of receivers, and delivery has not happened yet.
+                reply = reply.Number; // Delivery has not happened yet, so these are the current subscribers.
             }
 
             var writeCount = txn.WriteCount + (Publications?.Count ?? 0);

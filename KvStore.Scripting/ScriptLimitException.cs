@@ -1,6 +1,8 @@
 namespace KvStore.Scripting;
 
-/// <summary>A script exceeded its time, memory or write limit. The caller discards all of its writes.</summary>
+/// <summary>
+/// A script exceeded its time, memory or write limit, or wrote on a follower. The caller discards all of its writes.
+/// </summary>
 /// <remarks>
 /// Lua-CSharp does not turn an <see cref="OperationCanceledException"/> into a Lua error, so <c>pcall</c> cannot catch
 /// this exception.

@@ -71,6 +71,7 @@ internal sealed class IdempotentProducers
     public void Add(ReadOnlyMemory<byte> producer, ReadOnlyMemory<byte> idempotentId, StreamId id)
     {
         _txn.RequireFormat(MinFormat);
+        _collection.Metadata.IdmpAdded++;
         var rows = _collection.Rows;
         var prefix = StreamRow.CreatePrefix(StreamRow.IdempotentEvictionTag, producer.Span);
         var ownRows = KeyRange.WithPrefix(prefix);

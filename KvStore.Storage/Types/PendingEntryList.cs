@@ -40,6 +40,11 @@ internal sealed class PendingEntryList(RedisStream stream, ConsumerGroup group)
     /// <summary>Counts the items, in O(log n).</summary>
     public long Count() => Rows.Count(KeyRange.WithPrefix(_prefix));
 
+    /// <summary>Counts the items that <c>XNACK</c> has released, which have no consumer.</summary>
+    public long CountReleased() => IsIndexed
+        ? Rows.Count(KeyRange.WithPrefix(GetConsumerPrefix([])))
+        : Scan().Count(item => item.Entry.Consumer.IsEmpty);
+
     /// <summary>Enumerates the group's consumers by name, each with its number of items.</summary>
     public IEnumerable<(ReadOnlyMemory<byte> Name, ConsumerState State, long PendingCount)> CountByConsumer()
     {

@@ -1,3 +1,4 @@
+using System.Buffers.Text;
 using System.Text.Unicode;
 
 namespace KvStore.Storage.Types;
@@ -27,7 +28,10 @@ internal static class Score
         return BitConverter.UInt64BitsToDouble((sortable & SignBit) == 0 ? ~sortable : sortable & ~SignBit);
     }
 
-    /// <summary>Parses a finite number or a signed <c>inf</c> or <c>infinity</c>. Rejects NaN and overflow.</summary>
+    /// <summary>
+    /// Parses a finite decimal or hexadecimal number, or a signed <c>inf</c> or <c>infinity</c>. Rejects NaN and
+    /// overflow.
+    /// </summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out double score)
     {
         const NumberStyles Style =
@@ -37,6 +41,13 @@ internal static class Score
         {
             score = text[0] == '-' ? double.NegativeInfinity : double.PositiveInfinity;
             return true;
+        }
+
+        if (magnitude is [(byte)'0', (byte)'x' or (byte)'X', ..])
+        {
+            var isValid = TryParseHexadecimal(magnitude[2..], out score);
+            score = text[0] == '-' ? -score : score;
+            return isValid;
         }
 
         // double.TryParse ignores trailing NUL characters, and Redis does not.
@@ -77,6 +88,47 @@ internal static class Score
         var name = double.IsNaN(score) ? "nan"u8 : "inf"u8;
         name.CopyTo(text);
         return name.Length;
+    }
+
+    // Parses what follows "0x" in C's notation: digits with an optional point, and an optional binary exponent.
+    private static bool TryParseHexadecimal(ReadOnlySpan<byte> text, out double magnitude)
+    {
+        magnitude = 0;
+        var exponent = 0;
+        if (text.IndexOfAny("pP"u8) is >= 0 and var exponentIndex)
+        {
+            var exponentText = text[(exponentIndex + 1)..];
+            if (!Utf8Parser.TryParse(exponentText, out short parsed, out var length) || length < exponentText.Length)
+            {
+                return false;
+            }
+
+            exponent = parsed;
+            text = text[..exponentIndex];
+        }
+
+        var pointIndex = text.IndexOf((byte)'.');
+        UInt128 mantissa = 0;
+        for (var i = 0; i < text.Length; i++)
+        {
+            if (i == pointIndex)
+            {
+                continue;
+            }
+
+            if (!Utf8Parser.TryParse(text.Slice(i, 1), out byte digit, out _, 'x'))
+            {
+                return false;
+            }
+
+            // Digits far beyond the precision of a double matter only for rounding, and only by not being zero.
+            var isFull = mantissa > ulong.MaxValue;
+            mantissa = isFull ? mantissa | (digit > 0 ? 1U : 0U) : (mantissa << 4) | digit;
+            exponent += (isFull ? 4 : 0) - (pointIndex >= 0 && i > pointIndex ? 4 : 0);
+        }
+
+        magnitude = Math.ScaleB((double)mantissa, exponent);
+        return text.Length > (pointIndex >= 0 ? 1 : 0) && double.IsFinite(magnitude);
     }
 
     // Lays out .NET's shortest round-trip digits by the rules of fpconv_dtoa, which Redis uses.

@@ -33,10 +33,8 @@ internal static class KnownDifferences
 
     private static readonly HashSet<string> UnorderedCommands =
     [
-        "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SPOP", "HKEYS", "HVALS", "HGETALL", "KEYS", "SCAN", "SSCAN", "HSCAN",
-        "ZSCAN",
-        "HRANDFIELD", "SRANDMEMBER", "ZRANDMEMBER", "GEOSEARCH", "GEORADIUS", "GEORADIUS_RO", "GEORADIUSBYMEMBER",
-        "GEORADIUSBYMEMBER_RO",
+        "SUNION", "SDIFF", "SPOP", "KEYS", "SCAN", "ZRANDMEMBER",
+        "GEOSEARCH", "GEORADIUS", "GEORADIUS_RO", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO",
     ];
 
     private static readonly HashSet<string> PairedCommands = ["HGETALL", "HSCAN", "ZSCAN"];
@@ -45,9 +43,6 @@ internal static class KnownDifferences
 
     // The IDs that XADD derives from the current time.
     private static readonly Regex GeneratedStreamIds = new("\\b1[0-9]{12}-[0-9]+");
-
-    // The counters of XINFO STREAM that KvStore does not maintain.
-    private static readonly HashSet<string> UnsupportedStreamFields = ["iids-added", "iids-duplicates", "nacked-count"];
 
     private static readonly HashSet<string> TtlCommands = ["TTL", "PTTL", "HTTL", "HPTTL"];
 
@@ -82,7 +77,7 @@ internal static class KnownDifferences
     {
         "SORT" or "SORT_RO" => request.Contains("BY")
             && (request.Contains("ALPHA") || (IsUnordered(request) && request.Contains("LIMIT"))),
-        "LSET" => request.Contains("9223372036854775807"), // Redis writes to a different index.
+        "LSET" => request.Contains("9223372036854775807"), // Redis truncates the index to 32 bits.
         "SPOP" => request[^1] != "1000",
         // Where a made-up cursor resumes is undefined.
         "SCAN" => request is not [_, "0", .., "1000"],
@@ -90,7 +85,6 @@ internal static class KnownDifferences
         "HRANDFIELD" or "SRANDMEMBER" or "ZRANDMEMBER" => !request.Contains("1000"),
         // ANY may store different members.
         "GEOSEARCHSTORE" or "GEORADIUS" or "GEORADIUSBYMEMBER" => request.Contains("ANY"),
-        "XREADGROUP" => request.Contains("BLOCK"), // With BLOCK, a consumer is created only if it receives an entry.
         _ => false,
     };
 
@@ -160,11 +154,11 @@ internal static class KnownDifferences
             .Replace("-nan", "nan", StringComparison.Ordinal);
     }
 
-    // Drops the unsupported stream fields, and hides the idle times of consumers and pending entries.
-    private static IEnumerable<string> NormalizeItems(string[] request, string command, IReadOnlyList<ServerReply> all)
+    // Hides the idle times of consumers and pending entries.
+    private static IEnumerable<string> NormalizeItems(
+        string[] request, string command, IReadOnlyList<ServerReply> items)
     {
-        var isPendingEntry = command == "XPENDING" && all.Count == 4 && all[2].Kind == ':';
-        var items = all.Where((item, i) => !IsUnsupported(item) && (i == 0 || !IsUnsupported(all[i - 1]))).ToList();
+        var isPendingEntry = command == "XPENDING" && items.Count == 4 && items[2].Kind == ':';
         return items.Select((item, i) => IsIdleTime(i) ? "…" : Normalize(request, item));
 
         bool IsIdleTime(int i) => (isPendingEntry && i == 2) || (i > 0 && items[i - 1].Text is "idle" or "inactive");
@@ -174,8 +168,6 @@ internal static class KnownDifferences
     private static bool HasBadDigest(string[] request) =>
         request.Zip(request.Skip(1).Append(""))
             .Any(pair => pair.First is "IFDEQ" or "IFDNE" && pair.Second.Length != 16);
-
-    private static bool IsUnsupported(ServerReply name) => UnsupportedStreamFields.Contains(name.Text!);
 
     // SORT BY a pattern without '*' skips sorting.
     private static bool IsUnordered(string[] request) => UnorderedCommands.Contains(request[0])

@@ -25,6 +25,7 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
             static command => command[1]["subcommands"]?.Items.Chunk(2) ?? [command],
             static (command, variant) => new RequestSyntax(
                 command[1]["group"]!.Text!, variant[0].Text!.ToUpperInvariant(), variant[1]["arguments"]?.Items ?? []))
+        .Where(static syntax => syntax.Name is not ("WAIT" or "WAITAOF")) // These depend on replicas, not on data.
         .Where(static syntax => !KnownDifferences.ExcludedCommands.Contains(syntax.Name))
         .ToLookup(static syntax => syntax.Group);
 

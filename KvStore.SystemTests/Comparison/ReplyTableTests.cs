@@ -16,6 +16,8 @@ public sealed class ReplyTableTests
     [MemberData(nameof(ElementOrderTests.ReplyTables), MemberType = typeof(ElementOrderTests))]
     [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]
     [MemberData(nameof(NewerCommandTests.ReplyTables), MemberType = typeof(NewerCommandTests))]
+    [MemberData(
+        nameof(ServerCommandsInTransactionTests.ReplyTables), MemberType = typeof(ServerCommandsInTransactionTests))]
     [MemberData(nameof(SortTests.ReplyTables), MemberType = typeof(SortTests))]
     [MemberData(nameof(StreamTests.ReplyTables), MemberType = typeof(StreamTests))]
     [MemberData(nameof(AclTests.ReplyTables), MemberType = typeof(AclTests))]

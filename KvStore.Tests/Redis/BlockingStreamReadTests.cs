@@ -37,6 +37,16 @@ public sealed class BlockingStreamReadTests(FlushableCluster cluster) : IAsyncLi
     }
 
     [Fact]
+    public async Task A_consumer_is_created_by_a_read_that_times_out()
+    {
+        await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");
+
+        Assert.Equal("*-1", await _reader.ExecuteAsync("XREADGROUP GROUP g c BLOCK 10 STREAMS s >"));
+
+        Assert.Equal(":0", await _writer.ExecuteAsync("XGROUP CREATECONSUMER s g c"));
+    }
+
+    [Fact]
     public async Task An_entry_delivered_to_a_blocked_consumer_becomes_pending()
     {
         await _writer.ExecuteAsync("XGROUP CREATE s g $ MKSTREAM");

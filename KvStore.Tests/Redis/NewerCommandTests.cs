@@ -36,6 +36,31 @@ public sealed class NewerCommandTests
             """
         },
         {
+            "hexadecimal floats", """
+            ZADD z 0x10 a 0x1.8p1 b -0X.8 c 0x1.00000000000008000000001 d → :4
+            ZRANGE z 0 -1 WITHSCORES → *8 $1 c $4 -0.5 $1 d $18 1.0000000000000002 $1 b $1 3 $1 a $2 16
+            ZCOUNT z (0x3 0xfF → :1
+            ZADD z 0x a → -ERR value is not a valid float
+            ZADD z 0x. a → -ERR value is not a valid float
+            ZADD z 0x1p a → -ERR value is not a valid float
+            ZADD z 0x1.2.3 a → -ERR value is not a valid float
+            ZADD z 0x1p9999 a → -ERR value is not a valid float
+            INCRBYFLOAT f 0x1.8 → $3 1.5
+            """
+        },
+        {
+            "XSETID and the highest deleted ID", """
+            XADD s 6-1 f v → $3 6-1
+            XDEL s 6-1 → :1
+            XSETID s 2-0 MAXDELETEDID 1-0 →
+                -ERR The ID specified in XSETID is smaller than current max_deleted_entry_id
+            XSETID s 7-0 MAXDELETEDID 0-0 → +OK
+            XSETID s 2-0 → -ERR The ID specified in XSETID is smaller than current max_deleted_entry_id
+            XSETID s 7-0 MAXDELETEDID 1-0 → +OK
+            XSETID s 2-0 → +OK
+            """
+        },
+        {
             "field TTLs after writes, COPY and RENAME", """
             HSET h a 1 b 2 c 3 d 4 → :4
             HEXPIRE h 100 FIELDS 4 a b c d → *4 :1 :1 :1 :1

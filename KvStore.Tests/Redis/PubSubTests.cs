@@ -58,7 +58,7 @@ public sealed class PubSubTests(LeaderlessNodes nodes) : IClassFixture<Leaderles
             ("RESET", ["+RESET"]),
             ("PING", ["+PONG"]),
             ("MULTI", ["+OK"]),
-            ("SUBSCRIBE a", ["-ERR Command not allowed inside a transaction"]),
+            ("SUBSCRIBE a", ["+QUEUED"]),
             ("DISCARD", ["+OK"]),
             ($"SUBSCRIBE {new string('a', 1025)}", ["-ERR a channel name can have at most 1024 bytes"]),
             ($"SPUBLISH {new string('a', 1025)} m", ["-ERR a channel name can have at most 1024 bytes"]),

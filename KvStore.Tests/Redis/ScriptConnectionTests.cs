@@ -48,7 +48,39 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         Assert.Equal(
             ":2000000",
             await follower.ExecuteAsync("EVAL_RO \"local n = 0 for i = 1, 2000000 do n = n + 1 end return n\" 0"));
-        Assert.StartsWith("-READONLY", await follower.ExecuteAsync($"EVALSHA {sha1} 1 city"), StringComparison.Ordinal);
+        Assert.Equal("$6 Soroca", await follower.ExecuteAsync($"EVALSHA {sha1} 1 city"));
+    }
+
+    [Fact]
+    public async Task A_follower_loads_and_runs_scripts_until_they_write()
+    {
+        using var follower = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
+        const string Script = "if ARGV[1] then redis.pcall('del', 'k') end return 'on a follower'";
+        const string Evaluated = "return 'evaluated on a follower'";
+        var evaluatedSha1 = Scripting.Script.ComputeSha1(Encoding.ASCII.GetBytes(Evaluated));
+
+        var sha1 = (await follower.ExecuteAsync($"SCRIPT LOAD \"{Script}\"")).Split(' ')[1];
+
+        Assert.Equal("*1 :1", await follower.ExecuteAsync($"SCRIPT EXISTS {sha1}"));
+        Assert.Equal("$13 on a follower", await follower.ExecuteAsync($"EVALSHA {sha1} 0"));
+        Assert.StartsWith("-READONLY", await follower.ExecuteAsync($"EVALSHA {sha1} 0 w"), StringComparison.Ordinal);
+        Assert.Equal(
+            await follower.ExecuteAsync($"EVAL \"{Evaluated}\" 0"),
+            await follower.ExecuteAsync($"EVALSHA {evaluatedSha1} 0"));
+        await SendPipelineAsync(follower, "MULTI", $"EVALSHA {sha1} 0", "EXEC", "MULTI", $"EVALSHA {sha1} 0 w", "EXEC");
+        await AssertRepliesAsync(follower, "+OK", "+QUEUED", "*1 $13 on a follower", "+OK", "+QUEUED");
+        Assert.StartsWith("-READONLY", await follower.ReadReplyAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task PUBLISH_in_a_script_returns_the_number_of_subscriptions()
+    {
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var subscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await subscriber.ExecuteAsync("SUBSCRIBE counted");
+        await subscriber.ExecuteAsync("PSUBSCRIBE count*");
+
+        Assert.Equal(":2", await client.ExecuteAsync("EVAL \"return redis.call('publish', 'counted', 'm')\" 0"));
     }
 
     [Fact]
@@ -64,6 +96,7 @@ public sealed class ScriptConnectionTests(FlushableCluster cluster)
         Assert.Equal(":5", await leader.ExecuteAsync("WAIT 5 60000"));
 
         Assert.Equal("$6 Soroca", await follower.ExecuteAsync("FCALL_RO town 1 city"));
+        Assert.Equal("$6 Soroca", await follower.ExecuteAsync("FCALL town 1 city"));
         Assert.StartsWith(
             "*1 *6 $12 library_name $5 towns", await follower.ExecuteAsync("FUNCTION LIST"), StringComparison.Ordinal);
         Assert.StartsWith("-READONLY", await follower.ExecuteAsync("FUNCTION FLUSH"), StringComparison.Ordinal);

@@ -309,14 +309,18 @@ public sealed class StreamTests
     public void Stream_info_reports_the_idempotent_IDs_that_have_not_expired()
     {
         using var store = new CommandHarness();
-        store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
+        store.Run("XADD", "s", "IDMP", "forgotten", "1", "*", "a", "1");
         store.Run("XCFGSET", "s", "IDMP-DURATION", "10", "IDMP-MAXSIZE", "5");
+        store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
+        store.Run("XADD", "s", "IDMP", "p", "1", "*", "a", "1");
+        store.Run("XCFGSET", "s", "IDMP-DURATION", "10"); // This changes nothing, and so forgets nothing.
         store.NowMs += 5_000;
         store.Run("XADD", "s", "IDMP", "q", "1", "*", "a", "1");
         store.Run("XADD", "s", "IDMP", "q", "2", "*", "a", "1");
 
         Assert.Contains(
-            "$13 idmp-duration :10 $12 idmp-maxsize :5 $12 pids-tracked :2 $12 iids-tracked :3",
+            "$13 idmp-duration :10 $12 idmp-maxsize :5 $12 pids-tracked :2 $12 iids-tracked :3 "
+            + "$10 iids-added :4 $15 iids-duplicates :1",
             store.Run("XINFO", "STREAM", "s"));
         store.NowMs += 5_001;
         Assert.Contains("$12 pids-tracked :1 $12 iids-tracked :2", store.Run("XINFO", "STREAM", "s"));
@@ -356,8 +360,8 @@ public sealed class StreamTests
             store.Run("XINFO", "CONSUMERS", "s", "g"));
         Assert.EndsWith(
             "$7 entries *1 *2 $3 1-0 *2 $1 a $1 1 "
-            + "$6 groups *1 *14 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :0 "
-            + "$9 pel-count :1 $7 pending *1 *4 $3 1-0 $1 c :1000000000 :1 "
+            + "$6 groups *1 *16 $4 name $1 g $17 last-delivered-id $3 1-0 $12 entries-read :1 $3 lag :0 "
+            + "$9 pel-count :1 $12 nacked-count :0 $7 pending *1 *4 $3 1-0 $1 c :1000000000 :1 "
             + "$9 consumers *1 *10 $4 name $1 c $9 seen-time :1000000000 $11 active-time :1000000000 "
             + "$9 pel-count :1 $7 pending *1 *3 $3 1-0 :1000000000 :1",
             store.Run("XINFO", "STREAM", "s", "FULL"),

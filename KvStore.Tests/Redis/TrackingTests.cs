@@ -59,6 +59,29 @@ public sealed class TrackingTests(FlushableCluster cluster)
             """
         },
         {
+            "scripts and blocking reads", """
+            a HELLO 3 → *
+            a CLIENT TRACKING ON OPTIN → +OK
+            a EVAL "return redis.call('get', 'l')" 0 → _
+            a CLIENT CACHING YES → +OK
+            a EVAL "return redis.call('get', 'k')" 0 → _
+            b SET l 1 → +OK
+            b SET k 1 → +OK
+            a < >2 $10 invalidate *1 $1 k
+            a CLIENT CACHING YES → +OK
+            a MULTI → +OK
+            a EVAL "return redis.call('get', 'k')" 0 → +QUEUED
+            a EXEC → *1 $1 1
+            b SET k 2 → +OK
+            a < >2 $10 invalidate *1 $1 k
+            b XADD s 1-1 f v → $3 1-1
+            a CLIENT CACHING YES → +OK
+            a XREAD BLOCK 1 STREAMS s 0 → *
+            b XADD s 2-1 f v → $3 2-1
+            a < >2 $10 invalidate *1 $1 s
+            """
+        },
+        {
             "broadcast mode", """
             a HELLO 3 → *
             a CLIENT TRACKING ON BCAST PREFIX u: PREFIX v: → +OK
@@ -166,18 +189,25 @@ public sealed class TrackingTests(FlushableCluster cluster)
     public async Task A_client_receives_the_same_invalidations_as_from_Redis(string subject, string scenario) =>
         await AssertScenarioAsync(cluster.GetRedisPort("leader"), subject, scenario);
 
-    // Redis keeps sending invalidations to a blocked client. This store cannot, so it invalidates everything first.
     [Fact]
-    public async Task A_client_that_blocks_has_its_whole_cache_invalidated()
+    public async Task A_blocked_client_receives_invalidations_and_messages()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await writer.ExecuteAsync("FLUSHALL");
         await client.ExecuteAsync("HELLO 3");
         await client.ExecuteAsync("CLIENT TRACKING ON");
-        await client.ExecuteAsync("GET k");
+        await client.ExecuteAsync("SUBSCRIBE alerts");
 
-        Assert.Equal(">2 $10 invalidate _", await client.ExecuteAsync("BLPOP empty-list 0.01"));
+        // The reply to GET is flushed when BLPOP starts to wait.
+        await client.SendAsync("GET k\r\nBLPOP jobs 0\r\n"u8.ToArray());
         Assert.Equal("_", await client.ReadReplyAsync());
-        Assert.Equal("_", await client.ExecuteAsync("BLPOP empty-list 0.01"));
+        await writer.ExecuteAsync("SET k 1");
+        Assert.Equal(">2 $10 invalidate *1 $1 k", await client.ReadReplyAsync());
+        await writer.ExecuteAsync("PUBLISH alerts a");
+        Assert.Equal(">3 $7 message $6 alerts $1 a", await client.ReadReplyAsync());
+        await writer.ExecuteAsync("RPUSH jobs j");
+        Assert.Equal("*2 $4 jobs $1 j", await client.ReadReplyAsync());
     }
 
     [Theory]

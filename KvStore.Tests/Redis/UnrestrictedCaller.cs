@@ -18,6 +18,10 @@ internal sealed class UnrestrictedCaller : IRedisCaller
 
     public bool CanFlush => true;
 
+    public LocalScriptCache LocalScripts => new(); // Tests share this caller, and must not share scripts.
+
+    public string? ReadOnlyError => null;
+
     /// <summary>Finds and validates the command of a request, as a connection does.</summary>
     /// <exception cref="CommandException">The request is invalid.</exception>
     public static ExecutableCommand Resolve(Arguments request)
@@ -30,6 +34,14 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     public void Authorize(Command command, Arguments request, string context)
     {
     }
+
+    public void TrackKeys(Command command, Arguments request)
+    {
+    }
+
+    public int CountAcknowledgements() => 0;
+
+    public int CountReceivers(Publication publication) => 0;
 
     public string GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
         sections.Contains("keyspace") ? InfoReport.GetKeyspaceLine(txn) : "";

@@ -8,7 +8,7 @@ internal delegate Task<Reply> AsyncHandler(RedisConnection connection, Arguments
 
 /// <summary>
 /// A command that acts as a barrier in the client's pipeline: it starts after all earlier commands have replied, and
-/// later commands wait until it completes. Transactions and scripts cannot contain it.
+/// later commands wait until it completes. Scripts cannot contain it.
 /// </summary>
 internal sealed class AsyncCommand : ExecutableCommand
 {
@@ -37,4 +37,7 @@ internal sealed class AsyncCommand : ExecutableCommand
 
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
         connection.ExecuteInOrderAsync(_handler, request);
+
+    public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+        _handler(connection, request);
 }

@@ -23,8 +23,7 @@ internal sealed class BlockingCommand(
     /// <summary>Executes a request. While it blocks, the client's later commands wait too.</summary>
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
         parseWait(request) is { } wait
-            ? connection.ExecuteInOrderAsync(
-                (connection, request) => BlockAsync(connection, request.Copy(), wait), request)
+            ? ExecuteBlockingAsync(connection, request.Copy(), wait)
             : base.ExecuteAsync(connection, request);
 
     public override Reply ExecuteNested(Transaction txn, Arguments request)
@@ -40,30 +39,47 @@ internal sealed class BlockingCommand(
         }
     }
 
+    private async ValueTask ExecuteBlockingAsync(RedisConnection connection, Arguments request, KeyWait wait)
+    {
+        await connection.ExecuteInOrderAsync((connection, request) => BlockAsync(connection, request, wait), request);
+
+        // Invalidations overtake a blocked command, so its reply cannot be cached. It is invalidated right away.
+        if (!IsWrite && connection.Tracking is { } tracking && (tracking.TracksReads || tracking.Prefixes is not null))
+        {
+            foreach (var key in wait.Keys)
+            {
+                tracking.Invalidate(ByteString.CopyFrom(key.Span));
+            }
+        }
+    }
+
     private async Task<Reply> BlockAsync(RedisConnection connection, Arguments request, KeyWait wait)
     {
-        if (connection.Tracking?.InvalidateBeforeBlocking() == true)
-        {
-            connection.WriteInvalidations();
-        }
-
         var authorizingHandler = WithFlushAndErrorReplies(AuthorizeAndRun);
-        var submitted = new SubmittedCommand(
-            connection, Name, isWrite: true, wait.Keys.First(), authorizingHandler, request, wait);
-        connection.BlockedCommand = submitted;
-        await submitted.SubmitAsync();
-
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(connection.Disconnected);
         timeout.CancelAfter(wait.Timeout);
-        await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
-        {
-            var reply = await submitted.GetReplyAsync();
-            await Task.Yield(); // The completing thread has other clients' replies to send.
-            connection.BlockedCommand = null;
+        SubmittedCommand submitted;
+        Reply reply;
 
-            // The commands that a disconnected client pipelined behind this one are dropped.
-            return connection.Disconnected.IsCancellationRequested ? connection.CloseAfter(reply) : reply;
+        // XREADGROUP logs a new consumer before it blocks.
+        do
+        {
+            submitted = new SubmittedCommand(
+                connection, Name, isWrite: true, wait.Keys.First(), authorizingHandler, request, wait);
+            connection.BlockedCommand = submitted;
+            await submitted.SubmitAsync();
+            await using (timeout.Token.Register(() => submitted.Unblock(Reply.NullArray)))
+            {
+                reply = await submitted.GetReplyAsync();
+                await Task.Yield(); // The completing thread has other clients' replies to send.
+            }
         }
+        while (submitted.MustBlockAgain);
+
+        connection.BlockedCommand = null;
+
+        // The commands that a disconnected client pipelined behind this one are dropped.
+        return connection.Disconnected.IsCancellationRequested ? connection.CloseAfter(reply) : reply;
 
         // The user's permissions can change while the client is blocked.
         Reply AuthorizeAndRun(Transaction txn, Arguments request)

@@ -8,7 +8,7 @@ internal delegate Reply ConnectionHandler(RedisConnection connection, Arguments 
 
 /// <summary>
 /// A command that takes no keys and executes immediately on the connection's thread, even while earlier writes are
-/// still in flight. Transactions and scripts cannot contain it.
+/// still in flight. Scripts cannot contain it.
 /// </summary>
 internal sealed class ConnectionCommand : ExecutableCommand
 {
@@ -37,4 +37,7 @@ internal sealed class ConnectionCommand : ExecutableCommand
         connection.Replies.Add(_handler(connection, request));
         return ValueTask.CompletedTask;
     }
+
+    public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+        Task.FromResult(_handler(connection, request));
 }

@@ -12,8 +12,8 @@ namespace KvStore.Node.Redis.Connection;
 internal delegate Reply DataHandler(Transaction txn, Arguments request);
 
 /// <summary>
-/// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands can be
-/// queued by <c>MULTI</c> or called from a script.
+/// A command whose reply depends only on its arguments and on a <see cref="Transaction"/>. Only such commands are
+/// part of the transaction of <c>EXEC</c>, or can be called from a script.
 /// </summary>
 internal class DataCommand : ExecutableCommand
 {
@@ -92,6 +92,9 @@ internal class DataCommand : ExecutableCommand
 
         return Reply.Error(error);
     }
+
+    /// <summary>Returns whether a follower can execute a request, as long as no script in it tries to write.</summary>
+    public virtual bool RunsOnFollower(Arguments request) => !IsWrite;
 
     /// <summary>Executes a request inside <c>EXEC</c> or a script, where commands never block.</summary>
     public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);

@@ -48,6 +48,14 @@ internal abstract class ExecutableCommand : Command
     /// <exception cref="CommandException">The command failed; the exception carries the error reply.</exception>
     public abstract ValueTask ExecuteAsync(RedisConnection connection, Arguments request);
 
+    /// <summary>
+    /// Executes a request that <c>MULTI</c> has queued but that is not a <see cref="DataCommand"/>. This happens once,
+    /// after the transaction has succeeded.
+    /// </summary>
+    /// <exception cref="CommandException">The command failed; the exception carries the error reply.</exception>
+    public virtual Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+        throw new UnreachableException();
+
     // HELP bypasses its container, whose arity, key positions and handler all assume a real subcommand.
     private sealed class HelpCommand(Command container, Reply help) : ExecutableCommand(container)
     {
@@ -56,5 +64,8 @@ internal abstract class ExecutableCommand : Command
             connection.Replies.Add(help);
             return ValueTask.CompletedTask;
         }
+
+        public override Task<Reply> ExecuteAfterTransactionAsync(RedisConnection connection, Arguments request) =>
+            Task.FromResult(help);
     }
 }

@@ -20,6 +20,12 @@ internal interface IRedisCaller : ICommandCaller
     /// <summary>Whether the node's <c>ALLOW_FLUSH</c> setting lets the client delete all keys.</summary>
     bool CanFlush { get; }
 
+    /// <summary>The scripts that only this node knows.</summary>
+    LocalScriptCache LocalScripts { get; }
+
+    /// <summary>The error for a script that tries to write while it runs on a follower; null on the leader.</summary>
+    string? ReadOnlyError { get; }
+
     /// <summary>Returns the caller of a transaction. Fails closed: an unknown caller has no permissions.</summary>
     /// <exception cref="CommandException">The transaction has no Redis caller.</exception>
     static IRedisCaller Require(Transaction txn) => txn.Caller as IRedisCaller
@@ -29,4 +35,14 @@ internal interface IRedisCaller : ICommandCaller
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
     /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
     void Authorize(Command command, Arguments request, string context);
+
+    /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
+    void TrackKeys(Command command, Arguments request);
+
+    /// <summary>Returns how many followers had acknowledged the client's last write when it completed.</summary>
+    /// <exception cref="CommandException">This node is not the leader.</exception>
+    int CountAcknowledgements();
+
+    /// <summary>Counts the subscriptions on this node that a message would reach now.</summary>
+    int CountReceivers(Publication publication);
 }

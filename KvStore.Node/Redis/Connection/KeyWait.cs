@@ -1,5 +1,6 @@
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Storage.Types;
 
 namespace KvStore.Node.Redis.Connection;
 
@@ -56,9 +57,7 @@ internal sealed record KeyWait(DataType? Type, IEnumerable<ReadOnlyMemory<byte>>
 
     private static TimeSpan ParseTimeout(Arguments request, int index)
     {
-        const NumberStyles Style =
-            NumberStyles.AllowLeadingSign | NumberStyles.AllowDecimalPoint | NumberStyles.AllowExponent;
-        var isNumber = double.TryParse(request[index].Span, Style, CultureInfo.InvariantCulture, out var seconds);
+        var isNumber = Score.TryParse(request[index].Span, out var seconds);
         CommandException.ThrowIf(!isNumber || !double.IsFinite(seconds), "ERR timeout is not a float or out of range");
         CommandException.ThrowIf(seconds < 0, "ERR timeout is negative");
         CommandException.ThrowIf(seconds > long.MaxValue / 1000, "ERR timeout is out of range");

@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Acl;
+using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Storage.Transactions;
 
@@ -8,6 +9,10 @@ namespace KvStore.Node.Redis.Connection;
 /// The commands queued between <c>MULTI</c> and <c>EXEC</c>. They execute in one transaction and become one log entry,
 /// so they take effect atomically.
 /// </summary>
+/// <remarks>
+/// A transaction can be executed several times, or not take effect at all. Commands that act on the connection or the
+/// node, such as <c>CLIENT SETNAME</c>, are therefore deferred until it has succeeded.
+/// </remarks>
 internal sealed class MultiState
 {
     private const int MaxCommands = 10_000;
@@ -17,19 +22,30 @@ internal sealed class MultiState
     private static readonly string TooLarge =
         $"ERR a transaction has at most {MaxCommands} commands and {MaxBytes} bytes";
 
+    private static readonly string TooManyReplyBytes =
+        $"ERR the command was skipped, because the transaction's server commands have returned {MaxBytes} bytes";
+
     private readonly List<(DataCommand Command, Arguments Request)> _queued = [];
+    private readonly List<(int Position, ExecutableCommand Command, Arguments Request)> _deferred = [];
     private int _receivedCount;
     private int _receivedBytes;
 
-    public int Count => _queued.Count;
+    public int Count => _queued.Count + _deferred.Count;
 
     /// <summary>Whether there are so many commands that they must execute on a dedicated thread.</summary>
     public bool IsLongRunning => Count > LongRunningThreshold;
 
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
-    public bool HasErrors => _receivedCount > _queued.Count;
+    public bool HasErrors => _receivedCount > Count;
 
     public bool IsWrite => _queued.Exists(queued => queued.Command.IsWrite);
+
+    /// <summary>Whether a follower can execute the commands, as long as no script in them tries to write.</summary>
+    public bool RunsOnFollower => _queued.TrueForAll(queued => queued.Command.RunsOnFollower(queued.Request));
+
+    public bool HasScripts => _queued.Exists(queued => queued.Command.Categories.HasFlag(AclCategories.Scripting));
+
+    public bool HasDeferredCommands => _deferred.Count > 0;
 
     /// <summary>
     /// Estimates the memory that the requests and their replies occupy while <c>EXEC</c> is in flight.
@@ -68,13 +84,19 @@ internal sealed class MultiState
         var command = ExecutableCommand.Resolve(caller.Commands, request);
         caller.Authorize(command, request, AclContext.Multi);
         command.ValidateArguments(request);
-        if (command is not DataCommand dataCommand)
+        CommandException.ThrowIf(
+            command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true },
+            "ERR Command not allowed inside a transaction");
+        CommandException.ThrowIf(Count == MaxCommands || _receivedBytes > MaxBytes, TooLarge);
+        if (command is DataCommand dataCommand)
         {
-            throw new CommandException("ERR Command not allowed inside a transaction");
+            _queued.Add((dataCommand, request.Copy()));
+        }
+        else
+        {
+            _deferred.Add((Count, command, request.Copy()));
         }
 
-        CommandException.ThrowIf(_queued.Count == MaxCommands || _receivedBytes > MaxBytes, TooLarge);
-        _queued.Add((dataCommand, request.Copy()));
         return Reply.Status("QUEUED");
     }
 
@@ -91,6 +113,39 @@ internal sealed class MultiState
 
         // A non-null list makes the pub/sub broker look for publications in the nested replies.
         return replies with { Publications = [] };
+    }
+
+    /// <summary>Executes the deferred commands if the transaction has succeeded, and adds their replies.</summary>
+    /// <param name="execReply">The final result of <see cref="Execute(Transaction)"/>, or why there is none.</param>
+    public async Task<Reply> ExecuteDeferredAsync(RedisConnection connection, Reply execReply)
+    {
+        if (execReply.Kind != ReplyKind.Array)
+        {
+            return execReply;
+        }
+
+        var replies = execReply.Items!.ToList();
+        var bytes = 0L;
+        foreach (var (position, command, request) in _deferred)
+        {
+            Reply reply;
+            try
+            {
+                CommandException.ThrowIf(bytes > MaxBytes, TooManyReplyBytes);
+                connection.Session.Refresh();
+                connection.Session.Authorize(command, request, AclContext.Multi);
+                reply = await command.ExecuteAfterTransactionAsync(connection, request);
+            }
+            catch (CommandException e)
+            {
+                reply = e.Reply;
+            }
+
+            bytes += reply.CountTextBytes();
+            replies.Insert(position, reply);
+        }
+
+        return execReply with { Items = [.. replies] };
     }
 
     private static Reply Execute(Transaction txn, DataCommand command, Arguments request)

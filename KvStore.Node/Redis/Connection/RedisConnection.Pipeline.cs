@@ -31,6 +31,7 @@ internal sealed partial class RedisConnection
     private readonly PipeWriter _output = transport.Transport.Output;
     private readonly RequestReader _requestReader = new();
 
+    private TaskCompletionSource? _wakeWhileBlocked;
     private long _unauthenticatedBytes;
     private long _threadPoolRequestCount;
     private bool _isClosing; // Set by the connection itself; no further request is executed.
@@ -84,6 +85,10 @@ internal sealed partial class RedisConnection
         if (!reply.IsCompleted)
         {
             await FlushAsync();
+            if (Calls.Current?.Has(CommandFlags.Blocking) == true)
+            {
+                await PushUntilAsync(reply);
+            }
         }
 
         Replies.Add(await reply);
@@ -164,7 +169,23 @@ internal sealed partial class RedisConnection
 
     void IThreadPoolWorkItem.Execute() => Wake();
 
-    private void Wake() => _input.CancelPendingRead();
+    private void Wake()
+    {
+        _input.CancelPendingRead();
+        Interlocked.Exchange(ref _wakeWhileBlocked, null)?.TrySetResult();
+    }
+
+    // A blocked client still receives its messages and invalidations.
+    private async Task PushUntilAsync(Task unblocked)
+    {
+        while (!unblocked.IsCompleted && (Subscriber is not null || Tracking is not null))
+        {
+            var woken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            Interlocked.Exchange(ref _wakeWhileBlocked, woken);
+            await SendReadyAsync();
+            await Task.WhenAny(unblocked, woken.Task);
+        }
+    }
 
     // Unlike Wake, this never runs the connection within the call. A socket thread first serves its ready sockets, so
     // the messages that all of them publish reach a subscriber in one packet.

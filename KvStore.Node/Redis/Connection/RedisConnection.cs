@@ -78,7 +78,8 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public TrackingClient? Tracking { get; set; }
 
     /// <summary>The invalidations to send to this client, for itself or for clients that redirect to it.</summary>
-    public InvalidationQueue Invalidations { get; } = new(id, transport.Transport.Input.CancelPendingRead);
+    public InvalidationQueue Invalidations =>
+        field ?? Interlocked.CompareExchange(ref field, new InvalidationQueue(id, Wake), null) ?? field;
 
     /// <summary>
     /// For <c>WAIT</c>: the log index of the client's last write, and how many followers had acknowledged that write
@@ -98,6 +99,11 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         set => Volatile.Write(ref field, value);
     }
 
+    /// <inheritdoc/>
+    public string? ReadOnlyError { get; private set; }
+
+    LocalScriptCache IRedisCaller.LocalScripts => listener.LocalScripts;
+
     CommandTable IRedisCaller.Commands => listener.Commands;
 
     bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
@@ -107,8 +113,15 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
         Session.Authorize(command, request, context);
 
+    int IRedisCaller.CountReceivers(Publication publication) => listener.PubSub.CountReceivers(publication);
+
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
         listener.Info.Format(txn, sections, this);
+
+    /// <inheritdoc/>
+    public int CountAcknowledgements() => listener.Loop.Status.IsWritableLeader
+        ? LastWrite.ReplicatedTo
+        : throw new CommandException("ERR WAIT cannot be used with replica instances.");
 
     /// <summary>
     /// Runs a handler on behalf of this client, subject to <see cref="DataCommand.RunWithinLimits"/>.
@@ -170,6 +183,29 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
             var reply = RunHandler(handler, txn, request);
             listener.Statistics.RecordLookups(txn.Lookups);
             return reply;
+        }
+    }
+
+    /// <summary>
+    /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
+    /// </summary>
+    public string? FindRemoteLeader() =>
+        listener.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
+
+    /// <summary>
+    /// Runs a handler with scripts as a read of this follower's state. It fails if a script calls a write command.
+    /// No other command of the client may be in flight.
+    /// </summary>
+    public async Task<Reply> RunOnFollowerAsync(DataHandler handler, Arguments request, string leaderId)
+    {
+        ReadOnlyError = ReplicationView.FormatReadOnlyError(listener.Loop, leaderId);
+        try
+        {
+            return await ReadConsistentAsync(handler, request);
+        }
+        finally
+        {
+            ReadOnlyError = null;
         }
     }
 

@@ -70,6 +70,8 @@ internal sealed class RedisListener(
 
     public SlowLog SlowLog { get; } = new(loop);
 
+    public LocalScriptCache LocalScripts { get; } = new();
+
     public InlineReadTransactions InlineReads { get; } = new(loop);
 
     public InfoReport Info => field ??= new(this);

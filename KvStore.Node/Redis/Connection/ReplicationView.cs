@@ -25,6 +25,13 @@ internal static class ReplicationView
     public static Uri? FindLeaderUrl(ReplicationLoop loop, ReplicaStatus status) =>
         loop.FindPeer(status.LeaderId)?.RedisUrl;
 
+    /// <summary>Returns the error for a write on a follower.</summary>
+    public static string FormatReadOnlyError(ReplicationLoop loop, string leaderId)
+    {
+        var leader = loop.FindPeer(leaderId)?.RedisUrl?.Authority ?? leaderId;
+        return $"READONLY You can't write against a read only replica. The leader is {leader}.";
+    }
+
     /// <summary>Returns the peers that are connected to this node and serve Redis clients.</summary>
     public static List<(Uri Url, PeerStatus Status)> GetConnectedPeers(ReplicationLoop loop, ReplicaStatus status) =>
     [

@@ -20,6 +20,7 @@ internal sealed class SubmittedCommand
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
     private Reply? _unblockReply;
+    private volatile bool _isUnblocked;
 
     /// <summary>Prepares the command for <see cref="SubmitAsync"/>.</summary>
     /// <param name="key">The first key; empty if there is none.</param>
@@ -69,17 +70,38 @@ internal sealed class SubmittedCommand
         init => _pending.IsLongRunning = value;
     }
 
+    /// <summary>
+    /// Whether a blocking command has completed only because it wrote something, and has found nothing to return.
+    /// </summary>
+    public bool MustBlockAgain =>
+        _pending.Completion is { IsCompletedSuccessfully: true, Result: WriteResult.Success }
+        && _pending.HasEmptyResult
+        && !_isUnblocked;
+
     /// <summary>Submits the command to the replication loop.</summary>
     /// <returns>A task that completes when the client's next command may execute.</returns>
     public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_pending);
 
+    /// <summary>Submits the command and waits for its reply, for a caller that has no other in flight.</summary>
+    public async Task<Reply> RunAsync()
+    {
+        await SubmitAsync();
+        var reply = await GetReplyAsync();
+        await Task.Yield(); // The completing thread has other clients' replies to send.
+        return reply;
+    }
+
     /// <summary>Stops the command from blocking. Thread-safe.</summary>
     /// <param name="reply">The reply to send, unless the command has already been served.</param>
-    public void Unblock(Reply reply) => _connection.Listener.Loop.Post(replica =>
+    public void Unblock(Reply reply)
     {
-        _unblockReply = reply;
-        replica.Commands.CancelBlocking(_pending);
-    });
+        _isUnblocked = true;
+        _connection.Listener.Loop.Post(replica =>
+        {
+            _unblockReply = reply;
+            replica.Commands.CancelBlocking(_pending);
+        });
+    }
 
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
     public async ValueTask<Reply> GetReplyAsync()
@@ -128,9 +150,6 @@ internal sealed class SubmittedCommand
         }
     }
 
-    private Reply CreateReadOnlyError(string leaderId)
-    {
-        var leader = _connection.Listener.Loop.FindPeer(leaderId)?.RedisUrl?.Authority ?? leaderId;
-        return Reply.Error($"READONLY You can't write against a read only replica. The leader is {leader}.");
-    }
+    private Reply CreateReadOnlyError(string leaderId) =>
+        Reply.Error(ReplicationView.FormatReadOnlyError(_connection.Listener.Loop, leaderId));
 }

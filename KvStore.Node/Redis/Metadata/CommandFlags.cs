@@ -67,4 +67,10 @@ internal enum CommandFlags
 
     /// <summary>A preceding <c>CLIENT CACHING</c> stays in effect for the command that follows this one.</summary>
     KeepsCachingFlag = 1 << 16,
+
+    /// <summary>
+    /// <c>MULTI</c> does not accept the command, because it changes how the commands after it are authorized, tracked
+    /// or answered.
+    /// </summary>
+    NoMulti = 1 << 17,
 }

@@ -18,6 +18,12 @@ internal record Subcommand(string Name, int Arity, AclCategories Categories, str
     /// <summary>Whether the subcommand modifies nothing although its container is a write command.</summary>
     public bool IsReadOnly { get; init; }
 
+    /// <summary>Whether a follower can execute the subcommand, although the leader logs its effect.</summary>
+    public bool RunsOnFollower { get; init; }
+
+    /// <summary>Like <see cref="CommandFlags.NoMulti"/>, for one subcommand.</summary>
+    public bool IsNoMulti { get; init; }
+
     /// <summary>Creates the error for a request that names no known subcommand.</summary>
     public static CommandException Unknown(Arguments request) =>
         new($"ERR unknown subcommand '{request.GetString(1)}'. Try {request.GetString(0).ToUpperInvariant()} HELP.");

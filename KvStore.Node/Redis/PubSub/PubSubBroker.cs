@@ -105,6 +105,19 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return reply.Kind == ReplyKind.ReceiverCount ? receiverCount : reply;
     }
 
+    /// <summary>Returns what <see cref="DeliverLocally"/> would return now, without delivering anything.</summary>
+    public int CountReceivers(Publication publication)
+    {
+        var channel = publication.Channel;
+        if (publication.Kind == PublicationKind.Sharded)
+        {
+            return Find(ChannelKind.Sharded, channel.Span, out _).Length;
+        }
+
+        return Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
+            .Sum(pattern => MatchesPattern(pattern.Key.Span, channel.Span) ? pattern.Value.Length : 0);
+    }
+
     /// <summary>Delivers a message to the subscribers on this node only.</summary>
     /// <returns>The number of receivers.</returns>
     public int DeliverLocally(Publication publication)

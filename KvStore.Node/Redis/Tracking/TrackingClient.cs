@@ -35,9 +35,6 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
     /// <summary>Whether the keys that the current command reads are tracked.</summary>
     public bool TracksReads => Prefixes is null && (CachesNextCommand ?? !IsOptIn);
 
-    /// <summary>Whether the client has read a tracked key, and so may have something in its cache.</summary>
-    public bool HasTrackedKeys { get; set; }
-
     /// <summary>Whether the <c>REDIRECT</c> client has disconnected.</summary>
     public bool IsRedirectBroken => Redirect?.IsClosed == true;
 
@@ -47,22 +44,6 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
         // If the redirect is broken, the entry makes the client's own connection report that.
         var queue = IsRedirectBroken ? _ownQueue : Redirect ?? _ownQueue;
         queue?.Add(key);
-    }
-
-    /// <summary>
-    /// Invalidates the client's whole cache before it blocks, because a blocked connection sends no invalidations.
-    /// </summary>
-    /// <returns>Whether an invalidation was queued, which the connection must send before it blocks.</returns>
-    public bool InvalidateBeforeBlocking()
-    {
-        if (Redirect is not null || (!HasTrackedKeys && Prefixes is null))
-        {
-            return false;
-        }
-
-        HasTrackedKeys = false;
-        Invalidate(null);
-        return true;
     }
 
     /// <summary>Stops all invalidations. A <c>REDIRECT</c> client receives a final one for all keys.</summary>

@@ -59,7 +59,6 @@ internal sealed class TrackingTable
     /// </summary>
     public void TrackKey(TrackingClient client, ReadOnlyMemory<byte> key)
     {
-        client.HasTrackedKeys = true;
         lock (_lock)
         {
             if (_bytes > MaxBytes)

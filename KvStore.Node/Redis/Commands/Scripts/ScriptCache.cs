@@ -1,3 +1,4 @@
+using KvStore.Node.Redis.Connection;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -7,12 +8,10 @@ namespace KvStore.Node.Redis.Commands.Scripts;
 
 /// <summary>
 /// The scripts that <c>EVALSHA</c> can run. They are rows of the state machine, so they are replicated and survive a
-/// failover.
+/// failover. A command that cannot write uses the node's <see cref="LocalScriptCache"/> instead.
 /// </summary>
 internal static class ScriptCache
 {
-    private const int MaxTotalBytes = 16 << 20;
-    private const int MinChargedBytes = 16 << 10; // Limits the cache to 1,024 scripts.
     private const int Sha1HexLength = 40;
 
     // Holds the total size that is charged for the scripts. Every other row is named by a SHA-1 in lower case.
@@ -24,15 +23,28 @@ internal static class ScriptCache
     {
         Span<byte> rowKey = stackalloc byte[Sha1HexLength];
         var isValid = sha1.Length == Sha1HexLength && Ascii.ToLower(sha1.Span, rowKey, out _) == OperationStatus.Done;
-        return isValid ? FindRow(txn, rowKey)?.Value : null;
+        if (!isValid)
+        {
+            return null;
+        }
+
+        return FindRow(txn, rowKey)?.Value
+            ?? (txn.Caller as IRedisCaller)?.LocalScripts.Find(Encoding.ASCII.GetString(rowKey));
     }
 
     /// <summary>
     /// Caches a script. If the cache is full, it is cleared first; clients resend a script when they get
     /// <c>NOSCRIPT</c>.
     /// </summary>
-    public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source)
+    /// <param name="isReadOnly">Whether the command is one that never writes.</param>
+    public static void Add(Transaction txn, string sha1, ReadOnlyMemory<byte> source, bool isReadOnly)
     {
+        if (txn.Caller is IRedisCaller caller && (isReadOnly || caller.ReadOnlyError is not null))
+        {
+            caller.LocalScripts.Add(sha1, source);
+            return;
+        }
+
         Span<byte> rowKey = stackalloc byte[Sha1HexLength];
         Encoding.ASCII.GetBytes(sha1, rowKey);
         if (FindRow(txn, rowKey) is not null)
@@ -41,9 +53,9 @@ internal static class ScriptCache
         }
 
         var rows = OpenRows(txn);
-        var chargedBytes = Math.Max(source.Length, MinChargedBytes);
+        var chargedBytes = Math.Max(source.Length, LocalScriptCache.MinChargedBytes);
         var usedBytes = rows.Find(SizeRowKey) is { } size ? Arguments.ParseInteger(size.Value.Span) : 0;
-        if (usedBytes + chargedBytes > MaxTotalBytes)
+        if (usedBytes + chargedBytes > LocalScriptCache.MaxTotalBytes)
         {
             Clear(txn);
             usedBytes = 0;
@@ -55,6 +67,7 @@ internal static class ScriptCache
 
     public static void Clear(Transaction txn)
     {
+        (txn.Caller as IRedisCaller)?.LocalScripts.Clear();
         var rows = OpenRows(txn);
         foreach (var row in rows.Scan(KeyRange.All))
         {

@@ -5,8 +5,8 @@ using KvStore.Resp;
 namespace KvStore.Node.Redis.Commands.Scripts;
 
 /// <summary>
-/// A command that runs or manages scripts. It is always submitted to the replication loop, even if it only reads,
-/// because the keys that a script accesses are not known in advance.
+/// A command that runs or manages scripts. The leader submits it to the replication loop even if it only reads,
+/// because the keys that a script accesses are not known in advance. A follower runs a script for as long as it reads.
 /// </summary>
 internal sealed class ScriptCommand : DataCommand
 {
@@ -39,15 +39,34 @@ internal sealed class ScriptCommand : DataCommand
         return (int)count;
     }
 
+    public override bool RunsOnFollower(Arguments request) =>
+        FindSubcommand(request) is null or { IsReadOnly: true } or { RunsOnFollower: true };
+
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
+    {
+        if (connection.FindRemoteLeader() is not null || connection.Tracking is { TracksReads: true })
+        {
+            // The script consults the connection's state while it runs, so later commands must not change that.
+            return connection.ExecuteInOrderAsync(RunAloneAsync, request);
+        }
+
+        return connection.Replies.SubmitAsync(CreateSubmission(connection, request));
+    }
+
+    private Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request) =>
+        connection.FindRemoteLeader() is { } leaderId && RunsOnFollower(request)
+            ? connection.RunOnFollowerAsync(Handler, request, leaderId)
+            : CreateSubmission(connection, request).RunAsync();
+
+    private SubmittedCommand CreateSubmission(RedisConnection connection, Arguments request)
     {
         var copy = request.Copy();
         var isWrite = IsWrite && FindSubcommand(copy) is not { IsReadOnly: true };
         var hasKey = copy.Count > FirstKeyIndex && !copy[KeyCountIndex].Span.SequenceEqual("0"u8);
         var key = hasKey ? copy[FirstKeyIndex] : default;
-        return connection.Replies.SubmitAsync(new SubmittedCommand(connection, Name, isWrite, key, Handler, copy)
+        return new SubmittedCommand(connection, Name, isWrite, key, Handler, copy)
         {
             Bytes = copy.ByteCount + (isWrite ? 0 : ReplyQueue.EstimatedReadBytes),
-        });
+        };
     }
 }

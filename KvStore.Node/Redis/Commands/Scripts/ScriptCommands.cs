@@ -28,8 +28,8 @@ internal static class ScriptCommands
         [
             new("exists", arity: -3, AclCategories.None, "EXISTS <sha1> ...", Exists) { IsReadOnly = true },
             new("flush", arity: -2, AclCategories.None, "FLUSH [ASYNC|SYNC]", Flush),
-            new("kill", arity: 2, AclCategories.None, "KILL", Kill),
-            new("load", arity: 3, AclCategories.None, "LOAD <code>", Load),
+            new("kill", arity: 2, AclCategories.None, "KILL", Kill) { IsReadOnly = true },
+            new("load", arity: 3, AclCategories.None, "LOAD <code>", Load) { RunsOnFollower = true },
             new("debug", AclCategories.None),
         ]),
     ];
@@ -54,7 +54,17 @@ internal static class ScriptCommands
             !command.AcceptsArgumentCount(request.Count), "ERR Wrong number of args calling Redis command from script");
         caller.Authorize(command, request, AclContext.Lua);
         command.ValidateArguments(request);
-        return command.ExecuteNested(txn, request);
+        if (command.IsWrite && caller.ReadOnlyError is { } error)
+        {
+            // The client must see this error to look for the leader, so the script may not catch it.
+            throw new ScriptLimitException(error);
+        }
+
+        caller.TrackKeys(command, request);
+        var reply = command.ExecuteNested(txn, request);
+        return reply is { Kind: ReplyKind.ReceiverCount, Publications: [var publication] }
+            ? reply with { Number = caller.CountReceivers(publication) }
+            : reply;
     }
 
     /// <summary>
@@ -74,11 +84,7 @@ internal static class ScriptCommands
     {
         var keyCount = ScriptCommand.ParseKeyCount(request);
         var script = Script.GetOrCompile(request[1].Span, txn);
-        if (!isReadOnly)
-        {
-            ScriptCache.Add(txn, script.Name, request[1]);
-        }
-
+        ScriptCache.Add(txn, script.Name, request[1], isReadOnly);
         return ScriptEngine.Run(script, ExecuteFromScript, txn, request, keyCount, isReadOnly);
     }
 
@@ -94,7 +100,7 @@ internal static class ScriptCommands
     private static Reply Load(Transaction txn, Arguments request)
     {
         var sha1 = Script.GetOrCompile(request[2].Span, txn).Name;
-        ScriptCache.Add(txn, sha1, request[2]);
+        ScriptCache.Add(txn, sha1, request[2], isReadOnly: false);
         return sha1;
     }
 

@@ -23,7 +23,10 @@ internal static class ClientCommands
     [
         new("client", arity: -2, NoScript | Loading | Stale | KeepsCachingFlag, AclCategories.Connection,
         [
-            new("caching", arity: 3, AclCategories.None, "CACHING YES|NO", TrackingCommands.Caching),
+            new("caching", arity: 3, AclCategories.None, "CACHING YES|NO", TrackingCommands.Caching)
+            {
+                IsNoMulti = true,
+            },
             new("getname", arity: 2, AclCategories.None, "GETNAME", GetName),
             new("getredir", arity: 2, AclCategories.None, "GETREDIR", TrackingCommands.GetRedirect),
             new("id", arity: 2, AclCategories.None, "ID", GetId),
@@ -32,10 +35,13 @@ internal static class ClientCommands
             new("list", arity: -2, AclCategories.Admin, "LIST [TYPE <type>] [ID <id> ...]", List),
             new("no-evict", arity: 3, AclCategories.Admin, "NO-EVICT ON|OFF", IgnoreSwitch),
             new("no-touch", arity: 3, AclCategories.None, "NO-TOUCH ON|OFF", IgnoreSwitch),
-            new("reply", arity: 3, AclCategories.None, "REPLY ON|OFF|SKIP", SetReplyMode),
+            new("reply", arity: 3, AclCategories.None, "REPLY ON|OFF|SKIP", SetReplyMode) { IsNoMulti = true },
             new("setinfo", arity: 4, AclCategories.None, "SETINFO LIB-NAME|LIB-VER <text>", SetInfo),
             new("setname", arity: 3, AclCategories.None, "SETNAME <name>", SetName),
-            new("tracking", arity: -3, AclCategories.None, TrackingUsage, TrackingCommands.SetTracking),
+            new("tracking", arity: -3, AclCategories.None, TrackingUsage, TrackingCommands.SetTracking)
+            {
+                IsNoMulti = true,
+            },
             new("trackinginfo", arity: 2, AclCategories.None, "TRACKINGINFO", TrackingCommands.GetTrackingInfo),
             new("unblock", arity: -3, AclCategories.Admin, "UNBLOCK <id> [TIMEOUT|ERROR]", Unblock) { MaxArity = 4 },
             new("pause", AclCategories.Admin),

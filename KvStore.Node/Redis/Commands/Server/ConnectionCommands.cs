@@ -18,8 +18,8 @@ internal static class ConnectionCommands
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
         new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None, Echo),
         new DataCommand("select", arity: 2, Loading | Stale | Fast, AclCategories.Connection, KeySpec.None, Select),
-        new AsyncCommand("hello", arity: -1, BeforeAuth | Sentinel, AclCategories.Connection, Hello),
-        new AsyncCommand("auth", arity: -2, BeforeAuth | Sentinel, AclCategories.Connection, Auth),
+        new AsyncCommand("hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Hello),
+        new AsyncCommand("auth", arity: -2, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Auth),
         new AsyncCommand(
             "reset", arity: 1, BeforeAuth | NeverQueued | AllowedWhileSubscribed, AclCategories.Connection, Reset),
         new ConnectionCommand(

@@ -14,7 +14,8 @@ internal static class MonitoringCommands
 
     public static ExecutableCommand[] All { get; } =
     [
-        new AsyncCommand("monitor", arity: 1, Admin | NoScript | Loading | Stale, AclCategories.None, Monitor),
+        new AsyncCommand(
+            "monitor", arity: 1, Admin | NoScript | Loading | Stale | NoMulti, AclCategories.None, Monitor),
         new ConnectionCommand("slowlog", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
             new("get", arity: -2, AclCategories.Admin, "GET [<count>]", GetSlowLog) { MaxArity = 3 },

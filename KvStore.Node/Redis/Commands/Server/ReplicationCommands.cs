@@ -11,13 +11,17 @@ internal static class ReplicationCommands
     // The upper limit for WAIT and WAITAOF, even if the client asks to wait forever.
     private static readonly TimeSpan MaxWaitTimeout = TimeSpan.FromMinutes(1);
 
+    private delegate (long Followers, TimeSpan Timeout) WaitParser(Arguments request);
+
     public static ExecutableCommand[] All { get; } =
     [
         new ConnectionCommand(
             "role", arity: 1, NoScript | Loading | Stale | Fast | Sentinel, AclCategories.Admin, Role),
-        new AsyncCommand("wait", arity: 3, NoScript | Blocking, AclCategories.Connection, KeySpec.None, WaitAsync),
-        new AsyncCommand(
-            "waitaof", arity: 4, NoScript | Blocking, AclCategories.Connection, KeySpec.None, WaitAofAsync),
+        new WaitCommand("wait", arity: 3, ParseWait, static followers => followers),
+
+        // A completed write is on the leader's disk, and a follower acknowledges only what is on its own disk. So the
+        // local count is always 1, and the number of replicas is that of WAIT.
+        new WaitCommand("waitaof", arity: 4, ParseWaitAof, static followers => new Reply[] { 1, followers }),
     ];
 
     private static Reply Role(RedisConnection connection, Arguments request)
@@ -36,37 +40,58 @@ internal static class ReplicationCommands
         return new Reply[] { "slave", leaderUrl?.IdnHost ?? "", leaderUrl?.Port ?? 0, linkState, status.LastIndex };
     }
 
-    // Returns the number of followers that have acknowledged the connection's last write.
-    private static async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
+    private static (long Followers, TimeSpan Timeout) ParseWait(Arguments request)
     {
-        var requiredFollowers = request.GetInteger(1);
+        var followers = request.GetInteger(1);
         var timeoutMs = request.GetInteger(2, "ERR timeout is not an integer or out of range");
-        var loop = connection.Listener.Loop;
         CommandException.ThrowIf(timeoutMs < 0, "ERR timeout is negative");
-        CommandException.ThrowIf(!loop.Status.IsWritableLeader, "ERR WAIT cannot be used with replica instances.");
-
-        var (index, replicatedTo) = connection.LastWrite;
-        if (replicatedTo >= requiredFollowers)
-        {
-            return replicatedTo; // The write itself has already waited for enough followers.
-        }
-
-        var timeout = timeoutMs == 0 || timeoutMs > MaxWaitTimeout.TotalMilliseconds
-            ? MaxWaitTimeout
-            : TimeSpan.FromMilliseconds(timeoutMs);
-        return await loop.ReadWhenAsync(
-            raft => raft.CountAcknowledgements(index) >= requiredFollowers,
-            timeout,
-            replica => replica.Raft.CountAcknowledgements(index));
+        var isLimited = timeoutMs == 0 || timeoutMs > MaxWaitTimeout.TotalMilliseconds;
+        return (followers, isLimited ? MaxWaitTimeout : TimeSpan.FromMilliseconds(timeoutMs));
     }
 
-    // A completed write is on the leader's disk, and a follower acknowledges only what is on its own disk. So the local
-    // count is always 1, and WAIT computes the replica count from the arguments that follow numlocal.
-    private static async Task<Reply> WaitAofAsync(RedisConnection connection, Arguments request)
+    private static (long Followers, TimeSpan Timeout) ParseWaitAof(Arguments request)
     {
         CommandException.ThrowIf(
             request.GetInteger(1) is not (0 or 1), "ERR value is out of range, value must between 0 and 1");
         _ = request.GetInteger(2, CommandException.NotPositive, min: 0);
-        return new Reply[] { 1, await WaitAsync(connection, request.Slice(1)) };
+        return ParseWait(request.Slice(1));
+    }
+
+    // Replies with the number of followers that have acknowledged the connection's last write. In a transaction or a
+    // script it does not wait, and counts for the last write that had completed before.
+    private sealed class WaitCommand : DataCommand
+    {
+        private readonly WaitParser _parse;
+        private readonly Func<int, Reply> _format;
+
+        public WaitCommand(string name, int arity, WaitParser parse, Func<int, Reply> format)
+            : base(name, arity, Blocking, AclCategories.Connection, KeySpec.None, (txn, request) =>
+            {
+                parse(request);
+                return format(IRedisCaller.Require(txn).CountAcknowledgements());
+            })
+        {
+            _parse = parse;
+            _format = format;
+        }
+
+        public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
+            connection.ExecuteInOrderAsync(WaitAsync, request);
+
+        private async Task<Reply> WaitAsync(RedisConnection connection, Arguments request)
+        {
+            var (requiredFollowers, timeout) = _parse(request);
+            var replicatedTo = connection.CountAcknowledgements();
+            if (replicatedTo >= requiredFollowers)
+            {
+                return _format(replicatedTo); // The write itself has already waited for enough followers.
+            }
+
+            var index = connection.LastWrite.Index;
+            return _format(await connection.Listener.Loop.ReadWhenAsync(
+                raft => raft.CountAcknowledgements(index) >= requiredFollowers,
+                timeout,
+                replica => replica.Raft.CountAcknowledgements(index)));
+        }
     }
 }

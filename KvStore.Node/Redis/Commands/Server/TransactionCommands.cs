@@ -85,12 +85,31 @@ internal static class TransactionCommands
                 await Task.Yield();
             }
 
-            await connection.Replies.SubmitAsync(
-                new SubmittedCommand(connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, request: default)
+            // Scripts consult the connection's state on a follower and for tracking, and deferred commands change it.
+            var hasState = connection.FindRemoteLeader() is not null || connection.Tracking is not null;
+            if (multi.HasDeferredCommands || (hasState && multi.HasScripts))
+            {
+                await connection.ExecuteInOrderAsync(RunAloneAsync, request);
+            }
+            else
+            {
+                await connection.Replies.SubmitAsync(CreateSubmission());
+            }
+
+            SubmittedCommand CreateSubmission() =>
+                new(connection, Name, multi.IsWrite, multi.GetFirstKey(), Execute, request: default)
                 {
                     Bytes = bytes,
                     IsLongRunning = multi.IsLongRunning,
-                });
+                };
+
+            async Task<Reply> RunAloneAsync(RedisConnection connection, Arguments request)
+            {
+                var reply = connection.FindRemoteLeader() is { } leaderId && multi.RunsOnFollower
+                    ? await connection.RunOnFollowerAsync(Execute, request, leaderId)
+                    : await CreateSubmission().RunAsync();
+                return await multi.ExecuteDeferredAsync(connection, reply);
+            }
 
             Reply Execute(Transaction txn, Arguments _) =>
                 watchedKeys.Exists(key => key.HasChanged(txn)) ? Reply.NullArray : multi.Execute(txn);

@@ -217,9 +217,8 @@ internal static class ConsumerGroupCommands
 
         if (entries.Count == 0)
         {
-            // To keep polling and blocking out of the log, an empty read writes only to create a consumer, and only
-            // if the request has no BLOCK.
-            if (read.BlockMs is null && !group.HasConsumer(read.Consumer))
+            // To keep polling and blocking out of the log, an empty read writes only to create a consumer.
+            if (!group.HasConsumer(read.Consumer))
             {
                 group.TouchConsumer(read.Consumer, nowMs, isActive: false);
             }

@@ -38,6 +38,15 @@ internal static class IdempotencyCommands
             $"ERR IDMP-MAXSIZE must be between 1 and {MaxIdsPerProducer} entries");
 
         txn.RequireFormat(format: 1);
+        var producers = new IdempotentProducers(stream);
+        if ((durationSeconds ?? producers.DurationSeconds) != producers.DurationSeconds
+            || (maxSize ?? producers.MaxSize) != producers.MaxSize)
+        {
+            // As in Redis, a change of the settings forgets the idempotent IDs.
+            stream.RemoveRows([StreamRow.IdempotentLookupTag]);
+            stream.RemoveRows([StreamRow.IdempotentEvictionTag]);
+        }
+
         var metadata = stream.Collection.Metadata;
         metadata.IdmpDurationSeconds = (int?)durationSeconds ?? metadata.IdmpDurationSeconds;
         metadata.IdmpMaxSize = (int?)maxSize ?? metadata.IdmpMaxSize;

@@ -48,6 +48,8 @@ internal static class StreamCommands
             var idempotentId = idempotency.GetIdempotentId(entry);
             if (producers.Find(idempotency.ProducerId, idempotentId) is { } originalId)
             {
+                stream.Collection.Metadata.IdmpDuplicates++;
+                stream.Collection.MarkModified();
                 return StreamReplies.FormatId(originalId);
             }
 
@@ -88,7 +90,7 @@ internal static class StreamCommands
 
         var stream = RedisStream.Find(txn, request[1]) ?? throw new CommandException("ERR no such key");
         CommandException.ThrowIf(
-            maxDeletedId is null && lastId < stream.MaxDeletedId,
+            lastId < stream.MaxDeletedId,
             "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
         CommandException.ThrowIf(
             lastId < stream.FindEndId(isNewest: true),
@@ -99,7 +101,7 @@ internal static class StreamCommands
 
         var metadata = stream.Collection.Metadata;
         stream.LastId = lastId;
-        stream.MaxDeletedId = maxDeletedId ?? stream.MaxDeletedId;
+        stream.MaxDeletedId = maxDeletedId > StreamId.Min ? maxDeletedId.Value : stream.MaxDeletedId;
         metadata.EntriesAdded = entriesAdded ?? metadata.EntriesAdded;
         stream.Collection.MarkModified();
         return Reply.Ok;

@@ -101,8 +101,7 @@ internal static class StreamInfoCommand
 
     private static Reply[] GetStreamFields(RedisStream stream)
     {
-        // Clients expect every field that Redis has. There is no radix tree here, so its size is an estimate, and the
-        // two lifetime counters of idempotent IDs are not kept.
+        // Clients expect every field that Redis has. There is no radix tree here, so its size is an estimate.
         var radixTreeKeys = (stream.Count + EntriesPerNode - 1) / EntriesPerNode;
         var producers = new IdempotentProducers(stream);
         var (producerCount, idempotentIdCount) = producers.CountTracked();
@@ -119,8 +118,8 @@ internal static class StreamInfoCommand
             "idmp-maxsize", producers.MaxSize,
             "pids-tracked", producerCount,
             "iids-tracked", idempotentIdCount,
-            "iids-added", 0,
-            "iids-duplicates", 0,
+            "iids-added", stream.Collection.Metadata.IdmpAdded,
+            "iids-duplicates", stream.Collection.Metadata.IdmpDuplicates,
         ];
     }
 
@@ -160,6 +159,7 @@ internal static class StreamInfoCommand
             "name", group.Name,
             .. GetProgressFields(stream, group),
             "pel-count", group.Pending.Count(),
+            "nacked-count", group.Pending.CountReleased(),
             "pending", Reply.Array(pending),
             "consumers", Reply.Array(consumers),
         ]);

@@ -41,6 +41,12 @@ internal static class NumericString
     /// <exception cref="CommandException">The text is not such a number.</exception>
     public static decimal ParseFloat(ReadOnlySpan<byte> text, string error)
     {
+        if (text.ContainsAny("xX"u8) && Score.TryParse(text, out var hexadecimal))
+        {
+            // The conversion from double to decimal would keep only 15 digits.
+            text = Encoding.ASCII.GetBytes(Score.Format(hexadecimal));
+        }
+
         // decimal.TryParse ignores trailing NUL characters, which Redis rejects.
         var isValid = decimal.TryParse(text, FloatStyle, CultureInfo.InvariantCulture, out var number)
             && Math.Abs(number) < decimal.MaxValue / 2

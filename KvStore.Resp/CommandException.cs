@@ -16,9 +16,6 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
     public const string BadPayload = "ERR DUMP payload version or checksum are wrong";
     public const string StringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
-    private static readonly string InvalidKey =
-        $"ERR invalid key: keys must be 1 to {Limits.MaxKeyBytes} bytes of UTF-8 without U+0000";
-
     /// <summary>The error reply to send to the client.</summary>
     public Reply Reply => Reply.Error(Message);
 
@@ -31,8 +28,15 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
         }
     }
 
-    /// <summary>Throws unless <see cref="Limits.IsValidKey"/> accepts the key.</summary>
-    public static void ThrowIfInvalidKey(ReadOnlySpan<byte> key) => ThrowIf(!Limits.IsValidKey(key), InvalidKey);
+    /// <summary>Throws if a key is longer than <see cref="Limits.MaxKeyBytes"/>.</summary>
+    public static void ThrowIfInvalidKey(ReadOnlySpan<byte> key)
+    {
+        if (key.Length > Limits.MaxKeyBytes)
+        {
+            throw new CommandException(
+                $"ERR a key can have at most {Limits.MaxKeyBytes} bytes, but this one has {key.Length}");
+        }
+    }
 
     /// <summary>Throws Redis's "wrong number of arguments" error for a request if a condition is true.</summary>
     public static void ThrowIfWrongArity(bool condition, Arguments request)

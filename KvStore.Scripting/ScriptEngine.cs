@@ -75,6 +75,7 @@ internal sealed class ScriptEngine
             IsReadOnly = isReadOnly || script.IsReadOnly,
         };
 
+        var database = txn.Database;
         Reply reply;
         try
         {
@@ -91,6 +92,7 @@ internal sealed class ScriptEngine
             reply = CreateErrorReply(e, script, functionName);
         }
 
+        txn.Select(database); // As in Redis, SELECT in a script lasts until the script ends.
         return reply with { Publications = context.Publications };
     }
 

@@ -9,7 +9,7 @@ namespace KvStore.Storage;
 /// </summary>
 internal static class ElementRow
 {
-    /// <summary>The first byte of element keys. It does not occur in UTF-8, so elements sort after all keys.</summary>
+    /// <summary>The first byte of element keys. Elements sort after every <see cref="StoredKey"/>.</summary>
     public const byte Marker = 0xFE;
 
     /// <summary>The length of a collection ID.</summary>
@@ -27,8 +27,11 @@ internal static class ElementRow
     /// <summary>The reserved collection ID under which ACL users are stored.</summary>
     public static readonly ByteString UsersId = CreateReservedId(2);
 
+    /// <summary>The reserved collection ID under which the <see cref="DatabaseCatalog"/> is stored.</summary>
+    public static readonly ByteString CatalogId = CreateReservedId(3);
+
     /// <summary>The key after all reserved collections. Real IDs start with a time, so they sort after it.</summary>
-    public static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(3).Span, default);
+    public static readonly byte[] ReservedEnd = CreateKey(CreateReservedId(4).Span, default);
 
     public static bool IsElementKey(ReadOnlySpan<byte> key) => key is [Marker, ..];
 

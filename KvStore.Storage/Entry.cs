@@ -46,6 +46,26 @@ internal sealed partial class Entry
         }
     }
 
+    /// <summary>The position of the row of the <see cref="DatabaseCatalog"/>, or null if it is not written.</summary>
+    public int? CatalogPosition
+    {
+        get
+        {
+            // The reserved collections precede all others.
+            if (Block is not { } block || KeyCount == RowCount || !ElementRow.IsReservedKey(block.GetKey(KeyCount)))
+            {
+                return null;
+            }
+
+            var position = block.LowerBound(DatabaseCatalog.RowKey);
+            var isFound = position < RowCount && block.GetKey(position).SequenceEqual(DatabaseCatalog.RowKey);
+            return isFound ? position : null;
+        }
+    }
+
+    /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
+    public bool AffectsUnlistedKeys => DeletesAll || CatalogPosition is not null;
+
     private bool IsSingleWrite => !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
 
     /// <summary>Creates the single-row entry that writes a row, without a log position.</summary>

@@ -5,22 +5,31 @@ namespace KvStore.Storage;
 /// <summary>
 /// The layout of the expiry index, through which the leader finds expired keys without scanning the keyspace. Each key
 /// with a <see cref="KeySummary.NextExpiryMs"/> has an empty row whose key is <see cref="Marker"/> followed by its
-/// name: the big-endian time and the key. Each node derives the index from the log.
+/// name: the prefix of the key's space, the big-endian time and the stored key. Each node derives it from the log.
 /// </summary>
 internal static class ExpiryIndexRow
 {
-    /// <summary>The first byte of index rows. No valid key starts with it, so they sort before all keys.</summary>
+    /// <summary>The first byte of index rows. They sort before every <see cref="StoredKey"/>.</summary>
     public const byte Marker = 0;
 
-    public static byte[] CreateName(long expiresAtMs, ReadOnlySpan<byte> key) =>
-        FieldExpiryRow.CreateName(expiresAtMs, key);
+    public static byte[] CreateName(long expiresAtMs, ReadOnlySpan<byte> storedKey) =>
+        CreateName(StoredKey.GetSpace(storedKey), expiresAtMs, storedKey);
 
     /// <summary>Returns the row's key in the state machine.</summary>
     public static byte[] CreateKey(ReadOnlySpan<byte> name) => [Marker, .. name];
 
-    /// <summary>Extracts the key that a row lists from the row's name.</summary>
-    public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte> name) => name[sizeof(long)..];
+    /// <summary>Extracts the stored key that a row lists from the row's name.</summary>
+    public static ReadOnlyMemory<byte> GetKey(ReadOnlyMemory<byte> name) =>
+        name[((StoredKey.GetSpace(name.Span) == 0 ? 0 : StoredKey.MaxPrefixBytes) + sizeof(long))..];
 
-    /// <summary>Returns the range of the names whose time is at or before <paramref name="nowMs"/>.</summary>
-    public static KeyRange GetDueRange(long nowMs) => new(default, CreateName(nowMs + 1, default));
+    /// <summary>Returns the range of a space's names whose time is at or before <paramref name="nowMs"/>.</summary>
+    public static KeyRange GetDueRange(int space, long nowMs) =>
+        new(StoredKey.GetSpacePrefix(space), CreateName(space, nowMs + 1, storedKey: default));
+
+    // Times are positive, so the names of space 0 cannot be mistaken for those with a prefix.
+    private static byte[] CreateName(int space, long expiresAtMs, ReadOnlySpan<byte> storedKey)
+    {
+        var name = FieldExpiryRow.CreateName(expiresAtMs, storedKey);
+        return space == 0 ? name : [.. StoredKey.GetSpacePrefix(space).Span, .. name];
+    }
 }

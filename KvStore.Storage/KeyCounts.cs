@@ -1,10 +1,11 @@
 namespace KvStore.Storage;
 
-/// <summary>Totals over the stored keys, which include the expired keys that have not been deleted yet.</summary>
+/// <summary>Totals over the keys of one space, including the expired keys that have not been deleted yet.</summary>
 /// <param name="ExpirySumMs">The sum of the expiry times of the keys with a TTL, for their average.</param>
-internal sealed record KeyCounts(long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)
+internal readonly record struct KeyCounts(
+    long Keys, long KeysWithExpiry, long HashesWithFieldExpiry, Int128 ExpirySumMs)
 {
-    public static readonly KeyCounts Zero = new(0, 0, 0, 0);
+    public const int EncodedBytes = 40;
 
     /// <summary>Decodes the output of <see cref="Encode"/>.</summary>
     public static KeyCounts Decode(ReadOnlySpan<byte> bytes) => new(
@@ -22,7 +23,7 @@ internal sealed record KeyCounts(long Keys, long KeysWithExpiry, long HashesWith
 
     public byte[] Encode()
     {
-        var bytes = new byte[40];
+        var bytes = new byte[EncodedBytes];
         BinaryPrimitives.WriteInt64BigEndian(bytes, Keys);
         BinaryPrimitives.WriteInt64BigEndian(bytes.AsSpan(8), KeysWithExpiry);
         BinaryPrimitives.WriteInt64BigEndian(bytes.AsSpan(16), HashesWithFieldExpiry);

@@ -19,7 +19,10 @@ internal sealed class KeySource(NodeStore store, bool includesHidden, Random ran
     /// <inheritdoc cref="NodeStore.Cache"/>
     public StateCache Cache => store.Cache;
 
-    /// <summary>Reads one key, even if it has expired.</summary>
+    /// <summary>The latest catalog in the view.</summary>
+    public DatabaseCatalog Catalog => Cache.GetCatalog(includesHidden);
+
+    /// <summary>Reads one <see cref="StoredKey"/>, even if it has expired.</summary>
     /// <param name="cacheOnly">
     /// True to return <see cref="ReadResult.NotCached"/> instead of blocking on a disk read.
     /// </param>

@@ -5,14 +5,20 @@ namespace KvStore.Storage;
 /// <summary>The limits on keys and values, shared by the HTTP API and the Redis protocol.</summary>
 internal static class Limits
 {
-    public const int MaxKeyBytes = 1024;
+    public const int MaxKeyBytes = 64 << 10;
+
+    /// <summary>The limit on a text key, which is the only kind that HTTP clients can write.</summary>
+    public const int MaxTextKeyBytes = 1024;
+
+    /// <summary>The limit on channel names, tracking prefixes, consumer groups, consumers and producers.</summary>
+    public const int MaxNameBytes = 1024;
 
     public const int MaxValueBytes = 1 << 20;
 
     /// <summary>
-    /// Returns whether a key is non-empty UTF-8 without U+0000 and within the size limit. The storage layout relies on
-    /// this: internal rows start with bytes that no valid key starts with.
+    /// Returns whether a key is 1 to <see cref="MaxTextKeyBytes"/> bytes of UTF-8 without U+0000. Formats before
+    /// <see cref="DatabaseCatalog.MinFormat"/> have no other keys.
     /// </summary>
-    public static bool IsValidKey(ReadOnlySpan<byte> key) =>
-        key.Length is > 0 and <= MaxKeyBytes && !key.Contains((byte)0) && Utf8.IsValid(key);
+    public static bool IsTextKey(ReadOnlySpan<byte> key) =>
+        key.Length is > 0 and <= MaxTextKeyBytes && !key.Contains((byte)0) && Utf8.IsValid(key);
 }

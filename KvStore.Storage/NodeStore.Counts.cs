@@ -8,15 +8,15 @@ internal sealed partial class NodeStore
 {
     private const int MaxIndexRowsPerBatch = 50_000;
 
-    // The applied index followed by the KeyCounts at that index. An older release advances only the applied index.
+    // The applied index followed by the SpaceCounts at that index. An older release advances only the applied index.
     private static readonly byte[] CountsKey = "counts"u8.ToArray();
 
-    private static void PutCounts(IStorageBatch batch, long index, KeyCounts counts) =>
+    private static void PutCounts(IStorageBatch batch, long index, SpaceCounts counts) =>
         batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
 
     /// <summary>Adds a row of the state machine, in its stored form, to the counts and to the expiry index.</summary>
-    private static KeyCounts IndexRow(
-        KeyCounts counts, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    private static SpaceCounts IndexRow(
+        SpaceCounts counts, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         if (ElementRow.IsElementKey(key))
         {
@@ -29,18 +29,18 @@ internal sealed partial class NodeStore
             batch.Put(family, ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key)), []);
         }
 
-        return counts.Replace(KeySummary.Missing, summary);
+        return counts.Replace(key, KeySummary.Missing, summary);
     }
 
-    private KeyCounts LoadCounts(ColumnFamily family) =>
+    private SpaceCounts LoadCounts(ColumnFamily family) =>
         _engine.Get(ColumnFamily.Meta, CountsKey) is { } row && BinaryPrimitives.ReadInt64BigEndian(row) == AppliedIndex
-            ? KeyCounts.Decode(row.AsSpan(sizeof(long)))
+            ? SpaceCounts.Decode(row.AsSpan(sizeof(long)))
             : RecomputeCounts(family);
 
     // Scans all keys, and rebuilds the expiry index, in which older releases leave stale rows.
-    private KeyCounts RecomputeCounts(ColumnFamily family)
+    private SpaceCounts RecomputeCounts(ColumnFamily family)
     {
-        var counts = KeyCounts.Zero;
+        var counts = default(SpaceCounts);
         if (AppliedIndex == 0)
         {
             return counts;
@@ -59,11 +59,11 @@ internal sealed partial class NodeStore
                 batch.DeleteRange(family, [], firstKey);
             }
 
-            var limit = counts.Keys + MaxIndexRowsPerBatch;
+            var rowCount = 0;
             next = state.Visit(next, (key, row) =>
             {
                 counts = IndexRow(counts, batch, family, key, row);
-                return counts.Keys < limit && !ElementRow.IsElementKey(key);
+                return ++rowCount < MaxIndexRowsPerBatch && !ElementRow.IsElementKey(key);
             });
             if (next is null || ElementRow.IsElementKey(next))
             {

@@ -13,7 +13,7 @@ internal sealed partial class NodeStore
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
-    private KeyCounts _incomingCounts = KeyCounts.Zero;
+    private SpaceCounts _incomingCounts;
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
     private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
@@ -42,7 +42,7 @@ internal sealed partial class NodeStore
         if (chunk.Number == 0)
         {
             _incomingIdempotencyRows.Clear();
-            _incomingCounts = KeyCounts.Zero;
+            _incomingCounts = default;
             ResetIncomingRows();
             Clear(InactiveFamily);
         }

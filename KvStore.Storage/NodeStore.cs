@@ -27,7 +27,7 @@ internal sealed partial class NodeStore : IDisposable
     private static readonly byte[] ActiveFamilyKey = "active"u8.ToArray(); // 0 for StateA, 1 for StateB.
     private static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
 
-    // An upper bound for range deletions. No stored key starts with 0xFF, which does not occur in UTF-8.
+    // An upper bound for range deletions. No stored key starts with 0xFF; see StoredKey.
     private static readonly byte[] MaxKey = [.. Enumerable.Repeat((byte)0xFF, 1100)];
 
     private readonly IStorageEngine _engine;
@@ -227,7 +227,20 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing for an applied entry.</summary>
     public void MakeVisible(long index)
     {
-        if (LatestCache.GetEntry(index) is { } entry)
+        if (LatestCache.GetEntry(index) is not { } target)
+        {
+            return;
+        }
+
+        // A write must not overtake a change of the catalog, or it would appear in the wrong database.
+        while (LatestCache.FindHiddenCatalogChange(target) is { } change)
+        {
+            Expose(change);
+        }
+
+        Expose(target);
+
+        void Expose(UnappliedEntry entry)
         {
             LatestCache.MakeVisible(entry);
             OnVisible?.Invoke(entry.Entry);
@@ -262,7 +275,7 @@ internal sealed partial class NodeStore : IDisposable
         }
     }
 
-    private StateCache CreateCache(ColumnFamily family, KeyCounts counts) =>
+    private StateCache CreateCache(ColumnFamily family, SpaceCounts counts) =>
         new(
             _engine,
             family,
@@ -273,7 +286,7 @@ internal sealed partial class NodeStore : IDisposable
             () => Terms);
 
     // Replaces the cache with one that holds only the unapplied entries up to an index.
-    private void RebuildCache(long lastIndex, KeyCounts appliedCounts)
+    private void RebuildCache(long lastIndex, SpaceCounts appliedCounts)
     {
         var cache = CreateCache(LatestCache.Family, appliedCounts);
         UnappliedBytes = 0;

@@ -12,7 +12,7 @@ internal sealed partial class StateCache
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
 
     /// <summary>The counts at the applied index.</summary>
-    public KeyCounts AppliedCounts { get; private set; }
+    public SpaceCounts AppliedCounts { get; private set; }
 
     public long LastIndex => AppliedIndex + _entries.Count;
 
@@ -34,7 +34,8 @@ internal sealed partial class StateCache
             entry.Replaced = ReadReplaced(entry);
         }
 
-        var added = new UnappliedEntry(entry, _tail, entry.DeletesAll ? KeyCounts.Zero : _tail.Counts)
+        var catalog = DatabaseCatalog.FindIn(entry) ?? _tail.Catalog;
+        var added = new UnappliedEntry(entry, _tail, entry.DeletesAll ? default : _tail.Counts, catalog)
         {
             ChangesKeyspace = entry.DeletesAll,
         };
@@ -57,7 +58,28 @@ internal sealed partial class StateCache
         _changes.EndChange();
     }
 
+    /// <summary>Returns the oldest hidden entry before the given one that writes the catalog, or null.</summary>
+    public UnappliedEntry? FindHiddenCatalogChange(UnappliedEntry entry)
+    {
+        var visibleIndex = GetCatalog(includeHidden: false).Index;
+        if (entry.Catalog.Index <= visibleIndex)
+        {
+            return null;
+        }
+
+        for (var index = Math.Max(visibleIndex, AppliedIndex) + 1; index < entry.Index; index++)
+        {
+            if (GetEntry(index) is { } earlier && earlier.Catalog.Index == index)
+            {
+                return earlier;
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>Makes all writes of an entry visible atomically.</summary>
+    /// <param name="entry">An entry for which <see cref="FindHiddenCatalogChange"/> finds nothing.</param>
     public void MakeVisible(UnappliedEntry entry)
     {
         foreach (var item in entry.Items)
@@ -75,6 +97,12 @@ internal sealed partial class StateCache
             _lastVisibleFlush = _nextVisibleFlush;
             _nextVisibleFlush = entry;
             prefix = entry;
+        }
+
+        if (entry.Catalog.Index == entry.Index && !entry.IsVisible)
+        {
+            _lastVisibleCatalog = GetCatalog(includeHidden: false);
+            _nextVisibleCatalog = entry;
         }
 
         entry.IsVisible = true;
@@ -183,7 +211,7 @@ internal sealed partial class StateCache
             replaced = replaced[before.EncodedBytes..];
             if (before != after)
             {
-                added.Counts = added.Counts.Replace(before, after);
+                added.Counts = added.Counts.Replace(row.Key.Span, before, after);
                 added.ChangesKeyspace = true;
             }
 

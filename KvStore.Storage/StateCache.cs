@@ -31,6 +31,8 @@ internal sealed partial class StateCache
     private volatile UnappliedEntry? _lastFlush; // The latest flush in the log.
     private volatile UnappliedEntry? _lastVisibleFlush;
     private volatile UnappliedEntry? _nextVisibleFlush; // Replaces _lastVisibleFlush once it is visible.
+    private volatile DatabaseCatalog _lastVisibleCatalog;
+    private volatile UnappliedEntry? _nextVisibleCatalog; // Replaces _lastVisibleCatalog once it is visible.
     private long _applyingFlushIndex; // The latest flush that the disk may hold.
     private long _lastVisibleIndex;
     private long _appliedIndex;
@@ -43,7 +45,7 @@ internal sealed partial class StateCache
         IStorageEngine engine,
         ColumnFamily family,
         long appliedIndex,
-        KeyCounts counts,
+        SpaceCounts counts,
         CacheTable table,
         KeyChangeTracker changes,
         Func<LogTerms> getTerms)
@@ -55,7 +57,11 @@ internal sealed partial class StateCache
         _table = table;
         _changes = changes;
         _getTerms = getTerms;
-        _tail = new UnappliedEntry(new Entry { Index = appliedIndex, IsConfig = true }, null, counts)
+        _lastVisibleCatalog = engine.Get(family, DatabaseCatalog.RowKey) is { } row
+            ? DatabaseCatalog.Decode(StateRow.Decode(key: default, row))
+            : DatabaseCatalog.Initial;
+        _tail = new UnappliedEntry(
+            new Entry { Index = appliedIndex, IsConfig = true }, previous: null, counts, _lastVisibleCatalog)
         {
             IsVisible = true
         };
@@ -84,6 +90,21 @@ internal sealed partial class StateCache
     private UnappliedEntry? VisibleFlush => _nextVisibleFlush is { IsVisible: true } next ? next : _lastVisibleFlush;
 
     private LogPosition AppliedPosition => _getTerms().PositionAt(AppliedIndex);
+
+    /// <summary>Returns the latest catalog that a view includes.</summary>
+    public DatabaseCatalog GetCatalog(bool includeHidden)
+    {
+        if (includeHidden)
+        {
+            return _tail.Catalog;
+        }
+
+        return _nextVisibleCatalog is { IsVisible: true } next ? next.Catalog : _lastVisibleCatalog;
+    }
+
+    /// <summary>Returns the position of the entry that wrote a catalog.</summary>
+    public LogPosition GetPosition(DatabaseCatalog catalog) =>
+        catalog.Term == 0 ? _getTerms().PositionAt(catalog.Index) : new LogPosition(catalog.Term, catalog.Index);
 
     /// <summary>Reads a key, even if it has expired.</summary>
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>

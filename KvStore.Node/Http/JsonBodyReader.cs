@@ -68,13 +68,13 @@ internal sealed class JsonBodyReader
     public bool? ReadBoolean(string name) => ReadField<bool?>(
         name, "true or false", static field => field.GetBoolean(), JsonValueKind.True, JsonValueKind.False);
 
-    /// <summary>Reads a key: 1 to <see cref="Limits.MaxKeyBytes"/> bytes of UTF-8 without U+0000.</summary>
+    /// <summary>Reads a key: 1 to <see cref="Limits.MaxTextKeyBytes"/> bytes of UTF-8 without U+0000.</summary>
     public byte[] ReadKey(string name)
     {
         var key = Encoding.UTF8.GetBytes(ReadString(name) ?? "");
-        if (key.Length is 0 or > Limits.MaxKeyBytes)
+        if (key.Length is 0 or > Limits.MaxTextKeyBytes)
         {
-            AddFieldError(name, $"must be 1 to {Limits.MaxKeyBytes} bytes of UTF-8, but is {key.Length} bytes.");
+            AddFieldError(name, $"must be 1 to {Limits.MaxTextKeyBytes} bytes of UTF-8, but is {key.Length} bytes.");
         }
         else if (key.Contains((byte)0))
         {

@@ -34,7 +34,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     public static ValueTask<WriteRequest> ReadDeleteAsync(HttpContext context)
     {
         var key = context.GetKey();
-        if (key.Length is 0 or > Limits.MaxKeyBytes)
+        if (key.Length is 0 or > Limits.MaxTextKeyBytes)
         {
             throw new ApiException(ReadEndpoints.KeyNotFound);
         }

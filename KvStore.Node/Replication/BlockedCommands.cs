@@ -9,14 +9,14 @@ namespace KvStore.Node.Replication;
 /// </summary>
 /// <remarks>Except for <see cref="Count"/>, members must be called on the replication loop.</remarks>
 /// <param name="read">Reads a key at the log tail.</param>
-internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimeProvider time)
+internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimeProvider time)
 {
     // The commands that are blocked on each key, ordered by their block sequence.
-    private readonly Dictionary<ByteString, SortedDictionary<long, PendingCommand>> _byKey = new(KeyComparer.Instance);
+    private readonly Dictionary<DatabaseKey, SortedDictionary<long, PendingCommand>> _byKey = [];
 
     // The keys that were written. A write wakes only the commands that had blocked by then, up to LastSequence.
     // Otherwise a command that blocks again would be retried forever.
-    private readonly Queue<(ByteString Key, long LastSequence)> _readyKeys = new();
+    private readonly Queue<(DatabaseKey Key, long LastSequence)> _readyKeys = new();
 
     private long _lastSequence;
     private int _count;
@@ -75,14 +75,18 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
     }
 
     /// <summary>Marks the keys of an entry that was just appended to the log as ready.</summary>
-    public void SignalKeys(Entry entry)
+    /// <param name="catalog">The catalog at the log tail.</param>
+    public void SignalKeys(Entry entry, DatabaseCatalog catalog)
     {
         if (_count == 0)
         {
             return;
         }
 
-        var keys = entry.DeletesAll ? _byKey.Keys : ElementRow.GetTopLevelWrites(entry).Select(write => write.Key);
+        var keys = entry.AffectsUnlistedKeys
+            ? _byKey.Keys
+            : ElementRow.GetTopLevelWrites(entry).Select(write => catalog.Resolve(write.Key.Memory))
+                .OfType<DatabaseKey>();
         foreach (var key in keys.Where(_byKey.ContainsKey))
         {
             _readyKeys.Enqueue((key, _lastSequence));
@@ -111,7 +115,7 @@ internal sealed class BlockedCommands(Func<ByteString, ReadResult> read, TimePro
     }
 
     // Finds the longest-blocked command that accepts the key's current data type.
-    private PendingCommand? FindOldestMatch(ByteString key)
+    private PendingCommand? FindOldestMatch(DatabaseKey key)
     {
         if (!_byKey.TryGetValue(key, out var blocked))
         {

@@ -27,7 +27,7 @@ internal sealed class CommandQueue(
     public int InFlightCount => Volatile.Read(ref _unfinishedCount) - Blocked.Count;
 
     /// <summary>The commands, such as <c>BLPOP</c>, that are waiting for a key to receive a value.</summary>
-    public BlockedCommands Blocked { get; } = new(key => logTail.Read(key.Span), time);
+    public BlockedCommands Blocked { get; } = new(key => logTail.Read(logTail.Catalog.ToStoredKey(key).Span), time);
 
     /// <summary>The first keys of the writes that are not sequenced yet. Thread-safe.</summary>
     public ContendedKeys ContendedKeys { get; } = new();

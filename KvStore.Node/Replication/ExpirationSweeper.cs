@@ -28,14 +28,22 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
         }
 
         _deletion = null;
-        var keys = isLeader ? ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep) : [];
+        if (!isLeader)
+        {
+            return false;
+        }
+
+        var keys = ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
         if (keys.Count > 0)
         {
-            _deletion = new PendingCommand(keys[0], arrivedAt: 0) { Execute = DeleteExpired };
+            _deletion = new PendingCommand(StoredKey.Decode(keys[0]).ToArray(), arrivedAt: 0)
+            {
+                Execute = DeleteExpired,
+            };
             _ = executor.SubmitAsync(_deletion);
         }
 
-        return keys.Count == MaxKeysPerSweep || (keys.Count > 0 && _hasMoreExpired);
+        return hasMoreKeys || (keys.Count > 0 && _hasMoreExpired);
 
         void DeleteExpired(Transaction txn)
         {

@@ -58,7 +58,7 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// The keys on which the command blocks while it <see cref="HasEmptyResult"/>. Null if it is not a blocking command
     /// or blocking was canceled.
     /// </summary>
-    public IReadOnlyList<ByteString>? BlockingKeys { get; set; }
+    public IReadOnlyList<DatabaseKey>? BlockingKeys { get; set; }
 
     /// <summary>The data type that unblocks the command; null if any change does, including a deletion.</summary>
     public DataType? BlockingType { get; init; }

@@ -278,7 +278,7 @@ internal sealed class Proposer(
     {
         var entry = CreateEntry(command, index);
         store.Add(entry);
-        commands.Blocked.SignalKeys(entry);
+        commands.Blocked.SignalKeys(entry, store.LogTail.Catalog);
         command.Transaction = null; // Frees the read set while the client waits for replication.
         Track(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
         return entry;

@@ -3,26 +3,40 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// Deletes expired keys and hash fields. Reads already treat them as missing; the leader runs this as an ordinary
-/// transaction so that every node reclaims their space at the same log index.
+/// Deletes expired keys and hash fields, and the keys that <c>FLUSHDB</c> has left in an abandoned space. Reads already
+/// treat them as missing; the leader runs this as an ordinary transaction so that every node reclaims their space at
+/// the same log index.
 /// </summary>
 internal static class ActiveExpiration
 {
-    // Limits the size of the log entry, which delays every write behind it.
+    // These limit the size of the log entry, which delays every write behind it.
     private const int MaxFieldsPerEntry = 4_000;
+    private const int MaxBytesPerEntry = 1 << 20;
 
     /// <summary>
-    /// Finds keys that have expired, or that may have expired hash fields, and whose deletion is not in the log yet.
-    /// The search may read the disk.
+    /// Finds stored keys that have expired, may have expired hash fields or are abandoned, and whose deletion is not in
+    /// the log yet. The search may read the disk.
     /// </summary>
-    public static List<byte[]> FindExpired(KeySource logTail, long nowMs, int maxCount)
+    /// <param name="hasMore">Whether the search stopped at a limit.</param>
+    public static List<byte[]> FindExpired(KeySource logTail, long nowMs, int maxCount, out bool hasMore)
     {
         // This transaction is never validated, so that the deletion conflicts only with writes to its own keys.
         var txn = new Transaction(logTail);
         txn.Begin(nowMs);
+        var keys = new List<byte[]>();
+        hasMore = false;
         try
         {
-            return [.. txn.Keyspace.ScanDue().Take(maxCount).Select(key => key.ToArray())];
+            // Each space gets a share, so that a backlog in one database does not delay the events of the others.
+            var spaces = txn.Keyspace.Spaces.Take(maxCount).ToList();
+            for (var i = 0; i < spaces.Count; i++)
+            {
+                txn.SelectSpace(spaces[i]);
+                var shares = spaces.Count - i;
+                hasMore |= AddCandidates(txn, keys, (maxCount - keys.Count) / shares, MaxBytesPerEntry / shares);
+            }
+
+            return keys;
         }
         catch (OffloadRequiredException)
         {
@@ -30,32 +44,29 @@ internal static class ActiveExpiration
         }
     }
 
-    /// <summary>Deletes whatever has expired under the given keys.</summary>
-    /// <param name="keys">Candidates from <see cref="FindExpired"/>. Each one is checked again.</param>
-    /// <returns>True if the limit on fields was reached, so that more expired fields may remain.</returns>
-    public static bool DeleteExpired(Transaction txn, IEnumerable<byte[]> keys)
+    /// <summary>Deletes whatever has expired or is abandoned under the given keys.</summary>
+    /// <param name="storedKeys">Candidates from <see cref="FindExpired"/>. Each one is checked again.</param>
+    /// <returns>True if a limit on the entry was reached, so that more may remain.</returns>
+    public static bool DeleteExpired(Transaction txn, IEnumerable<byte[]> storedKeys)
     {
         var remainingFields = MaxFieldsPerEntry;
-        foreach (var key in keys)
+        foreach (var storedKey in storedKeys)
         {
-            var row = txn.ReadRow(key);
-            if (row.Value is null)
+            var key = StoredKey.Decode(storedKey);
+            var space = StoredKey.GetSpace(storedKey);
+            if (txn.Catalog.FindDatabase(space) is { } database)
             {
-                continue;
+                txn.Select(database);
+                remainingFields -= DeleteIfExpired(txn, key, remainingFields);
+            }
+            else
+            {
+                txn.SelectSpace(space);
+                txn.DeleteElements(key.Span);
+                txn.DeleteRow(key);
             }
 
-            if (txn.Read(key).Value is null)
-            {
-                // As in Redis, a hash that has lost its last field is deleted, not expired.
-                txn.DeleteElements(key);
-                txn.DeleteRow(key, isExpiration: row.AsOf(txn.StartTimeMs).Value is null);
-            }
-            else if (row.Type == DataType.Hash)
-            {
-                remainingFields -= DeleteExpiredFields(txn, key, row, remainingFields);
-            }
-
-            if (remainingFields == 0)
+            if (remainingFields == 0 || txn.WrittenBytes >= MaxBytesPerEntry)
             {
                 return true;
             }
@@ -64,8 +75,46 @@ internal static class ActiveExpiration
         return false;
     }
 
+    /// <returns>True if a limit was reached.</returns>
+    private static bool AddCandidates(Transaction txn, List<byte[]> keys, int maxCount, int maxBytes)
+    {
+        var keyspace = txn.Keyspace;
+        var isAbandoned = txn.Catalog.FindDatabase(txn.Space) is null;
+        foreach (var key in isAbandoned ? keyspace.Rows.ScanKeys(keyspace.GetRange()) : keyspace.ScanDue())
+        {
+            keys.Add(key.ToArray());
+            maxBytes -= key.Length;
+            if (--maxCount <= 0 || maxBytes <= 0)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <returns>The number of fields deleted from a hash that lives on.</returns>
+    private static int DeleteIfExpired(Transaction txn, ReadOnlyMemory<byte> key, int maxFields)
+    {
+        var row = txn.ReadRow(key.Span);
+        if (row.Value is null)
+        {
+            return 0;
+        }
+
+        if (txn.Read(key.Span).Value is not null)
+        {
+            return row.Type == DataType.Hash ? DeleteExpiredFields(txn, key, row, maxFields) : 0;
+        }
+
+        // As in Redis, a hash that has lost its last field is deleted, not expired.
+        txn.DeleteElements(key.Span);
+        txn.DeleteRow(key, isExpiration: row.AsOf(txn.StartTimeMs).Value is null);
+        return 0;
+    }
+
     /// <returns>The number of fields deleted. At least one field of the hash is still alive.</returns>
-    private static int DeleteExpiredFields(Transaction txn, byte[] key, ReadResult row, int maxCount)
+    private static int DeleteExpiredFields(Transaction txn, ReadOnlyMemory<byte> key, ReadResult row, int maxCount)
     {
         var hash = CollectionMetadata.Parser.ParseFrom(row.Value!.Value.Span);
         if (hash.NextFieldExpiryMs == 0 || hash.NextFieldExpiryMs > txn.StartTimeMs)
@@ -76,7 +125,18 @@ internal static class ActiveExpiration
         var fields = txn.OpenRows(hash.Id, row.Position.Index);
         var expiryIndex = txn.OpenRows(hash.ExpiryIndexId, row.Position.Index);
         var range = FieldExpiryRow.GetExpiredRange(hash.NextFieldExpiryMs, txn.StartTimeMs);
-        var expired = expiryIndex.Scan(range, limit: maxCount).ToList();
+        var expired = new List<Row>();
+        var bytes = txn.WrittenBytes;
+        foreach (var indexRow in expiryIndex.Scan(range, limit: maxCount))
+        {
+            expired.Add(indexRow);
+            bytes += 2L * indexRow.Key.Length;
+            if (bytes >= MaxBytesPerEntry)
+            {
+                break;
+            }
+        }
+
         var rest = new KeyRange(expired.Count > 0 ? KeyRange.Successor(expired[^1].Key.Span) : range.Start);
         hash.NextFieldExpiryMs =
             expiryIndex.Scan(rest, limit: 1).Select(next => FieldExpiryRow.GetExpiry(next.Key)).FirstOrDefault();

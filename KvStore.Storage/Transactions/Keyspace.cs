@@ -3,8 +3,8 @@ using KvStore.Storage.Trees;
 namespace KvStore.Storage.Transactions;
 
 /// <summary>
-/// All keys, as a <see cref="Transaction"/> sees them: in byte order, with their types and TTLs but without their
-/// values, and including the transaction's own writes. A key that has expired is left out whether or not active
+/// The keys of the space that a <see cref="Transaction"/> has selected: in order, with their types and TTLs but without
+/// their values, and including the transaction's own writes. A key that has expired is left out whether or not active
 /// expiration has deleted it.
 /// </summary>
 /// <remarks>
@@ -15,7 +15,7 @@ internal sealed class Keyspace
 {
     private readonly Transaction _txn;
     private readonly OrderedRows _expiryIndex;
-    private KeyCounts _counts;
+    private SpaceCounts _counts;
 
     public Keyspace(Transaction txn, KeyspaceSnapshot snapshot)
     {
@@ -34,21 +34,29 @@ internal sealed class Keyspace
     }
 
     /// <summary>
-    /// One row per stored key, expired or not, for access by rank. Pass a row to <see cref="Resolve"/> before using it.
+    /// One row per <see cref="StoredKey"/> of all spaces, expired or not, for access by rank. Restrict it with
+    /// <see cref="GetRange"/>, and pass a row to <see cref="Resolve"/> before using it.
     /// </summary>
     public OrderedRows Rows { get; }
 
-    /// <summary>The number of <see cref="Rows"/>, in O(1).</summary>
-    public long RowCount => _counts.Keys;
+    /// <summary>The number of <see cref="Rows"/> in the selected space, in O(1).</summary>
+    public long RowCount => _counts[_txn.Space].Keys;
 
-    /// <summary>Lazily enumerates the live keys in a range.</summary>
+    /// <summary>All spaces that have keys, expired or not, including the abandoned ones.</summary>
+    public IEnumerable<int> Spaces => _counts.Spaces;
+
+    /// <summary>Returns the range of the <see cref="Rows"/> in the selected space whose keys have a prefix.</summary>
+    public KeyRange GetRange(ReadOnlyMemory<byte> prefix = default) => StoredKey.GetRange(_txn.Space, prefix);
+
+    /// <summary>Lazily enumerates the live keys in a range, as clients name them.</summary>
+    /// <param name="range">All or a part of <see cref="GetRange"/>.</param>
     public IEnumerable<(ReadOnlyMemory<byte> Key, KeySummary Summary)> Scan(KeyRange range, bool isReverse = false)
     {
         foreach (var row in Rows.Scan(range, isReverse))
         {
             if (Resolve(row) is { } summary)
             {
-                yield return (row.Key, summary);
+                yield return (StoredKey.Decode(row.Key), summary);
             }
         }
     }
@@ -57,7 +65,7 @@ internal sealed class Keyspace
     public KeySummary? Resolve(in Row row)
     {
         var summary = KeySummary.Decode(row.Value.Span);
-        return IsLive(row.Key.Span, summary) ? summary : null;
+        return IsLive(StoredKey.Decode(row.Key).Span, summary) ? summary : null;
     }
 
     /// <summary>
@@ -69,10 +77,10 @@ internal sealed class Keyspace
     /// </returns>
     public KeyCounts Count()
     {
-        var counts = _counts;
+        var counts = _counts[_txn.Space];
         if (counts.HashesWithFieldExpiry == 0)
         {
-            var expired = counts.KeysWithExpiry == 0 ? 0 : _expiryIndex.Count(ExpiryIndexRow.GetDueRange(_txn.NowMs));
+            var expired = counts.KeysWithExpiry == 0 ? 0 : _expiryIndex.Count(GetDueRange());
             var expirySumMs = counts.ExpirySumMs - ((Int128)expired * _txn.StartTimeMs);
             return new KeyCounts(counts.Keys - expired, counts.KeysWithExpiry - expired, 0, expirySumMs);
         }
@@ -88,12 +96,13 @@ internal sealed class Keyspace
         return counts;
     }
 
-    /// <summary>Lazily enumerates the keys that have expired or may have expired fields, most overdue first.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> ScanDue() => _counts is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
-        ? []
-        : _expiryIndex.Scan(ExpiryIndexRow.GetDueRange(_txn.NowMs)).Select(row => ExpiryIndexRow.GetKey(row.Key));
+    /// <summary>Lazily enumerates the stored keys that have expired or may have expired fields, oldest first.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> ScanDue() =>
+        _counts[_txn.Space] is { KeysWithExpiry: 0, HashesWithFieldExpiry: 0 }
+            ? []
+            : _expiryIndex.Scan(GetDueRange()).Select(row => ExpiryIndexRow.GetKey(row.Key));
 
-    /// <summary>Reflects a write of the transaction.</summary>
+    /// <summary>Reflects a write of the transaction to a stored key in any space.</summary>
     public void OnWrite(ReadOnlyMemory<byte> key, KeySummary summary)
     {
         var previous = Rows.Find(key.Span) is { } row ? KeySummary.Decode(row.Value.Span) : KeySummary.Missing;
@@ -102,7 +111,7 @@ internal sealed class Keyspace
             return;
         }
 
-        _counts = _counts.Replace(previous, summary);
+        _counts = _counts.Replace(key.Span, previous, summary);
         if (previous.NextExpiryMs > 0)
         {
             _expiryIndex.Delete(ExpiryIndexRow.CreateName(previous.NextExpiryMs, key.Span));
@@ -126,10 +135,12 @@ internal sealed class Keyspace
     /// <summary>Reflects that the transaction has deleted all keys.</summary>
     public void OnDeleteAll()
     {
-        _counts = KeyCounts.Zero;
+        _counts = default;
         Rows.Detach();
         _expiryIndex.Detach();
     }
+
+    private KeyRange GetDueRange() => ExpiryIndexRow.GetDueRange(_txn.Space, _txn.NowMs);
 
     private bool IsLive(ReadOnlySpan<byte> key, KeySummary summary)
     {

@@ -10,7 +10,7 @@ internal sealed partial class Transaction
     private Dictionary<ByteString, OrderedRows>? _otherCollections;
     private Keyspace? _keyspace;
 
-    /// <summary>All keys in order, and their counts. The first use adds them to the read set.</summary>
+    /// <summary>The selected database's keys and their counts. The first use adds all keys to the read set.</summary>
     public Keyspace Keyspace => _keyspace ??= OpenKeyspace();
 
     // What the transaction has read so far means nothing after a truncation or a snapshot has replaced the cache.
@@ -103,7 +103,7 @@ internal sealed partial class Transaction
     {
         _reads.AddTree(KeyChangeTracker.KeyspaceHash);
         var snapshot = Cache.OpenKeyspace(source.IncludesHidden);
-        ReadPosition = ReadPosition.Max(snapshot.Position);
+        Observe(snapshot.Position);
         var keyspace = new Keyspace(this, snapshot);
         if (_deletesAll)
         {

@@ -82,19 +82,22 @@ internal sealed partial class Transaction
     }
 
     /// <summary>
-    /// Deletes every key, in constant time. Scripts, functions and users stay. While some node runs a release that
-    /// lacks such an entry, the keys are deleted one by one, which is subject to <see cref="MaxWrittenBytes"/>.
+    /// Deletes every key of every database, in constant time. Scripts, functions and users stay. While some node runs
+    /// a release that lacks such an entry, the keys are deleted one by one, subject to <see cref="MaxWrittenBytes"/>.
     /// </summary>
     public void DeleteAll()
     {
         if (Format < MinFormatForDeleteAll)
         {
+            var database = Database;
+            Select(0); // The others are empty in these formats.
             foreach (var row in Keyspace.Rows.Scan(KeyRange.All).ToList())
             {
                 DeleteElements(row.Key.Span);
                 DeleteRow(row.Key);
             }
 
+            Select(database);
             return;
         }
 
@@ -164,12 +167,12 @@ internal sealed partial class Transaction
     /// <param name="version">For a collection, the version with which its rows were or would be opened.</param>
     public void PutRow(
         ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0, long version = 0) =>
-        AddWrite(new StateRow(key, version, value, expiresAtMs, type));
+        AddWrite(new StateRow(ToWrittenKey(key), version, value, expiresAtMs, type));
 
     /// <summary>Deletes a key's own row, without touching any elements.</summary>
     /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
     public void DeleteRow(ReadOnlyMemory<byte> key, bool isExpiration = false) =>
-        AddWrite(StateRow.Deletion(key, isExpiration));
+        AddWrite(StateRow.Deletion(ToWrittenKey(key), isExpiration));
 
     /// <summary>Counts a write toward the transaction's limits.</summary>
     /// <returns>False if the write must be dropped, because the transaction <see cref="IsTooLarge"/>.</returns>
@@ -319,12 +322,18 @@ internal sealed partial class Transaction
         return keys;
     }
 
-    private bool TryReadOwnWrite(ReadOnlySpan<byte> key, out ReadResult result)
+    private bool TryReadOwnWrite(ReadOnlySpan<byte> storedKey, out ReadResult result)
     {
         KeyWrite write = default;
-        var isFound = _keyWrites is not null && _keyWrites.TryFind(key, out write);
+        var isFound = _keyWrites is not null && _keyWrites.TryFind(storedKey, out write);
         result = isFound ? ReadResult.FromRow(write.Row, new LogPosition(0, write.Row.Index)) : default;
         return isFound;
+    }
+
+    private ReadOnlyMemory<byte> ToWrittenKey(ReadOnlyMemory<byte> key)
+    {
+        NeedsNewerFormat |= Format < DatabaseCatalog.MinFormat && (Space != 0 || !Limits.IsTextKey(key.Span));
+        return StoredKey.Encode(Space, key);
     }
 
     private void AddWrite(in StateRow row)

@@ -139,7 +139,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// Whether the transaction has read no more than one key. Its reads then reflect one point in time even if that key
     /// has changed since.
     /// </summary>
-    public bool IsSnapshot => _reads.IsSingleKey && !HasCacheMiss;
+    public bool IsSnapshot => _reads.IsSingleKey && !HasCacheMiss && IsCatalogCurrent;
 
     /// <summary>
     /// The client on whose behalf the command runs, for ACL checks in scripts and for <c>INFO</c>. Null if the
@@ -154,6 +154,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     public void Begin(long nowMs)
     {
         _reads.Begin();
+        BeginDatabases();
         StartTimeMs = nowMs;
         _dependsOnTime = false;
         _clockStartTimestamp = 0;
@@ -179,7 +180,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
             return false;
         }
 
-        return (_isSingleKey && IsSnapshot) || _reads.Validate(StartTimeMs, nowMs);
+        return (_isSingleKey && IsSnapshot) || (_reads.Validate(StartTimeMs, nowMs) && IsCatalogCurrent);
     }
 
     /// <summary>
@@ -188,8 +189,9 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// </summary>
     public ReadResult Read(ReadOnlySpan<byte> key)
     {
-        var isOwnWrite = TryReadOwnWrite(key, out var row);
-        var result = (isOwnWrite ? row : ReadFromSource(key)).AsOf(StartTimeMs);
+        var storedKey = ToStoredKey(key);
+        var isOwnWrite = TryReadOwnWrite(storedKey, out var row);
+        var result = (isOwnWrite ? row : ReadFromSource(storedKey)).AsOf(StartTimeMs);
         if (result.Type == DataType.Hash && HasOnlyExpiredFields(result))
         {
             result = new ReadResult(null, result.Position);
@@ -241,14 +243,18 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     }
 
     /// <summary>Reads a key's row, including the transaction's own writes, even if it has expired.</summary>
-    public ReadResult ReadRow(ReadOnlySpan<byte> key) => TryReadOwnWrite(key, out var row) ? row : ReadFromSource(key);
+    public ReadResult ReadRow(ReadOnlySpan<byte> key)
+    {
+        var storedKey = ToStoredKey(key);
+        return TryReadOwnWrite(storedKey, out var row) ? row : ReadFromSource(storedKey);
+    }
 
     /// <summary>
     /// Returns whether a key may have been created after a change sequence number, even if it was then deleted again.
     /// False positives are possible.
     /// </summary>
     public bool WasCreated(ReadOnlySpan<byte> key, long since) =>
-        !source.Changes.IsUnchanged(KeyChangeTracker.HashCreation(KeyChangeTracker.HashKey(key)), since);
+        !source.Changes.IsUnchanged(KeyChangeTracker.HashCreation(StoredKey.Hash(Space, key)), since);
 
     /// <summary>
     /// Exempts the reads so far from <see cref="Validate"/>. Only a read-only command may call this, as its last step.
@@ -302,7 +308,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// <summary>Counts a lookup in <see cref="RowsRead"/>.</summary>
     public void CountLookup() => RowsRead++;
 
-    private ReadResult ReadFromSource(ReadOnlySpan<byte> key)
+    private ReadResult ReadFromSource(ReadOnlySpan<byte> storedKey)
     {
         if (IsTooLarge || _deletesAll)
         {
@@ -310,7 +316,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
         }
 
         RowsRead++;
-        var result = _reads.Read(key, IsCacheOnly);
+        var result = _reads.Read(storedKey, IsCacheOnly);
         if (result.IsNotCached)
         {
             // The read set repeats its last result, so a command can go on to write the key that it has missed.
@@ -323,7 +329,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
             return default;
         }
 
-        ReadPosition = ReadPosition.Max(result.Position);
+        Observe(result.Position);
         return result;
     }
 

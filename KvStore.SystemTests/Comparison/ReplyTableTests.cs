@@ -12,6 +12,7 @@ public sealed class ReplyTableTests
     [Theory]
     [MemberData(nameof(BitmapTests.ReplyTables), MemberType = typeof(BitmapTests))]
     [MemberData(nameof(CommandTests.ReplyTables), MemberType = typeof(CommandTests))]
+    [MemberData(nameof(DatabaseTests.ReplyTables), MemberType = typeof(DatabaseTests))]
     [MemberData(nameof(DumpTests.ReplyTables), MemberType = typeof(DumpTests))]
     [MemberData(nameof(ElementOrderTests.ReplyTables), MemberType = typeof(ElementOrderTests))]
     [MemberData(nameof(HyperLogLogTests.ReplyTables), MemberType = typeof(HyperLogLogTests))]

@@ -40,6 +40,9 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>The cluster time in Unix milliseconds. It advances only when a test sets it.</summary>
     public long NowMs { get; set; } = 1_000_000_000;
 
+    /// <summary>The database in which the next command starts. <c>SELECT</c> changes it.</summary>
+    public int Database { get; set; }
+
     /// <summary>The rows that the last command wrote or deleted.</summary>
     public IReadOnlyCollection<Entry> Changes => [.. LastEntry?.Writes ?? []];
 
@@ -130,6 +133,7 @@ internal sealed class CommandHarness : IDisposable
     {
         var txn = new Transaction(_store.LogTail) { Caller = UnrestrictedCaller.Instance };
         txn.Begin(NowMs);
+        txn.Select(Database);
         return txn;
     }
 
@@ -148,10 +152,10 @@ internal sealed class CommandHarness : IDisposable
     {
         ApplyAll();
         var txn = BeginTransaction();
-        var keys = ActiveExpiration.FindExpired(_store.LogTail, NowMs, MaxKeysPerSweep);
+        var keys = ActiveExpiration.FindExpired(_store.LogTail, NowMs, MaxKeysPerSweep, out var hasMoreKeys);
         var hasMoreFields = ActiveExpiration.DeleteExpired(txn, keys);
         AppendToLog(txn);
-        return hasMoreFields || keys.Count == MaxKeysPerSweep;
+        return hasMoreFields || hasMoreKeys;
     }
 
     /// <summary>Applies all writes and restarts the store, which leaves its cache empty.</summary>
@@ -207,6 +211,7 @@ internal sealed class CommandHarness : IDisposable
             reply = e.Reply;
         }
 
+        Database = reply.Kind == ReplyKind.Error ? Database : txn.Database;
         Steps = txn.Steps;
         RowsRead = txn.RowsRead;
         RemainingReadBytes = txn.RemainingReadBytes;

@@ -33,7 +33,7 @@ public sealed class ComplexityTests(SizedStores stores) : IClassFixture<SizedSto
         EXISTS hash; TOUCH hash; TYPE hash; DEL hash; DEL stream; UNLINK zset; RENAME zset set; RENAMENX list new
         TTL hash; PTTL hash; EXPIRETIME hash; PEXPIRETIME hash; PERSIST @name; EXPIRE hash 9; PEXPIRE hash 9
         EXPIREAT hash 1; PEXPIREAT hash 9000000000000; DBSIZE; SCAN 0; SCAN 0 MATCH e0005*
-        KEYS e00050*; FLUSHALL; FLUSHDB
+        KEYS e00050*; FLUSHALL; FLUSHDB; SWAPDB 0 1
         OBJECT ENCODING hash; OBJECT ENCODING set; OBJECT ENCODING list; OBJECT ENCODING zset; OBJECT REFCOUNT set
         MEMORY USAGE hash; MEMORY USAGE zset; MEMORY USAGE stream; MEMORY STATS; MEMORY DOCTOR
         MEMORY PURGE; MEMORY MALLOC-STATS

@@ -154,7 +154,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         Assert.StartsWith(
             "%7 $6 server $5 redis", await client.ExecuteAsync("HELLO 3 SETNAME me"), StringComparison.Ordinal);
         Assert.Equal("_", await client.ExecuteAsync("GET none"));
-        Assert.Equal("%1 $9 databases $1 1", await client.ExecuteAsync("CONFIG GET databases"));
+        Assert.Equal("%1 $9 databases $2 16", await client.ExecuteAsync("CONFIG GET databases"));
         Assert.Contains("txt:# Server", await client.ExecuteAsync("INFO server"), StringComparison.Ordinal);
         Assert.Contains(" name=me ", await client.ExecuteAsync("CLIENT INFO"), StringComparison.Ordinal);
     }
@@ -321,13 +321,6 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         {
             Assert.Equal(
                 "-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.ExecuteAsync(command));
-        }
-
-        foreach (var command in (string[])["GET \"\"", "GET \0", $"SET {new string('k', 1025)} 1"])
-        {
-            Assert.Equal(
-                "-ERR invalid key: keys must be 1 to 1024 bytes of UTF-8 without U+0000",
-                await client.ExecuteAsync(command));
         }
     }
 }

@@ -27,7 +27,6 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData("MEMORY PURGE", "+OK")]
     [InlineData("MEMORY FOO", "-ERR unknown subcommand 'FOO'. Try MEMORY HELP.")]
     [InlineData("MODULE LIST", "*0")]
-    [InlineData("SWAPDB 0 1", "-ERR unknown command 'SWAPDB': there is only one database")]
     [InlineData("READONLY", "-ERR This instance has cluster support disabled")]
     [InlineData("CLIENT SETINFO LIB-NAME a\tb", "-ERR lib-name cannot contain spaces, newlines or special characters.")]
     [InlineData("CLIENT SETINFO FOO x", "-ERR Unrecognized option 'FOO'")]

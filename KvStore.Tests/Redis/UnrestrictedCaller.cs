@@ -44,5 +44,5 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     public int CountReceivers(Publication publication) => 0;
 
     public string GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
-        sections.Contains("keyspace") ? InfoReport.GetKeyspaceLine(txn) : "";
+        sections.Contains("keyspace") ? string.Join(" ", InfoReport.GetKeyspaceSection(txn)) : "";
 }

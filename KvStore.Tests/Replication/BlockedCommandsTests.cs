@@ -7,9 +7,10 @@ namespace KvStore.Tests.Replication;
 /// <summary>Tests which blocked commands are retried, and in what order, when a key is written.</summary>
 public sealed class BlockedCommandsTests
 {
-    private static readonly ByteString Key = ByteString.CopyFromUtf8("key");
+    private static readonly ByteString Name = ByteString.CopyFromUtf8("key");
+    private static readonly DatabaseKey Key = new(0, Name.Memory);
 
-    private readonly Dictionary<ByteString, Entry> _logTail = [];
+    private readonly Dictionary<DatabaseKey, Entry> _logTail = [];
     private readonly BlockedCommands _blocked;
 
     public BlockedCommandsTests() => _blocked = new BlockedCommands(
@@ -62,7 +63,7 @@ public sealed class BlockedCommandsTests
         var anyChange = Block(type: null);
         Block(DataType.Stream);
 
-        _blocked.SignalKeys(new Entry { Key = Key, IsDelete = true });
+        _blocked.SignalKeys(new Entry { Key = Name, IsDelete = true }, DatabaseCatalog.Initial);
 
         Assert.Same(anyChange, _blocked.DequeueReady());
         Assert.Null(_blocked.DequeueReady());
@@ -72,7 +73,7 @@ public sealed class BlockedCommandsTests
     {
         var command = new PendingCommand([], arrivedAt: 1)
         {
-            BlockingKeys = [Key, Key, ByteString.CopyFromUtf8("other")],
+            BlockingKeys = [Key, Key, Key with { Database = 1 }],
             BlockingType = type,
         };
         _blocked.Add(command);
@@ -81,7 +82,7 @@ public sealed class BlockedCommandsTests
 
     private void Write(DataType type)
     {
-        _logTail[Key] = new Entry { Key = Key, Type = type, Value = Key };
-        _blocked.SignalKeys(_logTail[Key]);
+        _logTail[Key] = new Entry { Key = Name, Type = type, Value = Name };
+        _blocked.SignalKeys(_logTail[Key], DatabaseCatalog.Initial);
     }
 }

@@ -127,7 +127,7 @@ public sealed class CommandExecutorTests : IDisposable
         await _executor.SubmitAsync(new PendingCommand([], arrivedAt: 1)
         {
             Execute = txn => wasFound.Add(txn.Read(UncachedKey.Span).Value is not null),
-            BlockingKeys = [UncachedKey],
+            BlockingKeys = [new DatabaseKey(0, UncachedKey.Memory)],
         });
 
         Assert.Equal([ExecutionThread.ThreadPool], _output.Workers);

@@ -233,7 +233,7 @@ internal static class Simulation
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }
 
-            var counts = machine.Store!.Cache.AppliedCounts;
+            var counts = machine.Store!.Cache.AppliedCounts[0];
             if (counts.Keys != keyRows.Count || counts.KeysWithExpiry != keyRows.Count(row => row.ExpiresAtMs > 0))
             {
                 return $"{machine.Name} has {counts} for the keys {keys}";

@@ -292,7 +292,7 @@ public sealed class NodeStoreTests : IDisposable
             copy.Crash(new Random(seed));
 
             using var recovered = NodeStore.Open(new MemoryEngine(copy), "node", new Random(1));
-            Assert.Equal((1L, 2L), (recovered.AppliedIndex, recovered.Cache.AppliedCounts.Keys));
+            Assert.Equal((1L, 2L), (recovered.AppliedIndex, recovered.Cache.AppliedCounts[0].Keys));
         });
     }
 
@@ -572,7 +572,7 @@ public sealed class NodeStoreTests : IDisposable
     }
 
     private static IEnumerable<string> FindExpired(NodeStore store, long nowMs, int maxCount = 10) =>
-        ActiveExpiration.FindExpired(store.LogTail, nowMs, maxCount).Select(Encoding.UTF8.GetString);
+        ActiveExpiration.FindExpired(store.LogTail, nowMs, maxCount, out _).Select(Encoding.UTF8.GetString);
 
     private static IEnumerable<long> DecodeIndexes(ByteString batch) =>
         EntryBatch.Parser.ParseFrom(batch).Entries.Select(entry => entry.Index);

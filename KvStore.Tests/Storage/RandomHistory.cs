@@ -104,7 +104,7 @@ internal sealed class RandomHistory : IDisposable
         var state = _log[^1].State;
         var expired = state.Keys.Keys.Where(key => state.Find(key, _nowMs) is null).ToList();
 
-        var found = ActiveExpiration.FindExpired(_store.LogTail, _nowMs, int.MaxValue);
+        var found = ActiveExpiration.FindExpired(_store.LogTail, _nowMs, int.MaxValue, out _);
         ActiveExpiration.DeleteExpired(txn, found);
 
         Assert.Equal(expired, found.Select(Encoding.UTF8.GetString).Order(StringComparer.Ordinal));

@@ -30,6 +30,7 @@ internal static class BuiltInCommands
         .. ExpiryCommands.All,
         .. KeyCommands.All,
         .. KeyspaceCommands.All,
+        .. DatabaseCommands.All,
         .. MemoryCommands.All,
         .. ObjectCommands.All,
         .. SortCommands.All,

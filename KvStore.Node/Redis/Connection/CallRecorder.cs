@@ -97,8 +97,9 @@ internal sealed class CallRecorder(RedisConnection connection)
 
         if (_listener.PubSub.HasMonitors)
         {
+            var nowMs = _listener.Loop.ClusterTimeMs;
             _listener.PubSub.FeedMonitors(
-                MonitorLine.Format(request, _listener.Loop.ClusterTimeMs, connection.RemoteAddress));
+                MonitorLine.Format(request, nowMs, connection.Database, connection.RemoteAddress));
         }
     }
 }

@@ -15,8 +15,8 @@ internal static class ClientInfo
         var ageSeconds = loop.ElapsedSince(connection.ConnectedAt).TotalSeconds;
         var idleSeconds = loop.ElapsedSince(connection.Calls.StartedAt).TotalSeconds;
         return $"id={connection.Id} addr={connection.RemoteAddress} laddr={connection.LocalAddress} fd=-1 "
-            + $"name={connection.Name} age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} db=0 "
-            + $"sub={connection.CountSubscriptions(ChannelKind.Plain)} "
+            + $"name={connection.Name} age={ageSeconds:0} idle={idleSeconds:0} flags={FormatFlags(connection)} "
+            + $"db={connection.Database} sub={connection.CountSubscriptions(ChannelKind.Plain)} "
             + $"psub={connection.CountSubscriptions(ChannelKind.Pattern)} "
             + $"ssub={connection.CountSubscriptions(ChannelKind.Sharded)} "
             + $"multi={connection.Multi?.Count ?? -1} "

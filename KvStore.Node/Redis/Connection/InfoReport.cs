@@ -3,6 +3,7 @@ using KvStore.Node.Listeners;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -30,7 +31,7 @@ internal sealed class InfoReport(RedisListener listener)
         AppendSection("Commandstats", GetCommandStatsSection, isDefault: false);
         AppendSection("Errorstats", GetErrorStatsSection);
         AppendSection("Cluster", () => ["cluster_enabled:0"]);
-        AppendSection("Keyspace", () => [GetKeyspaceLine(txn)]);
+        AppendSection("Keyspace", () => GetKeyspaceSection(txn));
         return text.ToString();
 
         void AppendSection(string name, Func<IEnumerable<string>> getLines, bool isDefault = true)
@@ -48,19 +49,30 @@ internal sealed class InfoReport(RedisListener listener)
         }
     }
 
-    /// <summary>Returns the line of the Keyspace section; empty if there are no keys.</summary>
-    public static string GetKeyspaceLine(Transaction txn)
+    /// <summary>Returns the lines of the Keyspace section: one for each database that has keys.</summary>
+    public static List<string> GetKeyspaceSection(Transaction txn)
     {
-        var counts = txn.Keyspace.Count();
-        if (counts.Keys == 0)
+        var lines = new List<string>();
+        var selected = txn.Database;
+        for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
         {
-            return "";
+            txn.Select(database);
+            if (txn.Keyspace.Count() is { Keys: > 0 } counts)
+            {
+                lines.Add(FormatKeyspaceLine(txn, counts));
+            }
         }
 
+        txn.Select(selected);
+        return lines;
+    }
+
+    private static string FormatKeyspaceLine(Transaction txn, KeyCounts counts)
+    {
         var averageTtlMs = counts.KeysWithExpiry == 0
             ? 0
             : Int128.Max(0, (counts.ExpirySumMs / counts.KeysWithExpiry) - txn.StartTimeMs);
-        return $"db0:keys={counts.Keys},expires={counts.KeysWithExpiry},avg_ttl={averageTtlMs},"
+        return $"db{txn.Database}:keys={counts.Keys},expires={counts.KeysWithExpiry},avg_ttl={averageTtlMs},"
             + $"subexpiry={counts.HashesWithFieldExpiry}";
     }
 

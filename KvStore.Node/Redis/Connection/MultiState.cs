@@ -47,6 +47,9 @@ internal sealed class MultiState
 
     public bool HasDeferredCommands => _deferred.Count > 0;
 
+    /// <summary>Whether the client's later commands depend on this transaction for their database.</summary>
+    public bool SelectsDatabase => _queued.Exists(queued => queued.Command.Has(CommandFlags.SelectsDatabase));
+
     /// <summary>
     /// Estimates the memory that the requests and their replies occupy while <c>EXEC</c> is in flight.
     /// </summary>

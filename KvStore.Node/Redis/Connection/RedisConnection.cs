@@ -58,6 +58,9 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         set => _requestReader.IsUnauthenticated = value;
     }
 
+    /// <summary>The database that <c>SELECT</c> has chosen. A command in flight keeps the one it started in.</summary>
+    public int Database { get; set; }
+
     /// <summary>The commands queued since <c>MULTI</c>, or null outside a transaction.</summary>
     public MultiState? Multi { get; set; }
 
@@ -126,9 +129,10 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// <summary>
     /// Runs a handler on behalf of this client, subject to <see cref="DataCommand.RunWithinLimits"/>.
     /// </summary>
-    public Reply RunHandler(DataHandler handler, Transaction txn, Arguments request)
+    public Reply RunHandler(DataHandler handler, Transaction txn, Arguments request, int database)
     {
         txn.Caller = this;
+        txn.Select(database);
         return DataCommand.RunWithinLimits(handler, txn, request);
     }
 
@@ -148,7 +152,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         try
         {
             txn.Begin(listener.Loop.ClusterTimeMs);
-            reply = RunHandler(handler, txn, request);
+            reply = RunHandler(handler, txn, request, Database);
             var isValid = txn.Validate(txn.NowMs);
             Calls.RecordLookups(isValid ? txn.Lookups : default);
             return isValid;
@@ -166,8 +170,11 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
     /// <summary>Serves a read from the visible state, so that all keys are seen as of one point in time.</summary>
     /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
-    public async Task<Reply> ReadConsistentAsync(DataHandler handler, Arguments request, bool tryInline = true)
+    /// <param name="database">The database of a command that was submitted earlier; null for the selected one.</param>
+    public async Task<Reply> ReadConsistentAsync(
+        DataHandler handler, Arguments request, bool tryInline = true, int? database = null)
     {
+        database ??= Database;
         try
         {
             var read = await listener.Loop.ReadAsync(Read, tryInline: tryInline);
@@ -180,7 +187,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
         Reply Read(Transaction txn)
         {
-            var reply = RunHandler(handler, txn, request);
+            var reply = RunHandler(handler, txn, request, database.Value);
             listener.Statistics.RecordLookups(txn.Lookups);
             return reply;
         }

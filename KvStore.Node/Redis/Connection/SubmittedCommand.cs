@@ -2,6 +2,7 @@ using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -15,6 +16,7 @@ internal sealed class SubmittedCommand
     private readonly RedisConnection _connection;
     private readonly DataHandler _handler;
     private readonly Arguments _request;
+    private readonly int _database;
     private readonly bool _isWrite;
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
@@ -38,6 +40,7 @@ internal sealed class SubmittedCommand
         _connection = connection;
         _handler = handler;
         _request = request;
+        _database = connection.Database;
         _isWrite = isWrite;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
         _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
@@ -48,7 +51,7 @@ internal sealed class SubmittedCommand
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
             Writer = connection.Tracking is { IsNoLoop: true } tracking ? tracking : null,
-            BlockingKeys = wait?.Keys.Select(blockingKey => ByteString.CopyFrom(blockingKey.Span)).ToList(),
+            BlockingKeys = wait?.Keys.Select(blockingKey => new DatabaseKey(_database, blockingKey.ToArray())).ToList(),
             BlockingType = wait?.Type,
         };
     }
@@ -110,7 +113,9 @@ internal sealed class SubmittedCommand
         if (!_isWrite)
         {
             // If this node is not the leader, or no longer is, it serves the read from its visible state.
-            return result is WriteResult.Unchanged ? _reply : await _connection.ReadConsistentAsync(_handler, _request);
+            return result is WriteResult.Unchanged
+                ? _reply
+                : await _connection.ReadConsistentAsync(_handler, _request, database: _database);
         }
 
         RecordWrite(result);
@@ -130,7 +135,7 @@ internal sealed class SubmittedCommand
 
     private void Execute(Transaction txn)
     {
-        _reply = _connection.RunHandler(_handler, txn, _request);
+        _reply = _connection.RunHandler(_handler, txn, _request, _database);
         _connection.Listener.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;

@@ -5,29 +5,42 @@ using KvStore.Storage.Types;
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>A key that a client watches with <c>WATCH</c>.</summary>
+/// <param name="Key">The key, in the database that was selected when the watch started.</param>
+/// <param name="AssignedIndex">The database's <see cref="DatabaseCatalog.GetAssignedIndex"/>.</param>
 /// <param name="Position">The position of the key's last write, or null if the key did not exist.</param>
 /// <param name="FieldCount">
 /// For a hash, the number of live fields, which changes without a write when one expires.
 /// </param>
 /// <param name="Sequence">The <see cref="KeyChangeTracker"/> sequence at which the watch started.</param>
-internal readonly record struct WatchedKey(byte[] Key, LogPosition? Position, long FieldCount, long Sequence)
+internal readonly record struct WatchedKey(
+    DatabaseKey Key, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
 {
-    /// <summary>Captures the current state of a key.</summary>
+    /// <summary>Captures the current state of a key in the selected database.</summary>
     public static WatchedKey Capture(Transaction txn, ReadOnlySpan<byte> key)
     {
         var copy = key.ToArray();
         var row = txn.Read(key);
-        var fieldCount = row.Type == DataType.Hash ? RedisHash.Find(txn, copy)!.Count : 0;
-        return new WatchedKey(copy, row.Value is null ? null : row.Position, fieldCount, txn.StartSequence);
+        return new WatchedKey(
+            new DatabaseKey(txn.Database, copy),
+            txn.Catalog.GetAssignedIndex(txn.Database),
+            row.Value is null ? null : row.Position,
+            row.Type == DataType.Hash ? RedisHash.Find(txn, copy)!.Count : 0,
+            txn.StartSequence);
     }
 
     /// <summary>Returns whether the key has been modified since the watch started.</summary>
     public bool HasChanged(Transaction txn)
     {
+        var selected = txn.Database;
+        txn.Select(Key.Database);
+        var current = Capture(txn, Key.Key.Span);
+
         // A key that was created and deleted again has no position before or after, so only the tracker can tell.
-        var current = Capture(txn, Key);
-        return current.Position != Position
+        // Equal positions prove nothing after SWAPDB, because one entry can write the key in both databases.
+        var hasChanged = current.Position != Position
             || current.FieldCount != FieldCount
-            || (Position is null && txn.WasCreated(Key, Sequence));
+            || (Position is null ? txn.WasCreated(Key.Key.Span, Sequence) : current.AssignedIndex != AssignedIndex);
+        txn.Select(selected);
+        return hasChanged;
     }
 }

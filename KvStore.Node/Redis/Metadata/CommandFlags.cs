@@ -73,4 +73,7 @@ internal enum CommandFlags
     /// or answered.
     /// </summary>
     NoMulti = 1 << 17,
+
+    /// <summary>The command can change the connection's database, also from inside <c>MULTI</c>.</summary>
+    SelectsDatabase = 1 << 18,
 }

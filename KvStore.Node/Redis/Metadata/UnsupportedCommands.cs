@@ -16,7 +16,6 @@ internal static class UnsupportedCommands
         "replicaof" or "slaveof" or "failover" =>
             "the nodes elect the leader; use 'kvstore transfer-leader' to choose one",
         "shutdown" => "stop the node's process instead",
-        "swapdb" => "there is only one database",
         "asking" or "restore-asking" or "trimslots" => "every node has all keys",
         "debug" or "pfdebug" or "pfselftest" => "it exists only to test Redis itself",
         "migrate" => "use 'kvstore import' to copy all keys, or DUMP and RESTORE to copy one",

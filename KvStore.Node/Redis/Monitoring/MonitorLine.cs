@@ -10,9 +10,9 @@ internal static class MonitorLine
 
     /// <summary>Returns the line for a request. An ellipsis marks each place where the request is truncated.</summary>
     /// <param name="nowMs">The time of the request, in Unix milliseconds.</param>
-    public static string Format(Arguments request, long nowMs, string clientAddress)
+    public static string Format(Arguments request, long nowMs, int database, string clientAddress)
     {
-        var line = new StringBuilder($"{nowMs / 1_000}.{nowMs % 1_000:000}000 [0 {clientAddress}]");
+        var line = new StringBuilder($"{nowMs / 1_000}.{nowMs % 1_000:000}000 [{database} {clientAddress}]");
         for (var i = 0; i < Math.Min(request.Count, MaxArguments); i++)
         {
             var argument = request[i].Span;

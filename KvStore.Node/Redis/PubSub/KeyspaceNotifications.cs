@@ -39,6 +39,7 @@ internal static class KeyspaceNotifications
 
     private static void Notify(PubSubBroker broker, Entry write)
     {
+        var key = StoredKey.Decode(write.Key.Memory);
         var eventName = write switch
         {
             { IsExpiration: true } => "expired"u8.ToArray(),
@@ -46,8 +47,8 @@ internal static class KeyspaceNotifications
             _ => "set"u8.ToArray(),
         };
         broker.DeliverLocally(
-            new Publication(PublicationKind.Plain, KeyspaceChannel.ForKey(write.Key.Span), eventName));
+            new Publication(PublicationKind.Plain, KeyspaceChannel.ForKey(key.Span), eventName));
         broker.DeliverLocally(
-            new Publication(PublicationKind.Plain, KeyspaceChannel.ForEvent(eventName), write.Key.Memory));
+            new Publication(PublicationKind.Plain, KeyspaceChannel.ForEvent(eventName), key));
     }
 }

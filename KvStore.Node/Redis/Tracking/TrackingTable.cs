@@ -87,16 +87,17 @@ internal sealed class TrackingTable
         {
             lock (_lock)
             {
-                if (entry is null || entry.DeletesAll || _hasDroppedEntries)
+                if (entry is null || entry.AffectsUnlistedKeys || _hasDroppedEntries)
                 {
                     _hasDroppedEntries = false;
                     InvalidateAll();
                     continue;
                 }
 
+                // As in Redis, tracking knows keys by name only, whatever their database.
                 foreach (var write in ElementRow.GetTopLevelWrites(entry))
                 {
-                    Invalidate(write.Key, entry.Writer);
+                    Invalidate(UnsafeByteOperations.UnsafeWrap(StoredKey.Decode(write.Key.Memory)), entry.Writer);
                 }
             }
         }

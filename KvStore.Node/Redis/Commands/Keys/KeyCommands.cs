@@ -8,12 +8,9 @@ using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary>The commands that test, delete, rename and copy keys of any type.</summary>
+/// <summary>The commands that test, delete, rename, copy and move keys of any type.</summary>
 internal static class KeyCommands
 {
-    /// <summary>The error for any database number other than 0, which is the only database.</summary>
-    public const string DbIndexOutOfRange = "ERR DB index is out of range";
-
     private const string SameKey = "ERR source and destination objects are the same";
 
     public static DataCommand[] All { get; } =
@@ -66,28 +63,62 @@ internal static class KeyCommands
     private static Reply RenameNx(Transaction txn, Arguments request) =>
         TryRename(txn, request[1], request[2], replace: false) ? 1 : 0;
 
-    /// <summary><c>COPY source destination [DB 0] [REPLACE]</c></summary>
+    /// <summary><c>COPY source destination [DB destination-db] [REPLACE]</c></summary>
     private static Reply Copy(Transaction txn, Arguments request)
     {
         var source = request[1];
         var destination = request[2];
         var options = request.ParseOptions(3, "REPLACE", "DB 1");
-        CommandException.ThrowIf(options.GetInteger("DB") is not (null or 0), DbIndexOutOfRange);
-        CommandException.ThrowIf(source.Span.SequenceEqual(destination.Span), SameKey);
+        var selected = txn.Database;
+        var target = DatabaseCommands.ToDatabase(options.GetInteger("DB") ?? selected);
+        CommandException.ThrowIf(target == selected && source.Span.SequenceEqual(destination.Span), SameKey);
 
         var stored = txn.Read(source.Span);
-        if (stored.Value is null || (!options.Has("REPLACE") && txn.Read(destination.Span).Value is not null))
+        if (stored.Value is null)
         {
             return 0;
         }
 
-        txn.PutExisting(destination, StoredCollection.Copy(txn, source, stored));
-        return 1;
+        txn.Select(target);
+        var isCopied = options.Has("REPLACE") || txn.Read(destination.Span).Value is null;
+        if (isCopied)
+        {
+            txn.PutExisting(destination, StoredCollection.Copy(txn, source, stored));
+        }
+
+        txn.Select(selected);
+        return isCopied ? 1 : 0;
     }
 
-    /// <summary><c>MOVE key db</c>. It always fails, because there is only one database.</summary>
-    private static Reply Move(Transaction txn, Arguments request) =>
-        Reply.Error(request.GetInteger(2) == 0 ? SameKey : DbIndexOutOfRange);
+    /// <summary><c>MOVE key db</c>. Like <c>RENAME</c>, it moves only the key's own row.</summary>
+    private static Reply Move(Transaction txn, Arguments request)
+    {
+        var key = request[1];
+        var selected = txn.Database;
+        var target = DatabaseCommands.ToDatabase(request.GetInteger(2));
+        CommandException.ThrowIf(target == selected, SameKey);
+
+        var stored = txn.Read(key.Span);
+        if (stored.Value is null)
+        {
+            return 0;
+        }
+
+        txn.Select(target);
+        var isFree = txn.Read(key.Span).Value is null;
+        if (isFree)
+        {
+            txn.PutExisting(key, stored);
+        }
+
+        txn.Select(selected);
+        if (isFree)
+        {
+            txn.DeleteRow(key);
+        }
+
+        return isFree ? 1 : 0;
+    }
 
     private static bool TryRename(
         Transaction txn, ReadOnlyMemory<byte> source, ReadOnlyMemory<byte> destination, bool replace)

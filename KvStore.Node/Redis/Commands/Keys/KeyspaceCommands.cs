@@ -1,13 +1,14 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Trees;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Keys;
 
-/// <summary>The commands that count, list or delete all keys. None of them reads a value.</summary>
+/// <summary>The commands that count or list the keys of a database. None of them reads a value.</summary>
 internal static class KeyspaceCommands
 {
     private const AclCategories DangerousKeyspace = AclCategories.Keyspace | AclCategories.Dangerous;
@@ -19,8 +20,6 @@ internal static class KeyspaceCommands
         new KeyspaceCommand("randomkey", arity: 1, ReadOnly, AclCategories.Keyspace, RandomKey),
         new KeyspaceCommand("keys", arity: 2, ReadOnly, DangerousKeyspace, Keys),
         new KeyspaceCommand("scan", arity: -2, ReadOnly, AclCategories.Keyspace, Scan),
-        new("flushall", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAll),
-        new("flushdb", arity: -1, Write, DangerousKeyspace, KeySpec.None, FlushAll),
     ];
 
     /// <summary><c>DBSIZE</c></summary>
@@ -34,7 +33,7 @@ internal static class KeyspaceCommands
     private static Reply Keys(Transaction txn, Arguments request)
     {
         var pattern = request[1];
-        var keys = txn.Keyspace.Scan(GetCandidateRange(pattern))
+        var keys = txn.Keyspace.Scan(GetCandidateRange(txn, pattern))
             .Where(item => Glob.IsMatch(pattern.Span, item.Key.Span))
             .Take(MaxListedKeys + 1)
             .Select(item => (Reply)item.Key)
@@ -49,31 +48,17 @@ internal static class KeyspaceCommands
     {
         var scan = ScanRequest.Parse(request, cursorIndex: 1);
         var keyspace = txn.Keyspace;
-        return scan.ReadPage(keyspace.Rows, GetCandidateRange(scan.Pattern), Format);
+        return scan.ReadPage(keyspace.Rows, GetCandidateRange(txn, scan.Pattern), Format);
 
         Reply[] Format(Row row) =>
-            scan.Matches(row.Key.Span)
+            scan.Matches(StoredKey.Decode(row.Key).Span)
             && keyspace.Resolve(row) is { Type: { } type }
             && (scan.TypeName is null || scan.TypeName == KeyCommands.GetTypeName(type))
-                ? [row.Key]
+                ? [StoredKey.Decode(row.Key)]
                 : [];
     }
 
-    /// <summary><c>FLUSHALL [ASYNC | SYNC]</c>, and its alias <c>FLUSHDB</c>. Both modes are atomic and O(1).</summary>
-    private static Reply FlushAll(Transaction txn, Arguments request)
-    {
-        CommandException.ThrowIf(
-            !IRedisCaller.Require(txn).CanFlush,
-            "ERR FLUSHALL and FLUSHDB are disabled because they delete every key on every node: "
-            + "set ALLOW_FLUSH=true on the leader to enable them");
-        CommandException.ThrowIf(
-            request.Count > 2 || (request.Count == 2 && !request.Is(1, "ASYNC"u8) && !request.Is(1, "SYNC"u8)));
-
-        txn.DeleteAll();
-        return Reply.Ok;
-    }
-
     // Only the keys that start with a pattern's literal prefix can match it.
-    private static KeyRange GetCandidateRange(ReadOnlyMemory<byte> pattern) =>
-        KeyRange.WithPrefix(Glob.GetLiteralPrefix(pattern));
+    private static KeyRange GetCandidateRange(Transaction txn, ReadOnlyMemory<byte> pattern) =>
+        txn.Keyspace.GetRange(Glob.GetLiteralPrefix(pattern));
 }

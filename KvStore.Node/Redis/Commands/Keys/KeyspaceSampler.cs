@@ -19,21 +19,28 @@ internal static class KeyspaceSampler
     /// <summary>Returns a random live key, or null if there is none.</summary>
     public static ReadOnlyMemory<byte>? Sample(Keyspace keyspace, Random random)
     {
+        if (keyspace.RowCount == 0)
+        {
+            return null;
+        }
+
+        var all = keyspace.GetRange();
         var (range, count) = keyspace.RowCount <= MaxUniformKeys
-            ? (KeyRange.All, keyspace.RowCount)
-            : ChooseSmallRange(keyspace.Rows, random);
-        var start = keyspace.Rows.Scan(range, skip: random.NextInt64(count), limit: 1).FirstOrDefault().Key;
+            ? (all, keyspace.RowCount)
+            : ChooseSmallRange(keyspace.Rows, all, random);
+        var start = keyspace.Rows.Scan(range, skip: random.NextInt64(count), limit: 1)
+            .Select(row => row.Key)
+            .FirstOrDefault(all.Start);
 
         // If the chosen key has expired, the next live one takes its place.
-        return keyspace.Scan(new KeyRange(start))
-            .Concat(keyspace.Scan(new KeyRange(default, start.ToArray())))
+        return keyspace.Scan(all with { Start = start })
+            .Concat(keyspace.Scan(all with { End = start.ToArray() }))
             .Select(item => (ReadOnlyMemory<byte>?)item.Key)
             .FirstOrDefault();
     }
 
-    private static (KeyRange Range, long Count) ChooseSmallRange(OrderedRows rows, Random random)
+    private static (KeyRange Range, long Count) ChooseSmallRange(OrderedRows rows, KeyRange range, Random random)
     {
-        var range = KeyRange.All;
         long count = MaxCountedKeys;
         while (count == MaxCountedKeys && FindMiddle(rows, range) is { } middle)
         {

@@ -28,6 +28,9 @@ internal static class ScanCursor
     // How far the rank of a name can change, in either direction, before a search misses the name.
     private const int MaxRankDrift = 512;
 
+    // Bounds the memory of the cache. The cursor of a longer name is always resolved by its rank.
+    private const int MaxCachedNameBytes = 4 << 10;
+
     private static readonly CachedCursor?[] Cache = new CachedCursor?[1 << 14];
 
     /// <summary>Parses a cursor argument.</summary>
@@ -39,7 +42,11 @@ internal static class ScanCursor
     public static long Create(OrderedRows rows, ReadOnlyMemory<byte> name, long rank)
     {
         var cursor = Encode(name.Span, Math.Min(rank / RankUnit, (1 << RankBits) - 1));
-        Cache[cursor % Cache.Length] = new CachedCursor(cursor, rows.Id.Hash, name.ToArray(), rank);
+        if (name.Length <= MaxCachedNameBytes)
+        {
+            Cache[cursor % Cache.Length] = new CachedCursor(cursor, rows.Id.Hash, name.ToArray(), rank);
+        }
+
         return cursor;
     }
 

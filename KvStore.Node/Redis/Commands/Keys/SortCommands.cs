@@ -165,7 +165,7 @@ internal static class SortCommands
         var arrow = suffix.IndexOf("->"u8);
         var field = arrow < 0 ? [] : suffix[(arrow + 2)..];
         byte[] key = [.. text[..asterisk], .. element.Span, .. field.IsEmpty ? suffix : suffix[..arrow]];
-        if (!Limits.IsValidKey(key))
+        if (key.Length > Limits.MaxKeyBytes)
         {
             return null;
         }

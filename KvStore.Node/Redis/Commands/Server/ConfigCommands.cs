@@ -18,7 +18,7 @@ internal static class ConfigCommands
     private static readonly Dictionary<string, string> ImmutableParameters = new()
     {
         ["appendonly"] = "yes",
-        ["databases"] = "1",
+        ["databases"] = $"{DatabaseCatalog.DatabaseCount}",
         ["latency-monitor-threshold"] = "0",
         ["maxclients"] = $"{ClientConnections.MaxClients}",
         ["maxmemory"] = "0",

@@ -1,5 +1,4 @@
 using KvStore.Node.Redis.Acl;
-using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
@@ -17,7 +16,6 @@ internal static class ConnectionCommands
     [
         new PingCommand("ping", arity: -1, Fast | AllowedWhileSubscribed | Sentinel, AclCategories.Connection),
         new DataCommand("echo", arity: 2, Fast, AclCategories.Connection, KeySpec.None, Echo),
-        new DataCommand("select", arity: 2, Loading | Stale | Fast, AclCategories.Connection, KeySpec.None, Select),
         new AsyncCommand("hello", arity: -1, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Hello),
         new AsyncCommand("auth", arity: -2, BeforeAuth | Sentinel | NoMulti, AclCategories.Connection, Auth),
         new AsyncCommand(
@@ -38,9 +36,6 @@ internal static class ConnectionCommands
     };
 
     private static Reply Echo(Transaction txn, Arguments request) => request[1].ToArray();
-
-    private static Reply Select(Transaction txn, Arguments request) =>
-        request.GetInteger(1) == 0 ? Reply.Ok : Reply.Error(KeyCommands.DbIndexOutOfRange);
 
     private static Reply Hello(RedisConnection connection, Arguments request)
     {
@@ -109,6 +104,7 @@ internal static class ConnectionCommands
         connection.StopTracking();
         connection.Multi = null;
         connection.WatchedKeys = [];
+        connection.Database = 0;
         connection.Name = "";
         connection.Replies.IsResp3 = false;
         connection.Session.Reset();

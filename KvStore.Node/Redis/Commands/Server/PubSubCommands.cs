@@ -20,7 +20,7 @@ internal static class PubSubCommands
     private static readonly string TooManySubscriptions =
         $"ERR a client can subscribe to at most {MaxChannels} channels and {MaxPatterns} patterns";
 
-    private static readonly string NameTooLong = $"ERR a channel name can have at most {Limits.MaxKeyBytes} bytes";
+    private static readonly string NameTooLong = $"ERR a channel name can have at most {Limits.MaxNameBytes} bytes";
 
     public static ExecutableCommand[] All { get; } =
     [
@@ -76,7 +76,7 @@ internal static class PubSubCommands
     // A handler may run more than once, so it only attaches the message to its reply. The reply queue publishes it.
     private static Reply Publish(Arguments request, PublicationKind kind)
     {
-        CommandException.ThrowIf(request[1].Length > Limits.MaxKeyBytes, NameTooLong);
+        CommandException.ThrowIf(request[1].Length > Limits.MaxNameBytes, NameTooLong);
         var publication = new Publication(kind, request[1].ToArray(), request[2].ToArray());
         return new Reply(ReplyKind.ReceiverCount) { Publications = [publication] };
     }
@@ -86,7 +86,7 @@ internal static class PubSubCommands
         var maxCount = kind == ChannelKind.Pattern ? MaxPatterns : MaxChannels;
         var newCount = connection.CountSubscriptions(kind) + request.Count - 1;
         CommandException.ThrowIf(newCount > maxCount, TooManySubscriptions);
-        CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxKeyBytes), NameTooLong);
+        CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxNameBytes), NameTooLong);
 
         var subscriber = connection.GetOrCreateSubscriber();
         var confirmations = new List<Reply>();

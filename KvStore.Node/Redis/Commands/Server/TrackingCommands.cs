@@ -123,8 +123,8 @@ internal static class TrackingCommands
             .Select(option => request[option.ArgumentIndex])
             .ToList();
         CommandException.ThrowIf(
-            existing.Count + added.Count > MaxPrefixes || added.Exists(prefix => prefix.Length > Limits.MaxKeyBytes),
-            $"ERR a client can have at most {MaxPrefixes} prefixes, each of up to {Limits.MaxKeyBytes} bytes");
+            existing.Count + added.Count > MaxPrefixes || added.Exists(prefix => prefix.Length > Limits.MaxNameBytes),
+            $"ERR a client can have at most {MaxPrefixes} prefixes, each of up to {Limits.MaxNameBytes} bytes");
         if (added.Count == 0 && existing.Count == 0)
         {
             return [ByteString.Empty]; // The empty prefix matches every key.

@@ -85,9 +85,11 @@ internal static class TransactionCommands
                 await Task.Yield();
             }
 
-            // Scripts consult the connection's state on a follower and for tracking, and deferred commands change it.
+            var finalDatabase = connection.Database;
+
+            // Scripts consult the connection's state on a follower and for tracking, and other commands change it.
             var hasState = connection.FindRemoteLeader() is not null || connection.Tracking is not null;
-            if (multi.HasDeferredCommands || (hasState && multi.HasScripts))
+            if (multi.HasDeferredCommands || multi.SelectsDatabase || (hasState && multi.HasScripts))
             {
                 await connection.ExecuteInOrderAsync(RunAloneAsync, request);
             }
@@ -108,11 +110,20 @@ internal static class TransactionCommands
                 var reply = connection.FindRemoteLeader() is { } leaderId && multi.RunsOnFollower
                     ? await connection.RunOnFollowerAsync(Execute, request, leaderId)
                     : await CreateSubmission().RunAsync();
+                if (reply.Kind != ReplyKind.Error)
+                {
+                    connection.Database = finalDatabase;
+                }
+
                 return await multi.ExecuteDeferredAsync(connection, reply);
             }
 
-            Reply Execute(Transaction txn, Arguments _) =>
-                watchedKeys.Exists(key => key.HasChanged(txn)) ? Reply.NullArray : multi.Execute(txn);
+            Reply Execute(Transaction txn, Arguments _)
+            {
+                var reply = watchedKeys.Exists(key => key.HasChanged(txn)) ? Reply.NullArray : multi.Execute(txn);
+                finalDatabase = txn.Database;
+                return reply;
+            }
         }
     }
 }

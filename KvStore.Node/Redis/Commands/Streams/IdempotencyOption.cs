@@ -24,8 +24,8 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         CommandException.ThrowIf(
             idempotentId?.IsEmpty == true, $"ERR syntax error, {keyword} requires a non-empty idempotent ID");
         CommandException.ThrowIf(
-            producerId.Length > Limits.MaxKeyBytes || idempotentId?.Length > Limits.MaxKeyBytes,
-            $"ERR producer IDs and idempotent IDs are limited to {Limits.MaxKeyBytes} bytes");
+            producerId.Length > Limits.MaxNameBytes || idempotentId?.Length > Limits.MaxNameBytes,
+            $"ERR producer IDs and idempotent IDs are limited to {Limits.MaxNameBytes} bytes");
         return new IdempotencyOption(producerId, idempotentId);
     }
 

@@ -67,9 +67,9 @@ internal static class StreamArguments
     /// <exception cref="CommandException">The name is too long.</exception>
     public static void ValidateName(ReadOnlyMemory<byte> name)
     {
-        if (name.Length > Limits.MaxKeyBytes)
+        if (name.Length > Limits.MaxNameBytes)
         {
-            throw new CommandException($"ERR group and consumer names are limited to {Limits.MaxKeyBytes} bytes");
+            throw new CommandException($"ERR group and consumer names are limited to {Limits.MaxNameBytes} bytes");
         }
     }
 }

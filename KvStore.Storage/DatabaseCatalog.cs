@@ -1,0 +1,119 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// Maps each numbered database to the <i>space</i>, a range of <see cref="StoredKey"/>s, that holds its keys. The
+/// indirection lets <c>SWAPDB</c> and <c>FLUSHDB</c> take constant time. Immutable.
+/// </summary>
+/// <remarks>
+/// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
+/// database n is in space n. A flushed database gets a space that has never been used, and the keys of its abandoned
+/// space are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
+/// </remarks>
+internal sealed class DatabaseCatalog
+{
+    /// <summary>The number of databases, as in Redis's default configuration.</summary>
+    public const int DatabaseCount = 16;
+
+    /// <summary>The format that the catalog, every database but 0 and every key that is not text require.</summary>
+    public const int MinFormat = 3;
+
+    /// <summary>The catalog of a store in which no database has been swapped or flushed.</summary>
+    public static readonly DatabaseCatalog Initial = new(
+        new StoredCatalog
+        {
+            Databases = { Enumerable.Range(0, DatabaseCount).Select(space => new StoredDatabase { Space = space }) },
+            NextSpace = DatabaseCount,
+        },
+        index: 0);
+
+    /// <summary>The key of the catalog's row: the only element of <see cref="ElementRow.CatalogId"/>.</summary>
+    public static readonly byte[] RowKey = ElementRow.CreateKey(ElementRow.CatalogId.Span, element: default);
+
+    // A transaction does not know its log index, so this value stands for the index of the row that contains it.
+    private const long OwnIndex = -1;
+
+    private readonly StoredCatalog _stored;
+
+    private DatabaseCatalog(StoredCatalog stored, long index)
+    {
+        _stored = stored;
+        Index = index;
+    }
+
+    /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
+    public long Index { get; }
+
+    /// <summary>The term of that entry, or 0 if the catalog was read from the state machine.</summary>
+    public long Term { get; private init; }
+
+    /// <summary>Decodes the catalog's row.</summary>
+    public static DatabaseCatalog Decode(in StateRow row, long term = 0)
+    {
+        var stored = StoredCatalog.Parser.ParseFrom(row.Value.Span);
+        foreach (var database in stored.Databases.Where(database => database.AssignedIndex == OwnIndex))
+        {
+            database.AssignedIndex = row.Index;
+        }
+
+        return new DatabaseCatalog(stored, row.Index) { Term = term };
+    }
+
+    /// <summary>Returns the catalog that a log entry writes, or null if it leaves the catalog alone.</summary>
+    public static DatabaseCatalog? FindIn(Entry entry) =>
+        entry.CatalogPosition is { } position ? Decode(entry.GetRow(position), entry.Term) : null;
+
+    /// <summary>Returns the value of the catalog's row.</summary>
+    public byte[] Encode() => _stored.ToByteArray();
+
+    /// <summary>Returns the space that holds a database's keys.</summary>
+    public int GetSpace(int database) => _stored.Databases[database].Space;
+
+    /// <summary>
+    /// Returns the log index of the entry that last gave a database another space, or 0 if none has. The writes to the
+    /// space before that entry were not writes to this database.
+    /// </summary>
+    public long GetAssignedIndex(int database) => _stored.Databases[database].AssignedIndex;
+
+    /// <summary>Returns the database whose keys a space holds, or null if the space is abandoned.</summary>
+    public int? FindDatabase(int space)
+    {
+        for (var database = 0; database < DatabaseCount; database++)
+        {
+            if (GetSpace(database) == space)
+            {
+                return database;
+            }
+        }
+
+        return null;
+    }
+
+    /// <summary>Translates a stored key, or returns null if its space is abandoned.</summary>
+    public DatabaseKey? Resolve(ReadOnlyMemory<byte> storedKey) =>
+        FindDatabase(StoredKey.GetSpace(storedKey.Span)) is { } database
+            ? new DatabaseKey(database, StoredKey.Decode(storedKey))
+            : null;
+
+    /// <summary>Returns the stored key under which a database has a key.</summary>
+    public ReadOnlyMemory<byte> ToStoredKey(DatabaseKey key) => StoredKey.Encode(GetSpace(key.Database), key.Key);
+
+    /// <summary>Returns a catalog in which two databases have exchanged their spaces.</summary>
+    public DatabaseCatalog Swap(int first, int second)
+    {
+        var stored = _stored.Clone();
+        stored.Databases[first] = Assign(GetSpace(second));
+        stored.Databases[second] = Assign(GetSpace(first));
+        return new DatabaseCatalog(stored, Index);
+    }
+
+    /// <summary>Returns a catalog in which a database has a new, empty space.</summary>
+    public DatabaseCatalog Clear(int database)
+    {
+        var stored = _stored.Clone();
+        stored.Databases[database] = Assign(stored.NextSpace);
+        stored.NextSpace = checked(stored.NextSpace + 1);
+        return new DatabaseCatalog(stored, Index);
+    }
+
+    private static StoredDatabase Assign(int space) => new() { Space = space, AssignedIndex = OwnIndex };
+}

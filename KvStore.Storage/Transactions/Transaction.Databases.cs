@@ -1,0 +1,106 @@
+namespace KvStore.Storage.Transactions;
+
+/// <content>
+/// Numbered databases. Every key that a transaction is given belongs to the selected database, and is translated into a
+/// <see cref="StoredKey"/> here.
+/// </content>
+internal sealed partial class Transaction
+{
+    private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
+    private byte[] _storedKeyBuffer = [];
+
+    /// <summary>The catalog at the start of the transaction, with the transaction's own changes.</summary>
+    public DatabaseCatalog Catalog { get; private set; } = DatabaseCatalog.Initial;
+
+    /// <summary>The selected database. <see cref="Begin"/> selects database 0.</summary>
+    public int Database { get; private set; }
+
+    /// <summary>The space that holds the selected keys.</summary>
+    public int Space { get; private set; }
+
+    // The catalog changes so rarely that every transaction simply conflicts with a change.
+    private bool IsCatalogCurrent => source.Catalog == _startCatalog;
+
+    /// <summary>Selects the database to which later reads and writes refer.</summary>
+    /// <param name="database">A number below <see cref="DatabaseCatalog.DatabaseCount"/>.</param>
+    public void Select(int database)
+    {
+        SelectSpace(Catalog.GetSpace(database));
+        Database = database;
+    }
+
+    /// <summary>Selects a space, even an abandoned one, for the sweep. <see cref="Database"/> is unchanged.</summary>
+    public void SelectSpace(int space)
+    {
+        if (space != Space)
+        {
+            FlushCollections(); // Their keys belong to the previous space.
+            Space = space;
+        }
+    }
+
+    /// <summary>Exchanges the keys of two databases, in constant time.</summary>
+    public void SwapDatabases(int first, int second)
+    {
+        if (first != second)
+        {
+            PutCatalog(Catalog.Swap(first, second));
+        }
+    }
+
+    /// <summary>Deletes every key of the selected database, in constant time.</summary>
+    public void ClearDatabase()
+    {
+        // Range deletions are much cheaper than sweeping an abandoned space, but cannot tell the databases apart.
+        if (Keyspace.Spaces.All(space => space == Space || Catalog.FindDatabase(space) is null))
+        {
+            DeleteAll();
+        }
+        else if (Keyspace.RowCount > 0)
+        {
+            PutCatalog(Catalog.Clear(Database));
+        }
+    }
+
+    private void BeginDatabases()
+    {
+        _startCatalog = source.Catalog;
+        Catalog = _startCatalog;
+        Database = 0;
+        Space = Catalog.GetSpace(0);
+    }
+
+    private void PutCatalog(DatabaseCatalog catalog)
+    {
+        RequireFormat(DatabaseCatalog.MinFormat);
+        OpenReservedRows(ElementRow.CatalogId).Put(key: default, catalog.Encode());
+        Catalog = catalog;
+        Select(Database);
+    }
+
+    // What a key holds also depends on the catalog, so the read is no older than the catalog's entry.
+    private void Observe(LogPosition position)
+    {
+        ReadPosition = ReadPosition.Max(position);
+        if (_startCatalog.Index > ReadPosition.Index)
+        {
+            ReadPosition = source.Cache.GetPosition(_startCatalog);
+        }
+    }
+
+    // The result is valid until the next call.
+    private ReadOnlySpan<byte> ToStoredKey(ReadOnlySpan<byte> key)
+    {
+        if (StoredKey.IsVerbatim(Space, key))
+        {
+            return key;
+        }
+
+        if (_storedKeyBuffer.Length < StoredKey.MaxPrefixBytes + key.Length)
+        {
+            _storedKeyBuffer = new byte[StoredKey.MaxPrefixBytes + key.Length];
+        }
+
+        return StoredKey.Encode(Space, key, _storedKeyBuffer);
+    }
+}

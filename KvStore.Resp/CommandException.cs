@@ -14,10 +14,37 @@ internal sealed class CommandException(string text = CommandException.Syntax) : 
     public const string NotAFloat = "ERR value is not a valid float";
     public const string WrongType = "WRONGTYPE Operation against a key holding the wrong kind of value";
     public const string BadPayload = "ERR DUMP payload version or checksum are wrong";
-    public const string StringTooLong = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
     /// <summary>The error reply to send to the client.</summary>
     public Reply Reply => Reply.Error(Message);
+
+    /// <summary>Formats the error for an exceeded limit, which names both the size and the limit.</summary>
+    /// <param name="problem">The start of the error, such as <c>ERR too many keys</c>.</param>
+    /// <param name="unit">What is counted, in the plural.</param>
+    public static string DescribeLimit(string problem, long size, long limit, string unit = "bytes") =>
+        $"{problem}: {size} {unit}, and the limit is {limit}";
+
+    /// <summary>Formats the error for a value that is longer than <see cref="Limits.MaxValueBytes"/>.</summary>
+    public static string DescribeValueTooLong(long length) =>
+        DescribeLimit("ERR string exceeds maximum allowed size (proto-max-bulk-len)", length, Limits.MaxValueBytes);
+
+    /// <summary>Throws the error of <see cref="DescribeLimit"/> if a size exceeds its limit.</summary>
+    public static void ThrowIfOverLimit(string problem, long size, long limit, string unit = "bytes")
+    {
+        if (size > limit)
+        {
+            throw new CommandException(DescribeLimit(problem, size, limit, unit));
+        }
+    }
+
+    /// <summary>Throws if a string or an element is longer than <see cref="Limits.MaxValueBytes"/>.</summary>
+    public static void ThrowIfValueTooLong(long length)
+    {
+        if (length > Limits.MaxValueBytes)
+        {
+            throw new CommandException(DescribeValueTooLong(length));
+        }
+    }
 
     /// <summary>Throws the given error, by default a syntax error, if a condition is true.</summary>
     public static void ThrowIf(bool condition, string text = Syntax)

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -12,7 +13,7 @@ internal readonly record struct Reply(
     /// <summary>The Redis version whose replies are imitated. Clients use it for feature detection.</summary>
     public const string RedisVersion = "8.8.0";
 
-    private const int MaxArrayBytes = 64 << 20;
+    private const int MaxArrayBytes = Limits.MaxRequestBytes;
     private const int MinArrayCapacity = 16;
     private const int MaxInitialArrayCapacity = 10_000; // A client can ask for far more items than the limit allows.
 
@@ -51,9 +52,6 @@ internal readonly record struct Reply(
     /// </summary>
     public IReadOnlyList<Publication>? Publications { get; init; }
 
-    private static Reply ArrayTooLarge =>
-        Error($"ERR the reply would exceed {MaxArrayBytes} bytes; request less data at a time");
-
     public static implicit operator Reply(long number) => new(ReplyKind.Integer, number);
 
     public static implicit operator Reply(ReadOnlyMemory<byte>? value) =>
@@ -87,7 +85,7 @@ internal readonly record struct Reply(
             bytes += reply.CountTextBytes();
             if (bytes > MaxArrayBytes)
             {
-                return ArrayTooLarge;
+                return ArrayTooLarge(bytes);
             }
 
             if (count == items.Length)
@@ -106,7 +104,8 @@ internal readonly record struct Reply(
     public static Reply Array(Reply[] items)
     {
         Reply array = items;
-        return array.CountTextBytes() > MaxArrayBytes ? ArrayTooLarge : array;
+        var bytes = array.CountTextBytes();
+        return bytes > MaxArrayBytes ? ArrayTooLarge(bytes) : array;
     }
 
     /// <summary>Creates an array from encoded bulk strings, which are the same in RESP2 and RESP3.</summary>
@@ -151,6 +150,9 @@ internal readonly record struct Reply(
 
         return bytes;
     }
+
+    private static Reply ArrayTooLarge(long bytes) =>
+        Error(CommandException.DescribeLimit("ERR the reply is too large", bytes, MaxArrayBytes, "bytes or more"));
 
     private Reply[] DecodeItems()
     {

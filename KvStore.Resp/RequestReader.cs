@@ -8,14 +8,14 @@ namespace KvStore.Resp;
 /// </summary>
 internal sealed class RequestReader
 {
-    private const int MaxRequestBytes = 8 << 20;
+    private const int MaxRequestBytes = Storage.Limits.MaxRequestBytes;
     private const int MaxUnauthenticatedRequestBytes = 16 << 10;
     private const int MaxArguments = 100_000;
     private const int MaxLineBytes = 64 << 10;
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
     private const int CrLfBytes = 2;
-    private const int MaxLengthDigits = 7; // Enough for MaxRequestBytes, and too few to overflow.
+    private const int MaxLengthDigits = 8; // Enough for MaxRequestBytes, and too few to overflow.
 
     private (int Start, int Length)[] _ranges = new (int, int)[InitialRanges];
     private int _argumentCount;

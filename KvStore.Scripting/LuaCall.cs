@@ -50,7 +50,7 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     {
         if (length > ScriptEngine.MaxStringBytes)
         {
-            throw Error("resulting string too large");
+            throw Error($"resulting string too large: {length} bytes, and the limit is {ScriptEngine.MaxStringBytes}");
         }
     }
 
@@ -58,6 +58,12 @@ internal readonly struct LuaCall(LuaFunctionExecutionContext frame)
     public void ChargeString(long length)
     {
         CheckStringLength(length);
+        ChargeCopy(length);
+    }
+
+    /// <summary>Charges the time to copy a number of bytes.</summary>
+    public void ChargeCopy(long length)
+    {
         if (length > StringBytesPerStep)
         {
             Context.Charge(length / StringBytesPerStep);

@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 using Lua;
 
 namespace KvStore.Scripting;
@@ -86,11 +87,17 @@ internal static class RedisLibrary
             }
 
             ranges[i] = (buffer.WrittenCount, text.Length);
-            Encoding.Latin1.GetBytes(text, buffer);
-            call.CheckStringLength(buffer.WrittenCount);
+            if ((long)buffer.WrittenCount + text.Length > Limits.MaxRequestBytes)
+            {
+                throw call.Error(CommandException.DescribeLimit(
+                    "the command is too large", (long)buffer.WrittenCount + text.Length, Limits.MaxRequestBytes));
+            }
+
+            // The spare room keeps the buffer from doubling for the options that follow a large value.
+            buffer.Advance(Encoding.Latin1.GetBytes(text, buffer.GetSpan(text.Length + (text.Length / 64))));
         }
 
-        call.ChargeString(buffer.WrittenCount);
+        call.ChargeCopy(buffer.WrittenCount);
         return new Arguments(buffer.WrittenMemory, ranges, ranges.Length);
     }
 

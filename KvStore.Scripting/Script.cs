@@ -17,6 +17,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     /// <summary>How many bytes of source are compiled in one step of the budget, about a microsecond.</summary>
     public const int SourceBytesPerStep = 20;
 
+    private const int MaxSourceBytes = 8 << 20;
     private const int MaxCacheBytes = 4 << 20;
     private const int MinCacheEntryBytes = 4 << 10; // A short script is counted as this large.
 
@@ -33,6 +34,7 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     /// <exception cref="CommandException">The source has a syntax error or an invalid shebang line.</exception>
     public static Script GetOrCompile(ReadOnlySpan<byte> source, Transaction txn, bool isLibrary = false)
     {
+        CommandException.ThrowIfOverLimit("ERR the script is too long", source.Length, MaxSourceBytes);
         if (CacheBySpan.TryGetValue(source, out var script) && script.IsLibrary == isLibrary)
         {
             return script;

@@ -13,16 +13,23 @@ namespace KvStore.Scripting;
 internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor executor)
 {
     private const int MaxSteps = 1_000_000;
-    private const int MaxAllocatedBytes = 128 << 20; // Includes garbage.
+    private const int BaseMemoryBytes = 128 << 20; // Includes garbage.
     private const int MaxWrites = 50_000; // Written rows plus published messages.
+
+    // A value is copied as it passes between Redis and Lua, whose strings take two bytes for each byte.
+    private const int MemoryPerValueByte = 4;
+    private const int MaxMemoryBytes = BaseMemoryBytes + (MemoryPerValueByte * Limits.MaxValueBytes);
 
     // Measured CPU time counts at a quarter of its value, so it only overrides estimates that are far too low.
     private const int CpuMicrosecondsPerStep = 4;
+
+    private const string WriteLimitExceeded = "ERR script exceeded the write limit";
 
     // The Lua registry holds host data and is invisible to scripts.
     private const string RegistryKey = "context";
 
     private readonly long _allocatedBytesAtStart = GC.GetAllocatedBytesForCurrentThread();
+    private long _memoryLimitBytes = BaseMemoryBytes;
     private TimeSpan _chargedCpuTime = ThreadCpuTime.Now;
     private long _estimatedSteps; // Charged since _chargedCpuTime was read.
 
@@ -80,10 +87,19 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
                 "ERR script exceeded the time limit of about a second. Nothing was changed.");
         }
 
-        if (GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart > MaxAllocatedBytes)
+        var allocatedBytes = GC.GetAllocatedBytesForCurrentThread() - _allocatedBytesAtStart;
+        if (allocatedBytes > _memoryLimitBytes)
         {
-            throw new ScriptLimitException(
-                $"ERR script exceeded the memory limit of {MaxAllocatedBytes} bytes. Nothing was changed.");
+            throw CreateLimitException("ERR script exceeded the memory limit", allocatedBytes, _memoryLimitBytes);
+        }
+    }
+
+    /// <summary>Raises the memory limit for data that the script receives, if there is a large amount of it.</summary>
+    public void AllowMemoryFor(long bytes)
+    {
+        if (bytes > Limits.LargeBytes)
+        {
+            _memoryLimitBytes = Math.Min(_memoryLimitBytes + (MemoryPerValueByte * bytes), MaxMemoryBytes);
         }
     }
 
@@ -102,13 +118,17 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             }
 
             var writeCount = txn.WriteCount + (Publications?.Count ?? 0);
-            if (txn.WrittenBytes > Transaction.MaxWrittenBytes || writeCount > MaxWrites)
+            if (writeCount > MaxWrites)
             {
-                throw new ScriptLimitException(
-                    $"ERR script exceeded the write limit of {MaxWrites} rows or {Transaction.MaxWrittenBytes} bytes. "
-                    + "Nothing was changed.");
+                throw CreateLimitException(WriteLimitExceeded, writeCount, MaxWrites, "rows");
             }
 
+            if (txn.ExceedsWriteLimit)
+            {
+                throw CreateLimitException(WriteLimitExceeded, txn.WrittenBytes, Transaction.MaxWrittenBytes);
+            }
+
+            AllowMemoryFor(reply.CountTextBytes());
             return reply;
         }
         catch (CommandException e)
@@ -121,4 +141,8 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
             throw new OperationCanceledException(e.Message, e);
         }
     }
+
+    private static ScriptLimitException CreateLimitException(
+        string problem, long size, long limit, string unit = "bytes") =>
+        new($"{CommandException.DescribeLimit(problem, size, limit, unit)}. Nothing was changed.");
 }

@@ -17,7 +17,7 @@ namespace KvStore.Scripting;
 internal sealed class ScriptEngine
 {
     /// <summary>The length of the longest string that a script can create.</summary>
-    public const int MaxStringBytes = 4 << 20;
+    public const int MaxStringBytes = Limits.MaxValueBytes;
 
     private const int InstructionsPerHook = 500;
     private const int StepsPerHook = 5; // The cost of those instructions in Transaction.Steps (about 1 µs each).
@@ -66,6 +66,7 @@ internal sealed class ScriptEngine
         bool isReadOnly,
         string? functionName = null)
     {
+        txn.RequireDedicatedThreadIfLarge(request.ByteCount);
         var firstArgumentIndex = FirstKeyIndex + keyCount;
         var keys = ToLuaArray(request, FirstKeyIndex, keyCount);
         var arguments = ToLuaArray(request, firstArgumentIndex, request.Count - firstArgumentIndex);
@@ -75,6 +76,7 @@ internal sealed class ScriptEngine
             IsReadOnly = isReadOnly || script.IsReadOnly,
         };
 
+        context.AllowMemoryFor(request.ByteCount);
         var database = txn.Database;
         Reply reply;
         try

@@ -13,7 +13,22 @@ internal static class Limits
     /// <summary>The limit on channel names, tracking prefixes, consumer groups, consumers and producers.</summary>
     public const int MaxNameBytes = 1024;
 
-    public const int MaxValueBytes = 1 << 20;
+    /// <summary>The size limit of a string, and of an element of a collection.</summary>
+    public const int MaxValueBytes = 64 << 20;
+
+    /// <summary>The size limit of a value that is written over HTTP.</summary>
+    public const int MaxHttpValueBytes = 1 << 20;
+
+    /// <summary>
+    /// The size limit of a Redis request or reply. It leaves room for other arguments beside the largest value.
+    /// </summary>
+    public const int MaxRequestBytes = MaxValueBytes + (16 << 20);
+
+    /// <summary>
+    /// The size above which a request, a reply or a write is <i>large</i>: too large to be copied on a shared thread,
+    /// sent to a peer in one piece, or held in memory for every client at once.
+    /// </summary>
+    public const int LargeBytes = 2 << 20;
 
     /// <summary>
     /// Returns whether a key is 1 to <see cref="MaxTextKeyBytes"/> bytes of UTF-8 without U+0000. Formats before

@@ -12,11 +12,12 @@ internal static class RebuildCommands
 {
     private const int MaxArguments = 1_000;
 
-    // Half of a node's request limit. It is both the largest element and the size at which a new command starts.
-    private const int MaxBytes = 4 << 20;
+    // The size at which a new command starts.
+    private const int MaxBytes = 1 << 20;
 
     /// <summary>The reason reported for a key that <see cref="IsTooLarge"/>.</summary>
-    public static string TooLargeReason { get; } = $"the value or one of its elements exceeds {MaxBytes} bytes";
+    public static string TooLargeReason { get; } =
+        $"the value or one of its elements exceeds {Limits.MaxValueBytes} bytes";
 
     /// <summary>Whether the key can be neither restored from its payload nor rebuilt element by element.</summary>
     public static bool IsTooLarge(RdbKey key) =>
@@ -30,7 +31,7 @@ internal static class RebuildCommands
     }
 
     private static bool IsTooLarge(RdbElement element) =>
-        element.Name.Length > MaxBytes || element.Value.Length > MaxBytes;
+        element.Name.Length > Limits.MaxValueBytes || element.Value.Length > Limits.MaxValueBytes;
 
     private static IEnumerable<ReadOnlyMemory<byte>[]> CreateForElements(ReadOnlyMemory<byte> key, RdbValue value)
     {

@@ -11,7 +11,7 @@ internal sealed class ReplicationClient : IDisposable
     private const int MaxBatchBytes = 1 << 20;
 
     // A node rejects larger requests, so they are skipped. Verification then finds the affected key.
-    private const int MaxCommandBytes = 7 << 20;
+    private const int MaxCommandBytes = RdbPayload.MaxBytes;
 
     private const string EofMarkerPrefix = "$EOF:";
 

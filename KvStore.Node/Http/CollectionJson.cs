@@ -11,7 +11,7 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class CollectionJson
 {
-    private const long MaxCollectionBytes = 64 << 20;
+    private const long MaxCollectionBytes = Limits.MaxRequestBytes;
 
     /// <summary>Returns the snake_case name that the HTTP API uses for a data type.</summary>
     public static string GetTypeName(DataType type) => type switch

@@ -50,7 +50,7 @@ internal static class WriteProblems
     {
         var size = contentLength is null ? "too large" : $"{contentLength} bytes";
         var detail = $"The request body is {size}. The limits are {WriteRequest.MaxBodyBytes} bytes for the body, "
-            + $"{Limits.MaxValueBytes} bytes (1 MiB) for a value, and {Limits.MaxTextKeyBytes} bytes for a key.";
+            + $"{Limits.MaxHttpValueBytes} bytes (1 MiB) for a value, and {Limits.MaxTextKeyBytes} bytes for a key.";
         return new ApiProblem(StatusCodes.Status413PayloadTooLarge, detail)
         {
             Errors = new Dictionary<string, string[]> { ["body"] = [detail] },

@@ -25,7 +25,7 @@ namespace KvStore.Node.Peers;
 internal static class MessageCodec
 {
     /// <summary>The maximum length of a frame that is accepted.</summary>
-    public const int MaxMessageBytes = 64 << 20;
+    public const int MaxMessageBytes = 192 << 20;
 
     private const int ProtobufKindBase = 32; // Added to the kind of a message whose fields are protobuf.
     private const int KindOffset = sizeof(int);

@@ -2,7 +2,7 @@ namespace KvStore.Resp.Rdb;
 
 /// <summary>A key to be imported from another server, with its value in both serialized and parsed form.</summary>
 /// <param name="Payload">
-/// The <c>DUMP</c> payload. It is omitted if it is too large for one <c>RESTORE</c> request, and the key must then be
+/// The <c>DUMP</c> payload. It is omitted if it is too large for a quick <c>RESTORE</c>, and the key must then be
 /// rebuilt from <paramref name="Value"/>.
 /// </param>
 /// <param name="Value">The parsed value, or null if its data type is unsupported.</param>
@@ -10,8 +10,8 @@ namespace KvStore.Resp.Rdb;
 internal sealed record RdbKey(
     ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
 {
-    // A request is limited to 8 MiB, including the key and the other arguments.
-    private const int MaxPayloadBytes = (8 << 20) - (16 << 10);
+    // Restoring many small elements takes many times the payload's size in memory, and is one long transaction.
+    private const int MaxPayloadBytes = 8 << 20;
 
     /// <summary>Creates a key from the result of <c>DUMP</c>.</summary>
     public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs)

@@ -15,6 +15,7 @@ internal sealed class RdbReader
     private const int MinBufferBytes = 64 << 10;
     private const int NotCapturing = -1;
 
+    private readonly long _budget = long.MaxValue;
     private readonly Stream? _stream;
     private byte[] _buffer = []; // Backs _data when reading from a stream.
     private ReadOnlyMemory<byte> _data; // The input that is in memory. The three offsets below are relative to it.
@@ -29,6 +30,7 @@ internal sealed class RdbReader
     public RdbReader(ReadOnlyMemory<byte> bytes, long maxBytes = long.MaxValue)
     {
         _data = bytes;
+        _budget = maxBytes;
         _remainingBudget = maxBytes;
     }
 
@@ -87,7 +89,11 @@ internal sealed class RdbReader
     public void ChargeBytes(long bytes)
     {
         _remainingBudget -= bytes;
-        RdbException.ThrowIf(_remainingBudget < 0, "The value is too large");
+        if (_remainingBudget < 0)
+        {
+            throw new RdbException(CommandException.DescribeLimit(
+                "The value is too large", _budget - _remainingBudget, _budget, "bytes or more"));
+        }
     }
 
     public byte ReadByte() => Read(1).Span[0];

@@ -108,8 +108,11 @@ internal sealed class ChunkedString
 
     /// <summary>Writes the metadata under a key. The caller deletes the elements of any other value there.</summary>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
-    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs) =>
+    public void Save(ReadOnlyMemory<byte> key, long expiresAtMs)
+    {
+        _txn.RequireFormatForValue(Metadata.StringBytes);
         _txn.PutRow(key, Metadata.ToByteArray(), DataType.ChunkedString, expiresAtMs, _rows.Version);
+    }
 
     /// <summary>Deletes all extents and pages without reading any, since their names follow from the length.</summary>
     public void DeleteRows()

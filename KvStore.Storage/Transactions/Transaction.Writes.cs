@@ -14,6 +14,13 @@ internal sealed partial class Transaction
     /// <summary>The length above which <see cref="Put"/> stores a value as a <see cref="ChunkedString"/>.</summary>
     public const int MaxInlineStringBytes = 16 << 10;
 
+    /// <summary>The first format version whose nodes accept large values, and entries in fragments.</summary>
+    public const int MinFormatForLargeValues = 3;
+
+    // The limits of earlier formats.
+    private const int MaxLegacyValueBytes = 1 << 20;
+    private const int MaxLegacyWrittenBytes = 32 << 20;
+
     private const int MinFormatForPackedRows = 1;
     private const int MinFormatForSmallBlocks = 2;
     private const int MinFormatForDeleteAll = 2;
@@ -180,7 +187,22 @@ internal sealed partial class Transaction
     {
         WriteCount++;
         WrittenBytes += bytes;
+        RequireDedicatedThreadIfLarge(WrittenBytes);
+        if (WrittenBytes > MaxLegacyWrittenBytes)
+        {
+            RequireFormat(MinFormatForLargeValues);
+        }
+
         return !IsTooLarge;
+    }
+
+    /// <summary>Declares the format version that a string or an element of the given length needs.</summary>
+    public void RequireFormatForValue(int length)
+    {
+        if (length > MaxLegacyValueBytes)
+        {
+            RequireFormat(MinFormatForLargeValues);
+        }
     }
 
     /// <summary>
@@ -338,6 +360,7 @@ internal sealed partial class Transaction
 
     private void AddWrite(in StateRow row)
     {
+        RequireFormatForValue(row.Value.Length);
         if (!TryChargeWrite(row.Key.Length + row.Value.Length))
         {
             return;

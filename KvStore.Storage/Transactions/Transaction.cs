@@ -22,8 +22,13 @@ namespace KvStore.Storage.Transactions;
 /// </param>
 internal sealed partial class Transaction(KeySource source, bool isSingleKey = false)
 {
-    /// <summary>The limit on <see cref="WrittenBytes"/>. It keeps an entry below the 64 MiB message limit.</summary>
-    public const int MaxWrittenBytes = 32 << 20;
+    /// <summary>
+    /// The limit on <see cref="WrittenBytes"/>. It fits the largest member of a sorted set, which is stored twice.
+    /// </summary>
+    public const int MaxWrittenBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
+
+    /// <summary>The limit on <see cref="WriteCount"/>, since a small row takes several times its size.</summary>
+    public const int MaxWrites = 2_000_000;
 
     private const int ValueBytesPerStep = 4 << 10;
 
@@ -88,7 +93,10 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
     /// dropped, so the caller must discard the result.
     /// </summary>
-    public bool IsTooLarge => RemainingReadBytes < 0 || WrittenBytes > MaxWrittenBytes;
+    public bool IsTooLarge => RemainingReadBytes < 0 || ExceedsWriteLimit;
+
+    /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
+    public bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;
 
     /// <summary>The cluster's format version, which every node can read. See <see cref="FormatVersions"/>.</summary>
     public int Format => source.Format;
@@ -288,6 +296,18 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
         }
 
         _modifiedCollections.Clear();
+    }
+
+    /// <summary>
+    /// Keeps large copies off shared threads. Dedicated threads are few, which also bounds the memory of the copies.
+    /// </summary>
+    /// <exception cref="OffloadRequiredException">The size is large, and the thread has a step budget.</exception>
+    public void RequireDedicatedThreadIfLarge(long bytes)
+    {
+        if (bytes > Limits.LargeBytes && StepBudget < long.MaxValue)
+        {
+            throw new OffloadRequiredException();
+        }
     }
 
     /// <summary>Counts a value that the command is going to use toward the transaction's limits.</summary>

@@ -43,14 +43,14 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     [Fact]
     public async Task Data_that_the_cluster_cannot_store_is_listed_and_the_rest_is_imported()
     {
-        // 0x80 introduces a 32-bit big-endian length, here 2 MiB.
-        byte[] oversizedKey = [StringType, 3, .. "big"u8, 0x80, 0, 0x20, 0, 0, .. new byte[2 << 20]];
+        // 0x80 introduces a 32-bit big-endian length, here 65 MiB.
+        byte[] oversizedKey = [StringType, 3, .. "big"u8, 0x80, 4, 0x10, 0, 0, .. new byte[65 << 20]];
         var file = WriteRdbFile([.. CityKey, .. oversizedKey, SelectDatabase, 3, .. CityKey]);
 
         var text = (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertExitCode(3).Output;
         var report = (await KvStoreCli.RunAsync("import", file, "--to", Target, "--json")).AssertExitCode(3).Json;
 
-        Assert.Matches(@"^The target is missing:\s+'big': ERR .*\s+database 3 \(keys: 1\)", text);
+        Assert.Matches(@"^The target is missing:\s+'big': .*67108864.*\s+database 3 \(keys: 1\)", text);
         Assert.False(report.GetProperty("complete").GetBoolean());
         Assert.Equal(2, report.GetInt64("keys_verified"));
         Assert.Equal("big", report.GetProperty("missing")[0].GetString("key"));

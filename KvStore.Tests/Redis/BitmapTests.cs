@@ -151,14 +151,14 @@ public sealed class BitmapTests
     [Fact]
     public void Setting_a_bit_beyond_the_value_size_limit_is_rejected()
     {
-        const int MaxBits = 8 << 20;
+        const int MaxBits = 8 * (64 << 20);
         using var store = new CommandHarness();
 
         Assert.Equal(":0", store.Run("SETBIT", "a", $"{MaxBits - 1}", "1"));
-        Assert.Equal(":1048576", store.Run("STRLEN", "a"));
+        Assert.Equal(":67108864", store.Run("STRLEN", "a"));
         Assert.StartsWith("-ERR string exceeds", store.Run("SETBIT", "a", $"{MaxBits}", "1"));
         Assert.StartsWith("-ERR string exceeds", store.Run("BITFIELD", "a", "SET", "u8", $"{MaxBits - 7}", "1"));
         Assert.StartsWith("-ERR LCS inputs are too long", store.Run("LCS", "a", "a"));
-        Assert.Equal(":8388607", store.Run("BITPOS", "a", "1"));
+        Assert.Equal($":{MaxBits - 1}", store.Run("BITPOS", "a", "1"));
     }
 }

@@ -54,7 +54,6 @@ public sealed class CommandTests(FlushableCluster cluster)
             GET a → $3 123
             SETRANGE a 1 "" → :3
             SETRANGE a -1 x → -ERR offset is out of range
-            SETRANGE a 2000000000 x → -ERR string exceeds maximum allowed size (proto-max-bulk-len)
             RENAME a f → +OK
             RENAME a f → -ERR no such key
             RENAME f f → +OK

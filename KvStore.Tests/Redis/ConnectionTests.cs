@@ -205,12 +205,12 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     public async Task Reply_size_and_read_volume_are_limited()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        const int Reads = 65;
+        const int Reads = 81;
         await client.ExecuteAsync("DEL b");
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
 
         Assert.StartsWith(
-            "-ERR the reply would exceed 67108864 bytes",
+            "-ERR the reply is too large: 8",
             await client.ExecuteAsync($"MGET{string.Concat(Enumerable.Repeat(" a", Reads))}"),
             StringComparison.Ordinal);
         foreach (var command in (string[])["MULTI", "SET b 1", .. Enumerable.Repeat("GET a", Reads)])
@@ -219,14 +219,14 @@ public sealed class ConnectionTests(FlushableCluster cluster)
         }
 
         Assert.StartsWith(
-            "-ERR the reply would exceed 67108864 bytes",
+            "-ERR the reply is too large: 8",
             await client.ExecuteAsync("EXEC"),
             StringComparison.Ordinal);
 
         // A command with a short reply must not keep the leader reading for seconds either.
         var many = string.Concat(Enumerable.Repeat(" a", 200));
         Assert.StartsWith(
-            "-ERR the keys hold more than 134217728 bytes",
+            "-ERR the command reads too much: ",
             await client.ExecuteAsync($"BITOP OR b{many}"),
             StringComparison.Ordinal);
         Assert.Equal(":200", await client.ExecuteAsync($"EXISTS{many}")); // It reads no values.
@@ -262,7 +262,7 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     [Fact]
     public async Task A_transaction_of_short_commands_cannot_exceed_the_write_size_limit()
     {
-        const int Copies = 33;
+        const int Copies = 145;
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
         await client.ExecuteAsync($"SET a {new string('x', 1 << 20)}");
         foreach (var command in (string[])["MULTI", .. Enumerable.Range(0, Copies).Select(i => $"COPY a copy{i}")])
@@ -270,8 +270,9 @@ public sealed class ConnectionTests(FlushableCluster cluster)
             await client.ExecuteAsync(command);
         }
 
-        Assert.Equal(
-            "-ERR a transaction writes at most 33554432 bytes of keys and values", await client.ExecuteAsync("EXEC"));
+        Assert.Matches(
+            @"^-ERR the transaction writes too much: 15\d{7} bytes or more, and the limit is 150994944$",
+            await client.ExecuteAsync("EXEC"));
         Assert.Equal("$-1", await client.ExecuteAsync("GET copy0"));
     }
 
@@ -310,17 +311,14 @@ public sealed class ConnectionTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Keys_and_values_have_the_same_limits_as_over_HTTP()
+    public async Task A_string_cannot_grow_beyond_64_MiB()
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        var longest = new string('x', 1 << 20);
+        await client.ExecuteAsync("DEL longest");
 
-        Assert.Equal("+OK", await client.ExecuteAsync($"SET a {longest}"));
-        Assert.Equal($":{1 << 20}", await client.ExecuteAsync("STRLEN a"));
-        foreach (var command in (string[])[$"SET a {longest}x", "APPEND a x"])
-        {
-            Assert.Equal(
-                "-ERR string exceeds maximum allowed size (proto-max-bulk-len)", await client.ExecuteAsync(command));
-        }
+        Assert.Equal($":{64 << 20}", await client.ExecuteAsync($"SETRANGE longest {(64 << 20) - 1} x"));
+        Assert.Equal(
+            "-ERR string exceeds maximum allowed size (proto-max-bulk-len): 67108865 bytes, and the limit is 67108864",
+            await client.ExecuteAsync("APPEND longest x"));
     }
 }

@@ -77,16 +77,16 @@ public sealed class DumpTests
     public void Dump_rejects_a_value_that_exceeds_the_reply_size_limit()
     {
         using var store = new CommandHarness();
-        var largestValue = new string('x', 1 << 20);
-        store.Run("SET", "a", largestValue);
-        for (var i = 0; i < 60; i++)
+        var value = new string('x', 1 << 20);
+        store.Run("SET", "a", value);
+        for (var i = 0; i < 79; i++)
         {
-            store.Run("RPUSH", "b", largestValue);
+            store.Run("RPUSH", "b", value);
         }
 
         Assert.Equal("+OK", store.Run("EVAL", CopyScript, "2", "a", "c", "0"));
         Assert.Equal(":1048576", store.Run("STRLEN", "c"));
-        Assert.StartsWith("-ERR the DUMP payload would exceed", store.Run("DUMP", "b"));
+        Assert.StartsWith("-ERR the DUMP payload is too large", store.Run("DUMP", "b"));
     }
 
     [Fact]

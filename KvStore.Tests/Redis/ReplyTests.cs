@@ -28,11 +28,11 @@ public sealed class ReplyTests
     public void The_size_limit_of_an_array_covers_items_at_every_depth()
     {
         Reply entry = new Reply[] { "1-0", new Reply[] { "field", new byte[1 << 20] } };
-        var entries = Enumerable.Repeat(entry, 65);
+        var entries = Enumerable.Repeat(entry, 81);
 
         Assert.Equal(ReplyKind.Error, Reply.Array(entries).Kind);
         Assert.Equal(ReplyKind.Error, Reply.Array(entries.ToArray()).Kind);
-        Assert.Equal(63, Reply.Array(entries.Take(63)).Items!.Length);
+        Assert.Equal(79, Reply.Array(entries.Take(79)).Items!.Length);
     }
 
     [Theory]

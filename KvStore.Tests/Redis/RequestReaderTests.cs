@@ -30,7 +30,7 @@ public sealed class RequestReaderTests
     [InlineData("*1\r\n$01\r\na\r\n", "Protocol error: invalid bulk length")]
     [InlineData("*1\r\n$4294967297\r\na\r\n", "Protocol error: invalid bulk length")]
     [InlineData("*1\r\n$-1\r\n", "Protocol error: invalid bulk length")]
-    [InlineData("*1\r\n$8388609\r\n", "Protocol error: invalid bulk length")]
+    [InlineData("*1\r\n$536870913\r\n", "Protocol error: invalid bulk length")]
     [InlineData("SET a \"b\r\n", "Protocol error: unbalanced quotes in request")]
     public void Resp_arrays_and_inline_commands_are_parsed_as_in_Redis(string sent, params string[] requests) =>
         Assert.Equal(requests, Read(Encoding.UTF8.GetBytes(sent), []));

@@ -170,7 +170,7 @@ public sealed class ScriptTests
         { "local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)", "script exceeded" },
         { "local t = {} while true do t[#t + 1] = ('x'):rep(1000000) end", "memory limit" },
         { "local s = 'x' while true do pcall(function() s = s .. s .. s end) end", "script exceeded" },
-        { "local s = 'x' while true do s = s .. s end", "too large" },
+        { "local s = 'x' while true do s = s .. s end", "memory limit" },
         { "return ('x'):rep(1e10)", "too large" },
         { "return ('x'):rep(1e6):gsub('x', ('y'):rep(1e6))", "too large" },
         { "for i = 1, 1e9 do redis.call('set', i, i) end", "write limit" },

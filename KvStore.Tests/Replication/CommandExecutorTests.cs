@@ -135,9 +135,9 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     [Theory]
-    [InlineData(Transaction.MaxWrittenBytes + 1, 0)]
+    [InlineData(int.MaxValue, 0)]
     [InlineData(0, FormatVersions.Latest + 1)]
-    public async Task A_limit_or_format_error_after_a_cache_miss_leads_to_reexecution(int writtenBytes, int format)
+    public async Task A_limit_or_format_error_after_a_cache_miss_leads_to_reexecution(int readBytes, int format)
     {
         StoreUncachedKey();
         var replies = new List<ReplyKind>();
@@ -153,7 +153,7 @@ public sealed class CommandExecutorTests : IDisposable
         {
             if (txn.Read(UncachedKey.Span).Value is null)
             {
-                txn.TryChargeWrite(writtenBytes);
+                txn.RemainingReadBytes -= readBytes;
                 txn.RequireFormat(format);
             }
 

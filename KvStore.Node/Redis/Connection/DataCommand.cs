@@ -17,7 +17,7 @@ internal delegate Reply DataHandler(Transaction txn, Arguments request);
 /// </summary>
 internal class DataCommand : ExecutableCommand
 {
-    private const long MaxReadBytes = 128 << 20;
+    private const long MaxReadBytes = Transaction.MaxWrittenBytes;
 
     /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
@@ -142,9 +142,18 @@ internal class DataCommand : ExecutableCommand
                 + "the upgrade. Start all nodes with the new version.";
         }
 
-        return txn.WrittenBytes > Transaction.MaxWrittenBytes
-            ? $"ERR a transaction writes at most {Transaction.MaxWrittenBytes} bytes of keys and values"
-            : $"ERR the keys hold more than {MaxReadBytes} bytes: request fewer at once";
+        // The command stops at a limit, so it is unknown how much more it would have needed.
+        const string TooManyWrites = "ERR the transaction writes too much";
+        if (txn.WriteCount > Transaction.MaxWrites)
+        {
+            return CommandException.DescribeLimit(TooManyWrites, txn.WriteCount, Transaction.MaxWrites, "rows or more");
+        }
+
+        var readBytes = MaxReadBytes - txn.RemainingReadBytes;
+        var (problem, bytes, limit) = txn.ExceedsWriteLimit
+            ? (TooManyWrites, txn.WrittenBytes, Transaction.MaxWrittenBytes)
+            : ("ERR the command reads too much", readBytes, MaxReadBytes);
+        return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
     }
 
     private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>

@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -16,19 +17,17 @@ namespace KvStore.Node.Redis.Connection;
 internal sealed class MultiState
 {
     private const int MaxCommands = 10_000;
-    private const int MaxBytes = 8 << 20;
+    private const int MaxReplyBytes = 8 << 20;
     private const int LongRunningThreshold = 1_000;
-
-    private static readonly string TooLarge =
-        $"ERR a transaction has at most {MaxCommands} commands and {MaxBytes} bytes";
+    private const string TooLarge = "ERR the transaction is too large";
 
     private static readonly string TooManyReplyBytes =
-        $"ERR the command was skipped, because the transaction's server commands have returned {MaxBytes} bytes";
+        $"ERR the command was skipped, because the transaction's server commands have returned {MaxReplyBytes} bytes";
 
     private readonly List<(DataCommand Command, Arguments Request)> _queued = [];
     private readonly List<(int Position, ExecutableCommand Command, Arguments Request)> _deferred = [];
     private int _receivedCount;
-    private int _receivedBytes;
+    private long _receivedBytes;
 
     public int Count => _queued.Count + _deferred.Count;
 
@@ -90,7 +89,8 @@ internal sealed class MultiState
         CommandException.ThrowIf(
             command.Has(CommandFlags.NoMulti) || command.FindSubcommand(request) is { IsNoMulti: true },
             "ERR Command not allowed inside a transaction");
-        CommandException.ThrowIf(Count == MaxCommands || _receivedBytes > MaxBytes, TooLarge);
+        CommandException.ThrowIfOverLimit(TooLarge, _receivedCount, MaxCommands, "commands");
+        CommandException.ThrowIfOverLimit(TooLarge, _receivedBytes, Limits.MaxRequestBytes);
         if (command is DataCommand dataCommand)
         {
             _queued.Add((dataCommand, request.Copy()));
@@ -107,7 +107,7 @@ internal sealed class MultiState
     public Reply Execute(Transaction txn)
     {
         var replies = Reply.Array(_queued
-            .TakeWhile(_ => txn.WrittenBytes <= Transaction.MaxWrittenBytes)
+            .TakeWhile(_ => !txn.ExceedsWriteLimit)
             .Select(queued => Execute(txn, queued.Command, queued.Request)));
         if (replies.Kind == ReplyKind.Error && !txn.HasCacheMiss)
         {
@@ -134,7 +134,7 @@ internal sealed class MultiState
             Reply reply;
             try
             {
-                CommandException.ThrowIf(bytes > MaxBytes, TooManyReplyBytes);
+                CommandException.ThrowIf(bytes > MaxReplyBytes, TooManyReplyBytes);
                 connection.Session.Refresh();
                 connection.Session.Authorize(command, request, AclContext.Multi);
                 reply = await command.ExecuteAfterTransactionAsync(connection, request);

@@ -97,8 +97,8 @@ internal abstract class Command
     /// </summary>
     public bool ReportsSubcommandArity { get; init; }
 
-    /// <summary>The maximum length of each argument of a write command.</summary>
-    public int MaxArgumentBytes { get; init; } = Limits.MaxValueBytes;
+    /// <summary>Whether an argument is a serialized value, which may be longer than the value itself.</summary>
+    public bool TakesPayload { get; init; }
 
     /// <summary>The index in <see cref="CommandTable.All"/>, which the table assigns.</summary>
     public int Id { get; set; }
@@ -117,7 +117,7 @@ internal abstract class Command
     /// <summary>Returns whether the command accepts that many arguments, including its name.</summary>
     public bool AcceptsArgumentCount(int count) => Arity > 0 ? count == Arity : count >= -Arity;
 
-    /// <summary>Validates the keys at fixed positions and, for a write, the length of every argument.</summary>
+    /// <summary>Validates the keys at fixed positions, and the length of every argument.</summary>
     /// <exception cref="CommandException">A key is invalid or an argument is too long.</exception>
     public void ValidateArguments(Arguments request)
     {
@@ -127,11 +127,11 @@ internal abstract class Command
             CommandException.ThrowIfInvalidKey(request[i].Span);
         }
 
-        if (IsWrite && request.ByteCount > MaxArgumentBytes)
+        if (request.ByteCount > Limits.MaxValueBytes && !TakesPayload)
         {
             for (var i = 1; i < request.Count; i++)
             {
-                CommandException.ThrowIf(request[i].Length > MaxArgumentBytes, CommandException.StringTooLong);
+                CommandException.ThrowIfValueTooLong(request[i].Length);
             }
         }
     }

@@ -14,12 +14,6 @@ namespace KvStore.Node.Redis.Commands.Keys;
 /// </summary>
 internal static class DumpCommands
 {
-    /// <summary>The size limit of a payload that a client sends.</summary>
-    public const int MaxRestorePayloadBytes = 8 << 20;
-
-    // Leaves a margin below the reply size limit of 64 MiB.
-    private const int MaxDumpPayloadBytes = 60 << 20;
-
     private const int MaxGroupOrConsumerNameBytes = short.MaxValue;
 
     // Decoding this many payload bytes takes about as long as reading a row; see Transaction.Steps.
@@ -31,7 +25,7 @@ internal static class DumpCommands
         new("restore", arity: -4, Write | DenyOom, AclCategories.Keyspace | AclCategories.Dangerous,
             KeySpec.One(KeyAccess.Write), Restore)
         {
-            MaxArgumentBytes = MaxRestorePayloadBytes,
+            TakesPayload = true,
         },
     ];
 
@@ -45,8 +39,7 @@ internal static class DumpCommands
 
         // If the read limit was exceeded, the value is incomplete and the caller replaces this reply with an error.
         var payload = txn.IsTooLarge ? [] : RdbPayload.Write(value);
-        CommandException.ThrowIf(
-            payload.Length > MaxDumpPayloadBytes, $"ERR the DUMP payload would exceed {MaxDumpPayloadBytes} bytes");
+        CommandException.ThrowIfOverLimit("ERR the DUMP payload is too large", payload.Length, RdbPayload.MaxBytes);
         return payload;
     }
 
@@ -98,8 +91,8 @@ internal static class DumpCommands
     {
         try
         {
-            var value = RdbPayload.Read(payload, Transaction.MaxWrittenBytes);
-            CommandException.ThrowIf(ExceedsSizeLimits(value), CommandException.StringTooLong);
+            var value = RdbPayload.Read(payload, Limits.MaxRequestBytes);
+            ValidateSizes(value);
             return value;
         }
         catch (RdbException e)
@@ -108,16 +101,29 @@ internal static class DumpCommands
         }
     }
 
-    private static bool ExceedsSizeLimits(RdbValue value)
+    private static void ValidateSizes(RdbValue value)
     {
-        if (value.Elements.Exists(item => Math.Max(item.Name.Length, item.Value.Length) > Limits.MaxValueBytes))
+        foreach (var element in value.Elements)
         {
-            return true;
+            CommandException.ThrowIfValueTooLong(Math.Max(element.Name.Length, element.Value.Length));
         }
 
-        return value.Stream is { } stream
-            && (stream.Entries.Exists(item => item.Entry.CalculateSize() > Limits.MaxValueBytes)
-                || stream.Groups.Exists(group => group.Name.Length > MaxGroupOrConsumerNameBytes
-                    || group.Consumers.Exists(consumer => consumer.Name.Length > MaxGroupOrConsumerNameBytes)));
+        if (value.Stream is not { } stream)
+        {
+            return;
+        }
+
+        foreach (var item in stream.Entries.SelectMany(entry => entry.Entry.FieldsAndValues))
+        {
+            CommandException.ThrowIfValueTooLong(item.Length);
+        }
+
+        var names = stream.Groups.SelectMany(
+            group => group.Consumers.Select(consumer => consumer.Name).Append(group.Name));
+        foreach (var name in names)
+        {
+            CommandException.ThrowIfOverLimit(
+                "ERR a group or consumer name is too long", name.Length, MaxGroupOrConsumerNameBytes);
+        }
     }
 }

@@ -100,8 +100,7 @@ internal static class SortCommands
             .Enumerate(txn, request[1], isDescending, keepsOrder ? offset : 0, keepsOrder ? limit : long.MaxValue)
             .ToList();
         var lookups = (long)elements.Count * (getPatterns.Count + (byPattern is null ? 0 : 1));
-        CommandException.ThrowIf(
-            lookups > MaxLookups, $"ERR SORT looks up at most {MaxLookups} values: sort fewer elements");
+        CommandException.ThrowIfOverLimit("ERR SORT would look up too many values", lookups, MaxLookups, "values");
         txn.Steps += lookups;
 
         var page = keepsOrder

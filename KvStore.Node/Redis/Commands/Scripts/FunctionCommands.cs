@@ -1,8 +1,8 @@
-using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Resp.Rdb;
 using KvStore.Scripting;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
@@ -35,7 +35,7 @@ internal static class FunctionCommands
             new("stats", arity: 2, AclCategories.None, "STATS", Stats) { IsReadOnly = true },
         ])
         {
-            MaxArgumentBytes = DumpCommands.MaxRestorePayloadBytes,
+            TakesPayload = true,
         },
     ];
 
@@ -111,7 +111,7 @@ internal static class FunctionCommands
         CommandException.ThrowIf(!RdbPayload.HasValidChecksum(request[2].Span), CommandException.BadPayload);
         try
         {
-            var sources = RdbPayload.ReadLibraries(request[2], Transaction.MaxWrittenBytes);
+            var sources = RdbPayload.ReadLibraries(request[2], Limits.MaxRequestBytes);
             FunctionLibraries.Add(txn, sources, replace: policy == "REPLACE", deleteOthers: policy == "FLUSH");
             return Reply.Ok;
         }

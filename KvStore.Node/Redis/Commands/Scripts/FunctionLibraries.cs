@@ -50,7 +50,7 @@ internal static class FunctionLibraries
         var oldIndex = ReadFunctionIndex(txn);
         var newIndex = deleteOthers ? [] : new Dictionary<string, string>(oldIndex);
         var names = sources.ConvertAll(source => AddToIndex(txn, newIndex, source, replace));
-        CommandException.ThrowIf(newIndex.Count > MaxFunctions, $"ERR there can be at most {MaxFunctions} functions");
+        CommandException.ThrowIfOverLimit("ERR too many functions", newIndex.Count, MaxFunctions, "functions");
         WriteIndex(txn, oldIndex, newIndex);
         foreach (var (name, source) in names.Zip(sources))
         {

@@ -39,9 +39,8 @@ internal static class TransactionCommands
     private static async Task<Reply> WatchAsync(RedisConnection connection, Arguments request)
     {
         CommandException.ThrowIf(connection.Multi is not null, "ERR WATCH inside MULTI is not allowed");
-        CommandException.ThrowIf(
-            connection.WatchedKeys.Count + request.Count > MaxWatchedKeys,
-            $"ERR at most {MaxWatchedKeys} keys can be watched");
+        CommandException.ThrowIfOverLimit(
+            "ERR too many keys to watch", connection.WatchedKeys.Count + request.Count - 1, MaxWatchedKeys, "keys");
 
         // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
         List<WatchedKey> captured = [];

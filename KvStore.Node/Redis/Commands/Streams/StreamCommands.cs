@@ -120,7 +120,6 @@ internal static class StreamCommands
             bytes += StreamEntryCodec.GetEncodedBytes(request[i].Length);
         }
 
-        CommandException.ThrowIf(bytes > Limits.MaxValueBytes, CommandException.StringTooLong);
         var entry = new byte[bytes];
         var offset = 0;
         for (var i = start; i < request.Count; i++)

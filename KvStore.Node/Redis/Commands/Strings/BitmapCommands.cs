@@ -177,9 +177,7 @@ internal static class BitmapCommands
         for (var i = 0; i < replies.Length; i++)
         {
             var operation = operations[i];
-            CommandException.ThrowIf(
-                operation.IsWrite && operation.Field.RequiredBytes > Limits.MaxValueBytes,
-                CommandException.StringTooLong);
+            CommandException.ThrowIfValueTooLong(operation.IsWrite ? operation.Field.RequiredBytes : 0);
             replies[i] = operation.Apply(bitmap) ?? Reply.Null;
         }
 

@@ -31,8 +31,7 @@ internal static class LcsCommand
             options.Has("LEN") && options.Has("IDX"),
             "ERR If you want both the length and indexes, please just use IDX.");
         var cells = (long)a.Length * b.Length;
-        CommandException.ThrowIf(
-            cells > MaxCells, $"ERR LCS inputs are too long: the product of their lengths must not exceed {MaxCells}");
+        CommandException.ThrowIfOverLimit("ERR LCS inputs are too long", cells, MaxCells, "pairs of bytes");
         txn.Steps += cells / CellsPerStep;
 
         var matches = FindMatches(a.Span, b.Span);

@@ -219,7 +219,7 @@ internal static class StringCommands
     private static int Overwrite(
         Transaction txn, ReadOnlyMemory<byte> key, StoredString value, long offset, ReadOnlyMemory<byte> bytes)
     {
-        CommandException.ThrowIf(offset > Limits.MaxValueBytes - bytes.Length, CommandException.StringTooLong);
+        CommandException.ThrowIfValueTooLong(long.CreateSaturating((Int128)offset + bytes.Length));
         if (offset == 0 && bytes.Length >= value.Length)
         {
             txn.Put(key, bytes, value.ExpiresAtMs);

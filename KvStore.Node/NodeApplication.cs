@@ -107,6 +107,7 @@ internal static class NodeApplication
         services.AddSingleton<UserStore>();
         services.AddSingleton<PubSubBroker>();
         services.AddSingleton<ServerStatistics>();
+        services.AddSingleton<RedisBinding>();
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton<NodeMetrics>();

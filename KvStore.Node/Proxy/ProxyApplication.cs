@@ -1,4 +1,6 @@
 using KvStore.Node.Configuration;
+using KvStore.Node.Listeners;
+using KvStore.Node.Proxy.Redis;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 
@@ -26,6 +28,8 @@ internal static class ProxyApplication
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
+        builder.Services.AddSingleton<RedisBinding>();
+        builder.Services.AddHostedService<RedisEndpoint>();
 
         var app = builder.Build();
         if (options.Certificates is { } certificates)

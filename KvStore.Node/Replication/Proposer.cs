@@ -188,7 +188,8 @@ internal sealed class Proposer(
 
         if (command.RequiresCommit && raft.HasLostQuorum)
         {
-            return Reject(PendingWrites.DescribeLostQuorum(raft));
+            return new Verdict.Respond(
+                new WriteResult.Rejected(PendingWrites.DescribeLostQuorum(raft)) { IsLeadershipInDoubt = true });
         }
 
         if (isLogFull)

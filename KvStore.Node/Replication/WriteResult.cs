@@ -36,7 +36,10 @@ internal abstract record WriteResult
     internal sealed record Rejected(string Reason) : WriteResult
     {
         /// <summary>The node is shutting down, so a retry has to go to its successor.</summary>
-        public static Rejected Stopping { get; } = new("The node is stopping.");
+        public static Rejected Stopping { get; } = new("The node is stopping.") { IsLeadershipInDoubt = true };
+
+        /// <summary>Whether the cause is that this node is losing its leadership.</summary>
+        public bool IsLeadershipInDoubt { get; init; }
     }
 
     /// <summary>This node is not the leader.</summary>

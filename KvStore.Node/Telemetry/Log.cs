@@ -61,4 +61,7 @@ internal static partial class Log
 
     [LoggerMessage(401, LogLevel.Warning, "Cannot reach {NodeId}: {Reason}")]
     public static partial void NodeUnreachable(this ILogger logger, string nodeId, string reason);
+
+    [LoggerMessage(402, LogLevel.Warning, "Cannot connect to the Redis listener of {NodeId}: {Reason}")]
+    public static partial void RedisListenerUnreachable(this ILogger logger, string nodeId, string reason);
 }

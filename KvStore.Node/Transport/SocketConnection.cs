@@ -62,6 +62,9 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     /// </summary>
     public bool CanContinueInline => Poller.Current is not { } current || current == _poller;
 
+    /// <summary>The poller whose thread reads this connection.</summary>
+    public Poller Poller => _poller;
+
     /// <summary>Moves the connection to another poller, and thus to another thread.</summary>
     public void MoveTo(Poller poller)
     {
@@ -109,6 +112,20 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         }
     }
 
+    /// <summary>Sends the end of the stream after all written data. The input stays open.</summary>
+    public async Task ShutdownSendAsync()
+    {
+        _output.Complete();
+        await _output.Drained;
+        lock (_closed)
+        {
+            if (_isClosed == 0)
+            {
+                Shutdown(SocketShutdown.Send);
+            }
+        }
+    }
+
     /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
@@ -132,11 +149,11 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         await base.DisposeAsync();
     }
 
-    private void Shutdown()
+    private void Shutdown(SocketShutdown direction = SocketShutdown.Both)
     {
         try
         {
-            _socket.Shutdown(SocketShutdown.Both);
+            _socket.Shutdown(direction);
         }
         catch (SocketException)
         {

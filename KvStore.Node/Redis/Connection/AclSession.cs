@@ -27,12 +27,16 @@ internal sealed class AclSession(RedisConnection connection)
         }
     }
 
+    /// <summary>The credentials of a relayed client, which its proxy presents again after a failover.</summary>
+    public (string UserName, byte[] Password)? Credentials { get; private set; }
+
     /// <summary>
     /// Enters the state of a new connection: the default user if that needs no password, otherwise unauthenticated.
     /// </summary>
     public void Reset()
     {
         _isExplicitlyAuthenticated = false;
+        Credentials = null;
         User = _snapshot.Find(User.DefaultName) is { IsPasswordless: true } defaultUser ? defaultUser : null;
     }
 
@@ -48,6 +52,7 @@ internal sealed class AclSession(RedisConnection connection)
         }
 
         User = user;
+        Credentials = connection.Relay is null ? null : (userName, password.ToArray());
         _isExplicitlyAuthenticated = true;
     }
 

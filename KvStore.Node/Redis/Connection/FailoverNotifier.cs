@@ -6,6 +6,7 @@ namespace KvStore.Node.Redis.Connection;
 /// Makes Redis clients discover a new leader promptly; left alone, they take many seconds to notice. Clients that
 /// listen for failover announcements get one. Other connections are closed, so that their clients reconnect and look
 /// for the leader. Connections used only for pub/sub stay open, because any node can serve them.
+/// Connections from a proxy are handed back to it when this node stops leading.
 /// </summary>
 internal sealed class FailoverNotifier(RedisListener listener)
 {
@@ -14,6 +15,9 @@ internal sealed class FailoverNotifier(RedisListener listener)
     private static readonly byte[] StackExchangeChannel = "__Booksleeve_MasterChanged"u8.ToArray();
 
     private static readonly byte[] SentinelChannel = "+switch-master"u8.ToArray();
+
+    // The last commands of a deposed leader can still publish messages when they complete.
+    private static readonly TimeSpan SubscriberDetachDelay = TimeSpan.FromMilliseconds(100);
 
     private readonly string _nodeId = listener.Options.NodeId;
     private string? _leaderId;
@@ -31,6 +35,11 @@ internal sealed class FailoverNotifier(RedisListener listener)
             if (leaderId is not null)
             {
                 AnnounceLeader(previousLeaderId);
+            }
+
+            if (leaderId != _nodeId)
+            {
+                await DetachRelayedClientsAsync(stopping);
             }
         }
     }
@@ -61,7 +70,7 @@ internal sealed class FailoverNotifier(RedisListener listener)
             .Select(connection => connection.Application)
             .ToHashSet();
 
-        foreach (var connection in connections)
+        foreach (var connection in connections.Where(connection => !connection.RequiresLeader))
         {
             var connectedAfterChange = _leaderId is not null && connection.ConnectedAt >= leaderKnownAt;
             if (connectedAfterChange || connection.IsPubSubOnly || exemptApplications.Contains(connection.Application))
@@ -78,6 +87,17 @@ internal sealed class FailoverNotifier(RedisListener listener)
             {
                 connection.RequestClose();
             }
+        }
+    }
+
+    private async Task DetachRelayedClientsAsync(CancellationToken stopping)
+    {
+        var relayed = listener.Connections.Where(connection => connection.RequiresLeader).ToList();
+        relayed.FindAll(connection => !connection.HasSubscriptions).ForEach(connection => connection.RequestClose());
+        if (relayed.Count > 0)
+        {
+            await Task.Delay(SubscriberDetachDelay, stopping);
+            relayed.ForEach(connection => connection.RequestClose());
         }
     }
 

@@ -2,6 +2,7 @@ using System.IO.Pipelines;
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
+using KvStore.Node.Redis.Relay;
 using KvStore.Node.Replication;
 using KvStore.Node.Transport;
 using KvStore.Resp;
@@ -28,18 +29,22 @@ internal sealed partial class RedisConnection
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     private readonly PipeReader _input = transport.Transport.Input;
-    private readonly PipeWriter _output = transport.Transport.Output;
     private readonly RequestReader _requestReader = new();
 
     private TaskCompletionSource? _wakeWhileBlocked;
+    private PipeWriter _output = transport.Transport.Output;
+    private long _consumedBytes; // Of the input, up to the start of the current read.
+    private long _requestEnd; // The offset in the input at which the latest request ended.
     private long _unauthenticatedBytes;
     private long _threadPoolRequestCount;
     private bool _isClosing; // Set by the connection itself; no further request is executed.
     private volatile bool _isCloseRequested;
+    private volatile bool _isKilled;
     private volatile bool _isLeaderCheckRequested;
 
     /// <summary>
-    /// Closes the connection gracefully, after the requests that it has received have their replies. Thread-safe.
+    /// Closes the connection gracefully, after the requests that it has received have their replies. A proxy then moves
+    /// its client to the leader. Thread-safe.
     /// </summary>
     public void RequestClose()
     {
@@ -60,6 +65,7 @@ internal sealed partial class RedisConnection
     /// <summary>Closes the connection gracefully, and unblocks the client if it is blocked. Thread-safe.</summary>
     public void Kill()
     {
+        _isKilled = true;
         RequestClose();
         BlockedCommand?.Unblock(Reply.NullArray);
     }
@@ -99,6 +105,28 @@ internal sealed partial class RedisConnection
     /// <exception cref="TimeoutException">The client does not read its replies.</exception>
     public async Task RunAsync()
     {
+        var isSessionOver = false;
+        try
+        {
+            isSessionOver = await ServeRequestsAsync();
+        }
+        catch (LeadershipLostException)
+        {
+            // The proxy sends the unanswered requests to the next leader.
+        }
+
+        if (Relay is { } relay)
+        {
+            await EndRelayAsync(relay, disconnectsClient: isSessionOver || _isKilled);
+        }
+    }
+
+    void IThreadPoolWorkItem.Execute() => Wake();
+
+    // Returns whether the client or one of its requests closed the connection, rather than the node.
+    private async Task<bool> ServeRequestsAsync()
+    {
+        var isInputComplete = false;
         var isLastRead = false;
         while (!isLastRead)
         {
@@ -106,7 +134,8 @@ internal sealed partial class RedisConnection
             Replies.WakeWhenReady();
             var received = await _input.ReadAsync();
             var unread = received.Buffer;
-            isLastRead = received.IsCompleted || _isCloseRequested;
+            isInputComplete = received.IsCompleted;
+            isLastRead = isInputComplete || _isCloseRequested;
             var shouldCheckLeader = _isLeaderCheckRequested && Interlocked.Exchange(ref _isLeaderCheckRequested, false);
 
             // The read may have completed inline on a socket thread or on the replication loop, which other clients
@@ -124,6 +153,20 @@ internal sealed partial class RedisConnection
 
             for (var count = 0; !_isClosing && _requestReader.TryRead(ref unread, out var request); count++)
             {
+                var requestStart = _requestEnd;
+                _requestEnd = _consumedBytes + received.Buffer.Length - unread.Length;
+                if (requestStart == 0 && RelayHandshake.IsHandshake(request))
+                {
+                    AcceptRelay(request);
+                    continue;
+                }
+
+                if (MustDetach)
+                {
+                    await DrainRepliesAsync(drainAll: true);
+                    throw new LeadershipLostException();
+                }
+
                 if (!unread.IsEmpty && count % CacheTable.MaxPrefetchCount == 0)
                 {
                     PrefetchKeys(unread.FirstSpan);
@@ -144,6 +187,7 @@ internal sealed partial class RedisConnection
                 }
 
                 FinishRequest(request);
+                Relay?.OnRequest(_requestEnd - requestStart);
                 if (Replies.IsFull || _output.UnflushedBytes > FlushThresholdBytes)
                 {
                     await DrainRepliesAsync(drainAll: false);
@@ -159,15 +203,15 @@ internal sealed partial class RedisConnection
 
             Calls.Flush();
             listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
+            _consumedBytes += received.Buffer.Length - unread.Length;
             _input.AdvanceTo(unread.Start, unread.End);
-            isLastRead |= _isClosing || (shouldCheckLeader && !KnowsNodeIsLeader);
+            isLastRead |= _isClosing || Relay?.HasRestoreFailed == true || (shouldCheckLeader && !KnowsNodeIsLeader);
         }
 
         await DrainRepliesAsync(drainAll: true);
         await SendReadyAsync();
+        return isInputComplete || _isClosing;
     }
-
-    void IThreadPoolWorkItem.Execute() => Wake();
 
     private void Wake()
     {
@@ -225,6 +269,11 @@ internal sealed partial class RedisConnection
     {
         Session.Refresh();
         Calls.Current = null; // A rejected request does not count as a call.
+        if (Relay?.TryRestoreWatch(request) == true)
+        {
+            return ValueTask.CompletedTask;
+        }
+
         if (Multi is { } multi)
         {
             var found = listener.Commands.Find(request[0].Span);
@@ -271,8 +320,12 @@ internal sealed partial class RedisConnection
     private async ValueTask SendReadyAsync()
     {
         await WriteReadyRepliesAsync();
-        WriteMessages();
-        WriteInvalidations();
+        if (Relay?.IsRestoring != true)
+        {
+            WriteMessages();
+            WriteInvalidations();
+        }
+
         await FlushAsync();
     }
 
@@ -314,8 +367,14 @@ internal sealed partial class RedisConnection
     private ValueTask FlushIfLargeAsync() =>
         _output.UnflushedBytes > FlushThresholdBytes ? FlushAsync() : ValueTask.CompletedTask;
 
+    private ValueTask FlushAsync()
+    {
+        Relay?.WriteCheckpoint();
+        return FlushOutputAsync();
+    }
+
     // Waits only while the unsent output exceeds the limit that RedisListener sets on the transport.
-    private async ValueTask FlushAsync()
+    private async ValueTask FlushOutputAsync()
     {
         if (_output.UnflushedBytes == 0)
         {

@@ -20,12 +20,12 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public RedisListener Listener => listener;
 
     /// <summary>The ID that <c>CLIENT ID</c> returns.</summary>
-    public long Id => id;
+    public long Id { get; private set; } = id;
 
     /// <summary>The timestamp at which the client connected.</summary>
     public long ConnectedAt { get; } = listener.Loop.Timestamp;
 
-    public string RemoteAddress => $"{transport.RemoteEndPoint}";
+    public string RemoteAddress => $"{RemoteEndPoint}";
 
     public string LocalAddress => $"{transport.LocalEndPoint}";
 
@@ -36,7 +36,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public string Name { get; set; } = "";
 
     /// <summary>Identifies the client application: all its connections share a host and a name.</summary>
-    public (IPAddress? Host, string Name) Application => ((transport.RemoteEndPoint as IPEndPoint)?.Address, Name);
+    public (IPAddress? Host, string Name) Application => ((RemoteEndPoint as IPEndPoint)?.Address, Name);
 
     /// <summary>The client library's name, set by <c>CLIENT SETINFO</c>.</summary>
     public string LibraryName { get; set; } = "";
@@ -82,7 +82,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
     /// <summary>The invalidations to send to this client, for itself or for clients that redirect to it.</summary>
     public InvalidationQueue Invalidations =>
-        field ?? Interlocked.CompareExchange(ref field, new InvalidationQueue(id, Wake), null) ?? field;
+        field ?? Interlocked.CompareExchange(ref field, new InvalidationQueue(Id, Wake), null) ?? field;
 
     /// <summary>
     /// For <c>WAIT</c>: the log index of the client's last write, and how many followers had acknowledged that write
@@ -107,6 +107,8 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
 
     LocalScriptCache IRedisCaller.LocalScripts => listener.LocalScripts;
 
+    private EndPoint? RemoteEndPoint => _relayedAddress ?? transport.RemoteEndPoint;
+
     CommandTable IRedisCaller.Commands => listener.Commands;
 
     bool IRedisCaller.CanReadAllKeys => Session.User is { CanReadAllKeys: true };
@@ -122,7 +124,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         listener.Info.Format(txn, sections, this);
 
     /// <inheritdoc/>
-    public int CountAcknowledgements() => listener.Loop.Status.IsWritableLeader
+    public int CountAcknowledgements() => RequiresLeader || listener.Loop.Status.IsWritableLeader
         ? LastWrite.ReplicatedTo
         : throw new CommandException("ERR WAIT cannot be used with replica instances.");
 
@@ -197,7 +199,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// Returns the leader's ID if this node is a follower that may run the client's scripts itself, or else null.
     /// </summary>
     public string? FindRemoteLeader() =>
-        listener.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
+        !RequiresLeader && listener.Loop.Status is { IsLeader: false, LeaderId: { } leaderId } ? leaderId : null;
 
     /// <summary>
     /// Runs a handler with scripts as a read of this follower's state. It fails if a script calls a write command.
@@ -217,7 +219,10 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     }
 
     /// <summary>Returns the client's pub/sub state, creating it on first use.</summary>
-    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort);
+    public Subscriber GetOrCreateSubscriber() => Subscriber ??= new Subscriber(ScheduleWake, Abort)
+    {
+        Changed = Relay is null ? null : Relay.OnSubscriptionChanged,
+    };
 
     public int CountSubscriptions(ChannelKind kind) => Subscriber?.GetNames(kind).Count ?? 0;
 
@@ -286,6 +291,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public async ValueTask DisposeAsync()
     {
         Invalidations.Close();
+        Subscriber?.Changed = null;
         UnsubscribeAll();
         StopTracking();
         var closing = transport.DisposeAsync().AsTask();

@@ -1,5 +1,4 @@
 using System.Net;
-using System.Net.Sockets;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Peers;
@@ -13,8 +12,6 @@ using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Resp;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
-using Microsoft.Extensions.Options;
 
 namespace KvStore.Node.Redis.Connection;
 
@@ -25,7 +22,7 @@ namespace KvStore.Node.Redis.Connection;
 internal sealed class RedisListener(
     NodeOptions options,
     ReplicationLoop loop,
-    SocketThreads socketThreads,
+    RedisBinding binding,
     PeerConnectionManager peers,
     NodeMetrics metrics,
     ClientConnections clients,
@@ -33,18 +30,12 @@ internal sealed class RedisListener(
     UserStore users,
     PubSubBroker pubSub,
     ServerStatistics statistics,
-    IMemoryPoolFactory<byte> memoryPools,
-    IConfiguration configuration,
     IHostApplicationLifetime lifetime,
-    ILoggerFactory loggerFactory,
     ILogger<RedisListener> logger) : IHostedService, IDisposable
 {
     // Some clients send a whole pipeline before they read any reply. Applying backpressure to them would deadlock, so
     // their replies are buffered up to this limit.
     private const int MaxUnsentBytes = 64 << 20;
-
-    private static readonly byte[] PlaintextError =
-        [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
 
     // Each open connection, with the task that serves it.
     private readonly ConcurrentDictionary<RedisConnection, Task> _connections = [];
@@ -93,56 +84,16 @@ internal sealed class RedisListener(
             return;
         }
 
-        try
-        {
-            var listener = await CreateTransport().BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
-            logger.ListeningForRedis($"{listener.EndPoint}");
-            loop.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
-            _runTask = RunAsync(listener);
-        }
-        catch (Exception e) when (e is AddressInUseException or SocketException)
-        {
-            throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
-        }
+        var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
+        logger.ListeningForRedis($"{listener.EndPoint}");
+        loop.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
+        _runTask = RunAsync(listener);
     }
 
     /// <summary>Waits until every client has received its replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
     public void Dispose() => InlineReads.Dispose();
-
-    private IConnectionListenerFactory CreateTransport()
-    {
-        if (!options.UsesRuntimeSockets)
-        {
-            return new SocketTransport(socketThreads, MaxUnsentBytes, memoryPools);
-        }
-
-        var socketOptions = new SocketTransportOptions { MaxWriteBufferSize = MaxUnsentBytes };
-        return new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory);
-    }
-
-    // Binds to the same interfaces as the HTTP listener: loopback by default, and typically all in a container.
-    private IPAddress GetBindAddress()
-    {
-        var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
-        var defaultUrl = ports is null ? "http://localhost" : "http://*";
-        var urls = configuration[WebHostDefaults.ServerUrlsKey] ?? defaultUrl;
-        if (Uri.TryCreate(urls.Split(';')[0], UriKind.Absolute, out var url))
-        {
-            if (IPAddress.TryParse(url.IdnHost, out var address))
-            {
-                return address;
-            }
-
-            if (url.IsLoopback)
-            {
-                return IPAddress.Loopback;
-            }
-        }
-
-        return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
-    }
 
     private async Task RunAsync(IConnectionListener listener)
     {
@@ -187,7 +138,7 @@ internal sealed class RedisListener(
     {
         if (options.Certificates?.LocalCertificate is { } certificate)
         {
-            transport = new TlsConnection(transport, certificate, PlaintextError, MaxUnsentBytes);
+            transport = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
         }
 
         var connection = new RedisConnection(transport, this, ++_lastClientId);

@@ -17,6 +17,12 @@ internal static class ReplicationView
     public static ReplicaStatus GetStatusForClient(RedisConnection connection)
     {
         var status = connection.Listener.Loop.Status;
+        if (connection.RequiresLeader)
+        {
+            // The primary endpoint looks like a master without replicas, so that its clients never try another address.
+            return status with { Role = "leader", HasLostQuorum = false, Peers = [] };
+        }
+
         connection.KnowsNodeIsLeader = status.IsWritableLeader;
         return status;
     }

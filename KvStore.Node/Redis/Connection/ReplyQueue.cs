@@ -25,6 +25,8 @@ internal sealed class ReplyQueue(
     private const int SuppressForever = int.MaxValue;
 
     private readonly Queue<PendingReply> _pending = new();
+    private PipeWriter _output = output;
+    private RelayedSession? _relay;
     private Task? _awaitedCompletion;
     private SubmittedCommand? _lastSubmitted;
     private long _pendingBytes;
@@ -54,6 +56,25 @@ internal sealed class ReplyQueue(
     public Task OldestCompletion =>
         _pending.TryPeek(out var oldest) && oldest.Command is { } command ? command.Completion : Task.CompletedTask;
 
+    /// <summary>The number of replies that have ever been queued.</summary>
+    public long QueuedTotal { get; private set; }
+
+    /// <summary>How many of the <see cref="QueuedTotal"/> replies have been written.</summary>
+    public long DequeuedTotal { get; private set; }
+
+    /// <summary>Whether <c>CLIENT REPLY OFF</c> is in effect.</summary>
+    public bool AreDisabled => _suppressedCommands == SuppressForever;
+
+    /// <summary>Whether <c>CLIENT REPLY SKIP</c> is in effect.</summary>
+    public bool IsSkippingNext => _suppressedCommands is not (0 or SuppressForever);
+
+    /// <summary>Sends all replies from now on to a proxy.</summary>
+    public void RelayThrough(RelayedSession relay, PipeWriter framedOutput)
+    {
+        _relay = relay;
+        _output = framedOutput;
+    }
+
     /// <summary>Resumes replying, for <c>CLIENT REPLY ON</c>.</summary>
     public void EnableReplies() => _suppressedCommands = 0;
 
@@ -68,7 +89,7 @@ internal sealed class ReplyQueue(
     /// </summary>
     public void EndCommand()
     {
-        if (_suppressedCommands is not (0 or SuppressForever))
+        if (IsSkippingNext)
         {
             _suppressedCommands--;
         }
@@ -99,11 +120,30 @@ internal sealed class ReplyQueue(
     }
 
     /// <summary>Writes the oldest pending reply, waiting for it if necessary.</summary>
+    /// <exception cref="LeadershipLostException">Neither that command nor a later one has been answered.</exception>
     public async ValueTask WriteOldestAsync()
     {
         var (command, reply, isSuppressed, bytes) = _pending.Dequeue();
         _pendingBytes -= bytes;
-        Write(command is null ? reply : await command.GetReplyAsync(), isSuppressed);
+        try
+        {
+            reply = command is null ? reply : await command.GetReplyAsync();
+        }
+        catch (LeadershipLostException) when (_relay is { HasUnansweredWrite: false })
+        {
+            // The next leader must not execute the command after a later one that has already taken effect.
+            var later = _pending.Select(pending => pending.Command).OfType<SubmittedCommand>().ToList();
+            await Task.WhenAll(later.Select(laterCommand => laterCommand.Completion));
+            if (!later.Exists(laterCommand => laterCommand.IsLogged))
+            {
+                throw;
+            }
+
+            reply = Reply.Error("TRYAGAIN The leader changed while the command was in progress. Nothing was written.");
+        }
+
+        Write(reply, isSuppressed);
+        DequeuedTotal++;
     }
 
     /// <summary>Arranges to wake the connection when the oldest pending reply, if any, can be written.</summary>
@@ -130,15 +170,16 @@ internal sealed class ReplyQueue(
             statistics.RecordError(finalReply);
         }
 
-        if (!isSuppressed)
+        if (_relay?.OnReply(finalReply) != false && !isSuppressed)
         {
-            finalReply.WriteTo(output, IsResp3);
+            finalReply.WriteTo(_output, IsResp3);
         }
     }
 
     private void Enqueue(in PendingReply pending)
     {
         _pending.Enqueue(pending);
+        QueuedTotal++;
         _pendingBytes += pending.Bytes;
     }
 

@@ -81,6 +81,9 @@ internal sealed class SubmittedCommand
         && _pending.HasEmptyResult
         && !_isUnblocked;
 
+    /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
+    public bool IsLogged => _pending.Result is WriteResult.Logged;
+
     /// <summary>Submits the command to the replication loop.</summary>
     /// <returns>A task that completes when the client's next command may execute.</returns>
     public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_pending);
@@ -107,9 +110,20 @@ internal sealed class SubmittedCommand
     }
 
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
+    /// <exception cref="LeadershipLostException">The client requires the leader, which this node is not.</exception>
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
+        if (_isWrite)
+        {
+            RecordWrite(result);
+        }
+
+        if (_connection.Relay is { } relay)
+        {
+            ThrowIfLeadershipLost(relay, result);
+        }
+
         if (!_isWrite)
         {
             // If this node is not the leader, or no longer is, it serves the read from its visible state.
@@ -118,7 +132,6 @@ internal sealed class SubmittedCommand
                 : await _connection.ReadConsistentAsync(_handler, _request, database: _database);
         }
 
-        RecordWrite(result);
         return result switch
         {
             WriteResult.Success or WriteResult.Unchanged => _pending.HasEmptyResult ? _unblockReply ?? _reply : _reply,
@@ -139,6 +152,20 @@ internal sealed class SubmittedCommand
         _connection.Listener.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
+    }
+
+    // A failover leaves an unknown outcome as a lost connection, not as an error reply: that is how Redis fails, and
+    // what its clients recover from.
+    private void ThrowIfLeadershipLost(RelayedSession relay, WriteResult result)
+    {
+        var isStillWaiting =
+            result is WriteResult.Success && _pending is { HasEmptyResult: true, BlockingKeys: not null };
+        relay.HasUnansweredWrite |= IsLogged && !isStillWaiting;
+        if (result is WriteResult.NotLeader or WriteResult.Rejected { IsLeadershipInDoubt: true }
+            || (result is WriteResult.Unknown && !_connection.Listener.Loop.Status.IsWritableLeader))
+        {
+            throw new LeadershipLostException();
+        }
     }
 
     private void RecordWrite(WriteResult result)

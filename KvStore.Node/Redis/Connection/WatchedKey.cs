@@ -15,6 +15,9 @@ namespace KvStore.Node.Redis.Connection;
 internal readonly record struct WatchedKey(
     DatabaseKey Key, long AssignedIndex, LogPosition? Position, long FieldCount, long Sequence)
 {
+    /// <summary>Stands for the keys that the client watched on an earlier leader. It counts as changed.</summary>
+    public static WatchedKey Lost { get; } = new() { Sequence = -1 };
+
     /// <summary>Captures the current state of a key in the selected database.</summary>
     public static WatchedKey Capture(Transaction txn, ReadOnlySpan<byte> key)
     {
@@ -31,6 +34,11 @@ internal readonly record struct WatchedKey(
     /// <summary>Returns whether the key has been modified since the watch started.</summary>
     public bool HasChanged(Transaction txn)
     {
+        if (Sequence == Lost.Sequence)
+        {
+            return true;
+        }
+
         var selected = txn.Database;
         txn.Select(Key.Database);
         var current = Capture(txn, Key.Key.Span);

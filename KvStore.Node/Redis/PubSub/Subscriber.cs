@@ -27,6 +27,9 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
     private List<ReadOnlyMemory<byte>> _buffered = [];
     private long _bufferedBytes;
 
+    /// <summary>Called with each subscription that is added (true) or removed (false).</summary>
+    public Action<ChannelKind, ByteString, bool>? Changed { get; set; }
+
     /// <summary>Whether the client has at least one subscription.</summary>
     public bool IsActive => Array.Exists(_names, static names => names.Count > 0);
 
@@ -48,6 +51,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
     /// <summary>Adds a subscription, and returns whether it is new.</summary>
     public bool Add(ChannelKind kind, ByteString name)
     {
+        Changed?.Invoke(kind, name, true);
         lock (_lock)
         {
             return _names[(int)kind].Add(name);
@@ -57,6 +61,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
     /// <summary>Removes a subscription, and returns whether it existed. No more of its messages are buffered.</summary>
     public bool Remove(ChannelKind kind, ByteString name)
     {
+        Changed?.Invoke(kind, name, false);
         lock (_lock)
         {
             return _names[(int)kind].Remove(name);

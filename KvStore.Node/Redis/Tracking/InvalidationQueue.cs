@@ -15,7 +15,7 @@ internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
     private bool _invalidatesAll;
     private volatile bool _isClosed;
 
-    public long ClientId => clientId;
+    public long ClientId { get; set; } = clientId;
 
     /// <summary>Whether the connection has closed, so that nothing drains the queue any more.</summary>
     public bool IsClosed => _isClosed;

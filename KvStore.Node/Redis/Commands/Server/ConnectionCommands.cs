@@ -53,13 +53,14 @@ internal static class ConnectionCommands
             + "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at "
             + "the same time");
         connection.Replies.IsResp3 = protocol == 3;
+        var isMaster = connection.RequiresLeader || connection.Listener.Loop.Status.IsWritableLeader;
         return Reply.Map(
             "server", "redis",
             "version", Reply.RedisVersion,
             "proto", protocol,
             "id", connection.Id,
             "mode", "standalone",
-            "role", connection.Listener.Loop.Status.IsWritableLeader ? "master" : "replica",
+            "role", isMaster ? "master" : "replica",
             "modules", Array.Empty<Reply>());
     }
 

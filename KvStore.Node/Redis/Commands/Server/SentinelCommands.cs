@@ -20,6 +20,9 @@ internal static class SentinelCommands
 
     private static Reply Execute(RedisConnection connection, Arguments request)
     {
+        CommandException.ThrowIf(
+            connection.RequiresLeader,
+            "ERR unknown command 'SENTINEL': the primary endpoint follows the leader, and needs no Sentinel");
         connection.Calls.IsSentinelClient ??= true;
         var listener = connection.Listener;
         var status = listener.Loop.Status;

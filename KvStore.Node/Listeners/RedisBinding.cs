@@ -1,0 +1,62 @@
+using System.Net;
+using System.Net.Sockets;
+using KvStore.Node.Transport;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
+using Microsoft.Extensions.Options;
+
+namespace KvStore.Node.Listeners;
+
+/// <summary>Opens the port for Redis clients, on a node or on a proxy.</summary>
+internal sealed class RedisBinding(
+    SocketThreads socketThreads,
+    IMemoryPoolFactory<byte> memoryPools,
+    IConfiguration configuration,
+    ILoggerFactory loggerFactory)
+{
+    /// <summary>The reply to a client that connects to a TLS port without TLS.</summary>
+    public static byte[] PlaintextError { get; } =
+        [.. "-ERR This port requires TLS: connect with rediss://, or redis-cli --tls.\r\n"u8];
+
+    /// <summary>Starts listening on the interfaces that the HTTP listener uses.</summary>
+    /// <param name="maxUnsentBytes">The number of unsent bytes on a connection above which a flush waits.</param>
+    /// <exception cref="IOException">The port cannot be bound.</exception>
+    public async Task<IConnectionListener> BindAsync(
+        int port, bool usesRuntimeSockets, int maxUnsentBytes, CancellationToken cancellationToken)
+    {
+        var socketOptions = new SocketTransportOptions { MaxWriteBufferSize = maxUnsentBytes };
+        IConnectionListenerFactory transport = usesRuntimeSockets
+            ? new SocketTransportFactory(new OptionsWrapper<SocketTransportOptions>(socketOptions), loggerFactory)
+            : new SocketTransport(socketThreads, maxUnsentBytes, memoryPools);
+        try
+        {
+            return await transport.BindAsync(new IPEndPoint(GetBindAddress(), port), cancellationToken);
+        }
+        catch (Exception e) when (e is AddressInUseException or SocketException)
+        {
+            throw new IOException($"Cannot listen on REDIS_PORT {port}. {e.Message}", e);
+        }
+    }
+
+    // Loopback by default, and typically all in a container.
+    private IPAddress GetBindAddress()
+    {
+        var ports = configuration[WebHostDefaults.HttpPortsKey] ?? configuration[WebHostDefaults.HttpsPortsKey];
+        var defaultUrl = ports is null ? "http://localhost" : "http://*";
+        var urls = configuration[WebHostDefaults.ServerUrlsKey] ?? defaultUrl;
+        if (Uri.TryCreate(urls.Split(';')[0], UriKind.Absolute, out var url))
+        {
+            if (IPAddress.TryParse(url.IdnHost, out var address))
+            {
+                return address;
+            }
+
+            if (url.IsLoopback)
+            {
+                return IPAddress.Loopback;
+            }
+        }
+
+        return Socket.OSSupportsIPv6 ? IPAddress.IPv6Any : IPAddress.Any;
+    }
+}

@@ -1,0 +1,217 @@
+using System.IO.Pipelines;
+using System.Net.Sockets;
+using KvStore.Node.Redis.Relay;
+using Microsoft.AspNetCore.Connections;
+
+namespace KvStore.Node.Proxy.Redis;
+
+/// <summary>
+/// Relays one Redis client to the leader, and moves it to each later leader for as long as that is safe. This file has
+/// the two loops that copy bytes; ClientSession.Attach.cs finds the leader and restores the session there.
+/// </summary>
+internal sealed partial class ClientSession(ConnectionContext client, long id, RedisEndpoint endpoint)
+    : IAsyncDisposable
+{
+    private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
+
+    // How long a retired leader may stay silent. One that is reachable finishes its commands and says so sooner.
+    private static readonly TimeSpan RetirementTimeout = TimeSpan.FromSeconds(1);
+
+    private readonly PipeReader _input = client.Transport.Input;
+    private readonly PipeWriter _output = client.Transport.Output;
+    private readonly SessionState _state = new();
+
+    private volatile Leader? _leader; // The latest one that has accepted the session.
+    private volatile bool _shouldStopReading;
+    private volatile bool _isClientDone; // The client has disconnected, or has sent the end of its stream.
+    private volatile bool _isLeaderSilent;
+    private volatile bool _isWaitingForClient;
+
+    /// <summary>Returns whether the client would miss a message that is published on a leader. Thread-safe.</summary>
+    public bool IsSubscriberAbsentFrom(Leader leader) => _state.HasSubscriptions && _leader != leader;
+
+    /// <summary>Relays the client until it disconnects or cannot be moved to the next leader.</summary>
+    /// <exception cref="IOException">The client has disconnected.</exception>
+    /// <exception cref="TimeoutException">The client does not read its replies.</exception>
+    public async Task RunAsync()
+    {
+        Leader? lostLeader = null;
+        while (await AttachAsync() is { } connection)
+        {
+            RelayFrame? finalFrame;
+            await using (connection)
+            {
+                // There was no failover, so the node dropped the client on purpose, for example as a slow subscriber.
+                if (connection.Leader == lostLeader)
+                {
+                    return;
+                }
+
+                _leader = connection.Leader;
+                finalFrame = await RelayAsync(connection);
+            }
+
+            if (_isClientDone || finalFrame is not (null or RelayFrame.Detached))
+            {
+                return;
+            }
+
+            // Without a final frame, the node may have executed any of the unanswered requests.
+            endpoint.Tracker.ReportFailure(connection.Leader);
+            if (!_state.CanMove || (finalFrame is null && !RequestInspector.CanRepeat(_state.Requests)))
+            {
+                return;
+            }
+
+            lostLeader = finalFrame is null ? connection.Leader : null;
+        }
+    }
+
+    /// <summary>Closes the connection immediately. Thread-safe.</summary>
+    public void Abort() => client.Abort();
+
+    /// <summary>Waits until the client has read its replies or the send timeout passes.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        _state.Dispose();
+        var closing = client.DisposeAsync().AsTask();
+        await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        client.Abort();
+        await closing;
+    }
+
+    private static bool IsConnectionFailure(Exception e) =>
+        e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
+
+    // Returns the node's final frame, or null if the connection failed.
+    private async Task<RelayFrame?> RelayAsync(LeaderConnection connection)
+    {
+        using var finished = new CancellationTokenSource();
+        await using var stopping = endpoint.Stopping.Register(_input.CancelPendingRead);
+        _shouldStopReading = false;
+        var sending = SendRequestsAsync(connection);
+        var watching = AbortIfRetiredAndSilentAsync(connection, finished.Token);
+        try
+        {
+            return await ReceiveRepliesAsync(connection);
+        }
+        finally
+        {
+            StopReading();
+            connection.Abort();
+            await finished.CancelAsync();
+            await Task.WhenAll(sending, watching);
+        }
+    }
+
+    private void StopReading()
+    {
+        _shouldStopReading = true;
+        _input.CancelPendingRead();
+    }
+
+    private async Task SendRequestsAsync(LeaderConnection connection)
+    {
+        var isReadingClient = false;
+        try
+        {
+            connection.Output.Write(_state.Requests.Unanswered.Span);
+            while (!(await connection.Output.FlushAsync()).IsCompleted && !_shouldStopReading)
+            {
+                if (_isClientDone || endpoint.Stopping.IsCancellationRequested)
+                {
+                    // The node answers what it has received, cancels a blocked command, and closes the session.
+                    _isClientDone = true;
+                    await connection.ShutdownSendAsync();
+                    return;
+                }
+
+                isReadingClient = true;
+                var received = await _input.ReadAsync();
+                isReadingClient = false;
+                if (_shouldStopReading || connection.Leader.Retired.IsCancellationRequested)
+                {
+                    _input.AdvanceTo(received.Buffer.Start); // These requests wait for the next leader.
+                    return;
+                }
+
+                foreach (var segment in received.Buffer)
+                {
+                    _state.Requests.Append(segment.Span);
+                    connection.Output.Write(segment.Span);
+                }
+
+                _input.AdvanceTo(received.Buffer.End);
+                _isClientDone = received.IsCompleted;
+            }
+        }
+        catch (Exception e) when (IsConnectionFailure(e))
+        {
+            // If it is the node's connection that failed, its final frames may still be readable.
+            if (isReadingClient)
+            {
+                _isClientDone = true;
+                connection.Abort();
+            }
+        }
+    }
+
+    private async Task<RelayFrame?> ReceiveRepliesAsync(LeaderConnection connection)
+    {
+        while (true)
+        {
+            ReadResult received;
+            try
+            {
+                received = await connection.Input.ReadAsync();
+            }
+            catch (Exception e) when (IsConnectionFailure(e))
+            {
+                return null;
+            }
+
+            _isLeaderSilent = false;
+            var unread = received.Buffer;
+            var finalFrame = _state.ReadFrames(ref unread, _output);
+            connection.Input.AdvanceTo(unread.Start, unread.End);
+
+            var flush = _output.FlushAsync();
+            var result = flush.IsCompletedSuccessfully ? flush.Result : await WaitForClientAsync(flush);
+            if (result.IsCompleted)
+            {
+                throw new IOException("The client has disconnected.");
+            }
+
+            if (finalFrame is not null || received.IsCompleted)
+            {
+                return finalFrame;
+            }
+        }
+    }
+
+    private async Task<FlushResult> WaitForClientAsync(ValueTask<FlushResult> flush)
+    {
+        _isWaitingForClient = true;
+        var result = await flush.AsTask().WaitAsync(SendTimeout);
+        _isLeaderSilent = false;
+        _isWaitingForClient = false;
+        return result;
+    }
+
+    // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection.
+    private async Task AbortIfRetiredAndSilentAsync(LeaderConnection connection, CancellationToken finished)
+    {
+        const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
+        using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Leader.Retired, finished);
+        await Task.Delay(Timeout.InfiniteTimeSpan, retired.Token).ConfigureAwait(Quietly);
+        while (!finished.IsCancellationRequested)
+        {
+            _isLeaderSilent = true;
+            await Task.Delay(RetirementTimeout, finished).ConfigureAwait(Quietly);
+            if (!_isWaitingForClient && _isLeaderSilent)
+            {
+                connection.Abort();
+            }
+        }
+    }
+}

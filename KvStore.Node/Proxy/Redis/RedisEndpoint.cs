@@ -1,0 +1,189 @@
+using System.Net;
+using System.Net.Sockets;
+using KvStore.Node.Listeners;
+using KvStore.Node.Telemetry;
+using KvStore.Node.Transport;
+using KvStore.Resp;
+using KvStore.ServiceDefaults.Configuration;
+using Microsoft.AspNetCore.Connections;
+
+namespace KvStore.Node.Proxy.Redis;
+
+/// <summary>Accepts the Redis clients of the primary endpoint, and holds what their sessions share.</summary>
+internal sealed class RedisEndpoint(
+    ProxyOptions options,
+    LeaderTracker tracker,
+    RedisBinding binding,
+    TimeProvider time,
+    IHostApplicationLifetime lifetime,
+    ILogger<RedisEndpoint> logger) : IHostedService
+{
+    // A client that reads slowly holds up its own connection to the leader, which buffers far more.
+    private const int MaxUnsentBytes = 256 << 10;
+
+    private const int MaxClientIdPrefix = 1 << 20; // Keeps IDs below 2^53, which JavaScript and Lua represent exactly.
+
+    private static readonly TimeSpan ShutdownTimeout = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan SubscriberTimeout = TimeSpan.FromSeconds(1.5);
+    private static readonly TimeSpan SubscriberPollInterval = TimeSpan.FromMilliseconds(5);
+
+    // Each open session, with the task that serves it.
+    private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
+    private readonly Lock _gate = new();
+    private (Leader? Leader, Task Task) _subscribersMoved;
+    private (Leader? Leader, Task<IPAddress[]> Task) _addresses;
+    private (Leader? Leader, string Cause) _lastFailure;
+    private Task _runTask = Task.CompletedTask;
+
+    // The random upper half separates these IDs from those of other proxies and of the nodes' direct clients.
+    private long _lastClientId = (long)Random.Shared.Next(1, MaxClientIdPrefix) << 32;
+
+    /// <summary>The maximum number of concurrent Redis clients. Each takes two file descriptors.</summary>
+    public static int MaxClients { get; } = ClientConnections.GetMaxClients(filesPerClient: 2);
+
+    public ProxyOptions Options => options;
+
+    public LeaderTracker Tracker => tracker;
+
+    public CancellationToken Stopping => lifetime.ApplicationStopping;
+
+    /// <summary>Validates the nodes' certificates, against the system's CAs unless others are configured.</summary>
+    public Certificates TrustedCertificates { get; } = options.Certificates ?? new(null, null, null, time);
+
+    /// <exception cref="IOException">The port cannot be bound.</exception>
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        var listener =
+            await binding.BindAsync(options.RedisPort, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
+        logger.ListeningForRedis($"{listener.EndPoint}");
+        logger.ClientLimit(MaxClients, ClientConnections.MaxOpenFiles);
+        _runTask = RunAsync(listener);
+    }
+
+    /// <summary>Waits until the requests in flight have their replies and every connection has closed.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) => _runTask;
+
+    /// <summary>Returns the addresses of a leader's host. All sessions share one DNS lookup.</summary>
+    public Task<IPAddress[]> ResolveAsync(Leader leader)
+    {
+        lock (_gate)
+        {
+            if (_addresses.Leader != leader)
+            {
+                _addresses = (leader, LookUpAsync(leader.RedisEndPoint!.Host));
+            }
+
+            return _addresses.Task;
+        }
+
+        // A node that is configured for localhost accepts Redis clients only over IPv4.
+        static async Task<IPAddress[]> LookUpAsync(string host) =>
+            [.. (await Dns.GetHostAddressesAsync(host)).OrderBy(ip => ip.AddressFamily != AddressFamily.InterNetwork)];
+    }
+
+    /// <summary>
+    /// Waits, briefly, until this proxy's subscribers have moved to a new leader. The other clients move after them, so
+    /// that the messages which they have been waiting to publish are not lost.
+    /// </summary>
+    public Task WaitForSubscribersAsync(Leader leader)
+    {
+        lock (_gate)
+        {
+            if (_subscribersMoved.Leader != leader)
+            {
+                _subscribersMoved = (leader, PollAsync());
+            }
+
+            return _subscribersMoved.Task;
+        }
+
+        async Task PollAsync()
+        {
+            var startedAt = time.GetTimestamp();
+            while (time.GetElapsedTime(startedAt) < SubscriberTimeout
+                && _sessions.Any(session => session.Key.IsSubscriberAbsentFrom(leader)))
+            {
+                await Task.Delay(SubscriberPollInterval, time);
+            }
+        }
+    }
+
+    /// <summary>Reports that a leader's Redis listener could not be reached. A repeated cause is logged once.</summary>
+    public void ReportFailure(Leader leader, Exception? failure)
+    {
+        tracker.ReportFailure(leader);
+        lock (_gate)
+        {
+            _addresses = default;
+            var cause = failure is OperationCanceledException ? "The connection timed out." : failure?.Message;
+            if (cause is not null && (leader, cause) != _lastFailure && !leader.Retired.IsCancellationRequested)
+            {
+                _lastFailure = (leader, cause);
+                logger.RedisListenerUnreachable(leader.NodeId, cause);
+            }
+        }
+    }
+
+    private async Task RunAsync(IConnectionListener listener)
+    {
+        // The listener owns the memory pool of its connections, so it must outlive them.
+        await using (listener)
+        {
+            const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
+            await ClientConnections.AcceptAsync(listener, OnAccepted, logger, Stopping).ConfigureAwait(Quietly);
+            await listener.UnbindAsync();
+            await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
+            foreach (var session in _sessions.Keys)
+            {
+                session.Abort();
+            }
+
+            await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
+        }
+    }
+
+    private void OnAccepted(ConnectionContext transport)
+    {
+        var client = transport;
+        if (options.Certificates?.LocalCertificate is { } certificate)
+        {
+            client = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
+            client.Features.Set(transport.Features.Get<SocketConnection>());
+        }
+
+        // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
+        var session = new ClientSession(client, ++_lastClientId, this);
+        _sessions[session] = Task.CompletedTask;
+        _sessions.TryUpdate(session, ServeAsync(session, client), Task.CompletedTask);
+    }
+
+    private async Task ServeAsync(ClientSession session, ConnectionContext client)
+    {
+        await using (session)
+        {
+            try
+            {
+                if (_sessions.Count <= MaxClients)
+                {
+                    await session.RunAsync();
+                }
+                else
+                {
+                    var error = Reply.Error($"ERR max number of clients reached. This proxy accepts {MaxClients}.");
+                    error.WriteTo(client.Transport.Output, isResp3: false);
+                }
+            }
+            catch (Exception e)
+            {
+                // A failure affects only this client. Usually the client has disconnected or has stopped reading.
+                session.Abort();
+                if (e is not (IOException or OperationCanceledException or TimeoutException))
+                {
+                    logger.RedisConnectionFailed(e);
+                }
+            }
+        }
+
+        _sessions.TryRemove(session, out _);
+    }
+}

@@ -1,0 +1,121 @@
+using KvStore.Node.Redis.Relay;
+using KvStore.Storage;
+
+namespace KvStore.Node.Proxy.Redis;
+
+/// <summary>
+/// What a proxy needs to continue a client's session on another node. It is built from the leader's frames, and the
+/// commands in it are opaque to the proxy.
+/// </summary>
+internal sealed class SessionState : IDisposable
+{
+    private readonly HashSet<ByteString> _subscriptions = new(KeyComparer.Instance);
+    private byte[] _settings = [];
+    private int _remainingDataBytes; // Of the data frame that has arrived in part.
+    private bool _isAtCheckpoint = true;
+
+    public RequestLog Requests { get; } = new();
+
+    public bool HasSubscriptions => _subscriptions.Count > 0;
+
+    /// <summary>Whether the client has received only whole replies, and the other requests are still here.</summary>
+    public bool CanMove => _isAtCheckpoint && Requests.IsComplete;
+
+    /// <summary>Consumes the frames that have arrived, and copies their data to the client.</summary>
+    /// <returns>The node's final frame, or null if it has not arrived.</returns>
+    public RelayFrame? ReadFrames(ref ReadOnlySequence<byte> input, IBufferWriter<byte> clientOutput)
+    {
+        var reader = new SequenceReader<byte>(input);
+        RelayFrame? finalFrame = null;
+        while (finalFrame is null && !reader.End)
+        {
+            if (_remainingDataBytes > 0)
+            {
+                var data = reader.UnreadSpan[..Math.Min(_remainingDataBytes, reader.UnreadSpan.Length)];
+                clientOutput.Write(data);
+                reader.Advance(data.Length);
+                _remainingDataBytes -= data.Length;
+            }
+            else if (!TryReadFrame(ref reader, ref finalFrame))
+            {
+                break;
+            }
+        }
+
+        input = reader.UnreadSequence;
+        return finalFrame;
+    }
+
+    /// <summary>Writes the handshake, and the requests that restore the session.</summary>
+    /// <param name="handshake">The client's identity. Its positions are filled in here.</param>
+    public void WriteRestoration(IBufferWriter<byte> output, RelayHandshake handshake)
+    {
+        var commandBytes = _settings.Length + _subscriptions.Sum(command => (long)command.Length);
+        var positioned = handshake with
+        {
+            StartPosition = Requests.ReplayPosition - commandBytes,
+            AnsweredPosition = Requests.AnsweredPosition,
+        };
+        positioned.WriteTo(output);
+        output.Write(_settings);
+        foreach (var command in _subscriptions)
+        {
+            output.Write(command.Span);
+        }
+
+        output.Write(Requests.Answered.Span);
+    }
+
+    public void Dispose() => Requests.Dispose();
+
+    // Reads the header of a data frame, or the whole of any other frame.
+    private bool TryReadFrame(ref SequenceReader<byte> reader, ref RelayFrame? finalFrame)
+    {
+        if (reader.Remaining < RelayProtocol.HeaderBytes)
+        {
+            return false;
+        }
+
+        reader.TryRead(out var firstByte);
+        reader.TryReadLittleEndian(out int length);
+        var kind = (RelayFrame)firstByte;
+        if (kind != RelayFrame.Data && reader.Remaining < length)
+        {
+            reader.Rewind(RelayProtocol.HeaderBytes);
+            return false;
+        }
+
+        switch (kind)
+        {
+            case RelayFrame.Data:
+                _remainingDataBytes = length;
+                break;
+            case RelayFrame.Checkpoint:
+                reader.TryReadLittleEndian(out long answeredPosition);
+                reader.TryReadLittleEndian(out long replayPosition);
+                Requests.Advance(answeredPosition, replayPosition);
+                break;
+            case RelayFrame.Settings:
+                _settings = ReadPayload(ref reader, length);
+                break;
+            case RelayFrame.Subscribed:
+                _subscriptions.Add(UnsafeByteOperations.UnsafeWrap(ReadPayload(ref reader, length)));
+                break;
+            case RelayFrame.Unsubscribed:
+                _subscriptions.Remove(UnsafeByteOperations.UnsafeWrap(ReadPayload(ref reader, length)));
+                break;
+            default:
+                finalFrame = kind;
+                return true;
+        }
+
+        _isAtCheckpoint = kind == RelayFrame.Checkpoint;
+        return true;
+
+        static byte[] ReadPayload(ref SequenceReader<byte> reader, int length)
+        {
+            reader.TryReadExact(length, out var payload);
+            return payload.ToArray();
+        }
+    }
+}

@@ -1,0 +1,35 @@
+namespace KvStore.Node.Redis.Relay;
+
+/// <summary>The kinds of frame that a node sends to a proxy. See <see cref="RelayProtocol"/>.</summary>
+internal enum RelayFrame : byte
+{
+    /// <summary>The node is the leader and has restored the session. The proxy may now send requests.</summary>
+    Attached = (byte)'A',
+
+    /// <summary>Bytes for the client: any part of its replies and pushes.</summary>
+    Data = (byte)'D',
+
+    /// <summary>
+    /// Commits the frames before it. The payload is two positions in the client's requests, 8 bytes each: up to where
+    /// they are answered, and from where they must be replayed to restore the session, such as an open <c>MULTI</c>.
+    /// </summary>
+    Checkpoint = (byte)'C',
+
+    /// <summary>The commands that restore the session's settings. They replace the previous ones.</summary>
+    Settings = (byte)'S',
+
+    /// <summary>The command that restores a new subscription.</summary>
+    Subscribed = (byte)'U',
+
+    /// <summary>The payload of an earlier <see cref="Subscribed"/> frame that no longer applies.</summary>
+    Unsubscribed = (byte)'N',
+
+    /// <summary>Final: the node does not lead, and no request after the last checkpoint has taken effect.</summary>
+    Detached = (byte)'X',
+
+    /// <summary>Final: a command that restores the session has failed, for example because of a new password.</summary>
+    NotRestored = (byte)'F',
+
+    /// <summary>Final: the proxy must disconnect the client.</summary>
+    Closed = (byte)'Q',
+}

@@ -1,0 +1,35 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Relay;
+
+/// <summary>The protocol between a proxy and the Redis listener of a node, with one connection per client.</summary>
+/// <remarks>
+/// <para>
+/// The proxy sends plain RESP: a <see cref="RelayHandshake"/>, the commands that restore the client's session, and then
+/// the client's own bytes. The node sends frames: a <see cref="RelayFrame"/> byte, the payload's length as 4 bytes in
+/// little-endian order, and the payload. A node that rejects the connection sends a RESP error instead.
+/// </para>
+/// <para>
+/// The frames tell the proxy which requests are answered and how to restore the session, so the proxy never parses a
+/// reply, and parses requests only after a failure. A <i>position</i> counts the bytes that the client has sent.
+/// </para>
+/// </remarks>
+internal static class RelayProtocol
+{
+    /// <summary>The name of the handshake request, with the protocol's version.</summary>
+    public const string Name = "RELAY/1";
+
+    public const int HeaderBytes = 1 + sizeof(int);
+
+    public const int CheckpointBytes = 2 * sizeof(long);
+
+    public static void WriteHeader(Span<byte> buffer, RelayFrame kind, int payloadBytes)
+    {
+        buffer[0] = (byte)kind;
+        BinaryPrimitives.WriteInt32LittleEndian(buffer[1..], payloadBytes);
+    }
+
+    /// <summary>Serializes a command as a RESP array.</summary>
+    public static void WriteCommand(this IBufferWriter<byte> output, params Reply[] arguments) =>
+        ((Reply)arguments).WriteTo(output, isResp3: false);
+}

@@ -44,6 +44,7 @@ internal static class NodeApplication
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
+            kestrel.Limits.AllowLongKeys();
 
             // By default Kestrel rejects a non-ASCII header byte without an explanation.
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;

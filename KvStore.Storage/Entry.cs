@@ -79,6 +79,21 @@ internal sealed partial class Entry
         Type = row.Type,
     };
 
+    /// <summary>Returns the databases that the entry flushes or swaps, whose changed keys it does not name.</summary>
+    public int[] GetReplacedDatabases()
+    {
+        if (!AffectsUnlistedKeys)
+        {
+            return [];
+        }
+
+        var catalog = DatabaseCatalog.FindIn(this);
+        return [.. Enumerable.Range(0, DatabaseCatalog.DatabaseCount).Where(IsReplaced)];
+
+        bool IsReplaced(int database) => (DeletesAll && (!HasFlushedDatabase || FlushedDatabase == database))
+            || catalog?.GetAssignedIndex(database) == Index;
+    }
+
     /// <summary>Returns one of the entry's rows. They are in key order, so the top-level keys come first.</summary>
     public StateRow GetRow(int position) =>
         Block is { } block ? block[position] with { Index = Index } : StateRow.FromWrite(this);

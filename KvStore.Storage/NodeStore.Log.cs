@@ -107,7 +107,7 @@ internal sealed partial class NodeStore
         var truncated = CopyEntries(LatestCache, entry => entry.Index > lastIndex);
         RebuildCache(lastIndex, LatestCache.AppliedCounts);
 
-        _archive?.Save(truncated);
+        _archive?.Save(truncated, GetCatalogAt(lastIndex));
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
         PendingBatch.DeleteRange(ColumnFamily.Log, CreateLogKey(lastIndex + 1, 0), MaxKey);
         _recentLogRows.RemoveAll(row => row.LastIndex > lastIndex);

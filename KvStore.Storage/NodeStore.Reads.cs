@@ -20,6 +20,9 @@ internal sealed partial class NodeStore
         _cacheBytes + _engine.BlockCache.CapacityBytes,
         (_cache.UsedBytes * HeapOverheadFactor) + _engine.BlockCache.UsedBytes);
 
+    /// <inheritdoc cref="StateCache.GetCatalogAt"/>
+    public DatabaseCatalog GetCatalogAt(long index) => LatestCache.GetCatalogAt(index);
+
     /// <summary>Opens a point-in-time view of the visible keyspace. Call it on the replication loop.</summary>
     /// <param name="visibleIndex">The index up to which every entry is visible.</param>
     /// <param name="prefixOnly">Whether to exclude visible entries after <paramref name="visibleIndex"/>.</param>

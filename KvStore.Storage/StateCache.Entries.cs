@@ -10,6 +10,7 @@ internal sealed partial class StateCache
 {
     private readonly List<UnappliedEntry> _entries = []; // In log order, from the one after the applied index.
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
+    private DatabaseCatalog _appliedCatalog;
 
     /// <summary>The counts at the applied index.</summary>
     public SpaceCounts AppliedCounts { get; private set; }
@@ -22,6 +23,9 @@ internal sealed partial class StateCache
     /// <summary>Returns the entry at an index, or null if it is already applied or does not exist.</summary>
     public UnappliedEntry? GetEntry(long index) =>
         index > AppliedIndex && index <= LastIndex ? _entries[(int)(index - AppliedIndex - 1)] : null;
+
+    /// <summary>Returns the catalog as of an index from <see cref="AppliedIndex"/> to <see cref="LastIndex"/>.</summary>
+    public DatabaseCatalog GetCatalogAt(long index) => GetEntry(index)?.Catalog ?? _appliedCatalog;
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>
     /// <exception cref="StorageException">
@@ -152,6 +156,7 @@ internal sealed partial class StateCache
         var isFlushed = _applyingFlushIndex > AppliedIndex;
         Volatile.Write(ref _appliedIndex, applied[^1].Index);
         AppliedCounts = applied[^1].Counts;
+        _appliedCatalog = applied[^1].Catalog;
         foreach (var entry in applied)
         {
             foreach (var item in entry.Items.AsSpan(^entry.Entry.KeyCount..))

@@ -60,6 +60,7 @@ internal sealed partial class StateCache
         _lastVisibleCatalog = engine.Get(family, DatabaseCatalog.RowKey) is { } row
             ? DatabaseCatalog.Decode(StateRow.Decode(key: default, row))
             : DatabaseCatalog.Initial;
+        _appliedCatalog = _lastVisibleCatalog;
         _tail = new UnappliedEntry(
             new Entry { Index = appliedIndex, IsConfig = true }, previous: null, counts, _lastVisibleCatalog)
         {
@@ -102,9 +103,9 @@ internal sealed partial class StateCache
         return _nextVisibleCatalog is { IsVisible: true } next ? next.Catalog : _lastVisibleCatalog;
     }
 
-    /// <summary>Returns the position of the entry that wrote a catalog.</summary>
-    public LogPosition GetPosition(DatabaseCatalog catalog) =>
-        catalog.Term == 0 ? _getTerms().PositionAt(catalog.Index) : new LogPosition(catalog.Term, catalog.Index);
+    /// <summary>Returns the position of the entry that wrote a catalog, or of an earlier one.</summary>
+    public LogPosition GetPosition(DatabaseCatalog catalog, long index) =>
+        catalog.Term == 0 || index < catalog.Index ? _getTerms().PositionAt(index) : new(catalog.Term, index);
 
     /// <summary>Reads a key, even if it has expired.</summary>
     /// <param name="includeHidden">Whether to consider entries that are not visible yet.</param>

@@ -34,8 +34,10 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
     /// </summary>
     public long NowMs { get; init; }
 
-    /// <summary>Restricts <see cref="Rows"/> to the keys that the reader may access. Null allows all keys.</summary>
-    public Predicate<ReadOnlyMemory<byte>>? KeyFilter { get; set; }
+    /// <summary>The catalog as of the view. The first use may read the disk.</summary>
+    public DatabaseCatalog Catalog => field ??= Scan(KeyRange.WithPrefix(DatabaseCatalog.RowKey))
+        .Select(row => DatabaseCatalog.Decode(row))
+        .FirstOrDefault(DatabaseCatalog.Initial);
 
     private List<StateRow> UnappliedRows => field ??= WriteSorter.Sort<StateRow>(
         [.. unapplied.SelectMany(entry => Enumerable.Range(0, entry.RowCount).Select(entry.GetRow))]);
@@ -48,21 +50,24 @@ internal sealed class StateView(IStorageView state, IEnumerable<Entry> unapplied
         field ??= unapplied.SelectMany(entry => entry.DroppedCollectionIds).ToHashSet(KeyComparer.Instance);
 
     /// <summary>
-    /// Enumerates the live top-level rows at or after <paramref name="from"/> in key order. A hash whose fields have
-    /// all expired is left out.
+    /// Enumerates the live top-level rows of a database in the order of <see cref="StoredKey.GetRange"/>, with their
+    /// keys as clients name them. A hash whose fields have all expired is left out.
     /// </summary>
     /// <param name="withStrings">False if the values of strings are not needed, which may then be empty.</param>
-    public IEnumerable<StateRow> Rows(ReadOnlyMemory<byte> from = default, bool withStrings = true) =>
-        Scan(new KeyRange(from, End: [ElementRow.Marker]), withStrings)
-            .Where(row => (KeyFilter is null || KeyFilter(row.Key)) && !HasOnlyExpiredFields(row));
+    /// <param name="prefix">The bytes with which the keys must start.</param>
+    /// <param name="after">The key after which to start, or null to start with the first.</param>
+    public IEnumerable<StateRow> Rows(
+        int database = 0, bool withStrings = true, byte[]? prefix = null, byte[]? after = null) =>
+        Scan(StoredKey.GetRange(Catalog.GetSpace(database), prefix, after), withStrings)
+            .Where(row => !HasOnlyExpiredFields(row))
+            .Select(row => row with { Key = StoredKey.Decode(row.Key) });
 
-    /// <summary>Enumerates all <see cref="Rows"/>, with each chunked string assembled into a plain one.</summary>
-    public IEnumerable<StateRow> RowsWithWholeStrings() =>
-        Rows().Select(row => row.Type == DataType.ChunkedString ? AssembleString(row) : row);
+    /// <summary>Returns one of the <see cref="Rows"/>, with a chunked string assembled into a plain one.</summary>
+    public StateRow WithWholeString(StateRow row) => row.Type == DataType.ChunkedString ? AssembleString(row) : row;
 
     /// <summary>
-    /// Enumerates the live top-level rows and then the element rows of all collections, in key order, ignoring
-    /// <see cref="KeyFilter"/>.
+    /// Enumerates the live top-level rows of all spaces under their stored keys, and then the element rows of all
+    /// collections, in key order.
     /// </summary>
     public IEnumerable<StateRow> AllRows(ReadOnlyMemory<byte> from = default) => Scan(new KeyRange(from));
 

@@ -77,9 +77,20 @@ internal static class StoredKey
 
     /// <summary>Returns the range of the stored keys of a space whose client's key starts with a prefix.</summary>
     /// <remarks>The range is in the byte order of the client's keys, except that escaped keys come last.</remarks>
-    public static KeyRange GetRange(int space, ReadOnlyMemory<byte> prefix = default) => space == 0 && prefix.IsEmpty
-        ? new KeyRange(default, [SpaceMarker])
-        : KeyRange.WithPrefix(Encode(space, prefix));
+    /// <param name="after">A client's key after which the range starts, or null.</param>
+    public static KeyRange GetRange(int space, ReadOnlyMemory<byte> prefix = default, byte[]? after = null)
+    {
+        var range = space == 0 && prefix.IsEmpty
+            ? new KeyRange(default, [SpaceMarker])
+            : KeyRange.WithPrefix(Encode(space, prefix));
+        if (after is null)
+        {
+            return range;
+        }
+
+        var start = KeyRange.Successor(Encode(space, after).Span);
+        return KeyRange.IsBefore(range.Start.Span, start) ? range with { Start = start } : range;
+    }
 
     /// <summary>Computes <see cref="KeyChangeTracker.HashKey"/> of the stored key.</summary>
     public static int Hash(int space, ReadOnlySpan<byte> key)

@@ -13,7 +13,8 @@ internal sealed class TruncatedEntryArchive(string directory)
 
     /// <summary>Writes the entries to a new file, fsyncs it, and deletes the oldest files over the limit.</summary>
     /// <param name="entries">At least one entry, in log order.</param>
-    public void Save(List<Entry> entries)
+    /// <param name="catalog">The catalog before the first entry.</param>
+    public void Save(List<Entry> entries, DatabaseCatalog catalog)
     {
         Directory.CreateDirectory(directory);
         var newestFirst = new DirectoryInfo(directory).GetFiles().OrderByDescending(file => file.LastWriteTimeUtc);
@@ -33,13 +34,24 @@ internal sealed class TruncatedEntryArchive(string directory)
                 writer.WriteLine(line.ToJsonString());
             }
 
-            var writes = ChunkRow.AssembleWrites(entry).ToList();
+            if (DatabaseCatalog.FindIn(entry) is { } changed)
+            {
+                writer.WriteLine(DescribeCatalogChange(entry, catalog, changed).ToJsonString());
+                catalog = changed;
+            }
+
+            var writes = ChunkRow.AssembleWrites(entry)
+                .Where(write => !write.Key.Span.SequenceEqual(DatabaseCatalog.RowKey))
+                .ToList();
             var keysByCollectionId = writes
                 .Where(write => write.Type != DataType.String)
                 .ToDictionary(write => CollectionMetadata.Parser.ParseFrom(write.Value).Id, write => write.Key);
             foreach (var write in writes)
             {
-                writer.WriteLine(ToJson(write, keysByCollectionId).ToJsonString());
+                if (ToJson(write, keysByCollectionId, catalog) is { } line)
+                {
+                    writer.WriteLine(line.ToJsonString());
+                }
             }
         }
 
@@ -47,7 +59,24 @@ internal sealed class TruncatedEntryArchive(string directory)
         file.Flush(flushToDisk: true);
     }
 
-    private static JsonObject ToJson(Entry write, Dictionary<ByteString, ByteString> keysByCollectionId)
+    // Maps each swapped database to the one whose keys it has received, and each flushed database to null.
+    private static JsonObject DescribeCatalogChange(Entry entry, DatabaseCatalog before, DatabaseCatalog after)
+    {
+        var sources = new JsonObject();
+        for (var database = 0; database < DatabaseCatalog.DatabaseCount; database++)
+        {
+            if (after.GetSpace(database) != before.GetSpace(database))
+            {
+                sources[$"{database}"] = before.FindDatabase(after.GetSpace(database));
+            }
+        }
+
+        return new JsonObject { ["version"] = entry.Index, ["term"] = entry.Term, ["replaces_databases"] = sources };
+    }
+
+    // Returns null for a write to an abandoned space, which no client can observe.
+    private static JsonObject? ToJson(
+        Entry write, Dictionary<ByteString, ByteString> keysByCollectionId, DatabaseCatalog catalog)
     {
         var isElement = ElementRow.IsElementKey(write.Key.Span);
         var key = write.Key;
@@ -58,7 +87,25 @@ internal sealed class TruncatedEntryArchive(string directory)
             key = keysByCollectionId.GetValueOrDefault(collectionId);
         }
 
-        var line = new JsonObject { ["version"] = write.Index, ["term"] = write.Term, ["key"] = key?.ToStringUtf8() };
+        var line = new JsonObject { ["version"] = write.Index, ["term"] = write.Term };
+        if (key is null)
+        {
+            line["key"] = null;
+        }
+        else if (catalog.Resolve(key.Memory) is { } resolved)
+        {
+            if (resolved.Database != 0)
+            {
+                line["db"] = resolved.Database;
+            }
+
+            AddBytes(line, "key", resolved.Key.Span);
+        }
+        else
+        {
+            return null;
+        }
+
         if (isElement)
         {
             AddBytes(line, "element", ElementRow.GetElement(write.Key.Memory).Span);

@@ -32,6 +32,9 @@ internal sealed record ApiProblem(int Status, string Detail) : IResult
     /// <summary>The key whose precondition failed.</summary>
     public string? Key { get; init; }
 
+    /// <summary>Replaces <see cref="Key"/> if the key is not text.</summary>
+    public string? KeyBase64 { get; init; }
+
     /// <summary>The number of followers that had acknowledged the write when it failed.</summary>
     public int? ReplicatedTo { get; init; }
 

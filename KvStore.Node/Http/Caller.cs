@@ -2,6 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Net.Http.Headers;
 using KvStore.Node.Redis.Acl;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Http;
 
@@ -56,6 +57,28 @@ internal sealed class Caller
         throw new ApiException(new ApiProblem(
             StatusCodes.Status403Forbidden,
             $"{denial.Describe(user)}. Grant them with ACL SETUSER from a Redis client."));
+    }
+
+    /// <summary>
+    /// Returns the database that the parameter <c>db</c> names, or 0 by default. Any other database needs the
+    /// permission for <c>SELECT</c>, whose denial is how an ACL confines a user to database 0.
+    /// </summary>
+    /// <exception cref="ApiException">422: there is no such database. 403: the ACL denies <c>SELECT</c>.</exception>
+    public int SelectDatabase()
+    {
+        var request = _context.Request;
+        if (!request.QueryString.HasValue || (string?)request.Query["db"] is not { } text)
+        {
+            return 0;
+        }
+
+        var database = (int)RequestParameter.ParseInteger("db", text, max: DatabaseCatalog.DatabaseCount - 1);
+        if (database != 0)
+        {
+            Authorize("select", Encoding.UTF8.GetBytes(text));
+        }
+
+        return database;
     }
 
     /// <summary>Returns whether the caller may read a key. Used to filter listings, so nothing is logged.</summary>

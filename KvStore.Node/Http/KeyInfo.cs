@@ -4,6 +4,8 @@ using KvStore.Storage;
 namespace KvStore.Node.Http;
 
 /// <summary>The response of <c>GET /keys/{key}</c>, and the data of a <c>GET /watch</c> event.</summary>
+/// <param name="Key">The key, or null if it is not text; see <see cref="KeyEncoding"/>.</param>
+/// <param name="KeyBase64">A key that is not text.</param>
 /// <param name="Value">
 /// A string value as text, or a collection's elements as <see cref="CollectionJson"/> renders them. Null for a string
 /// that is not valid UTF-8, and in the watch event of a delete, of a collection, or of a change that did not log the
@@ -15,11 +17,12 @@ namespace KvStore.Node.Http;
 /// The expiry time in UTC; null if the key does not expire. It is absolute rather than a remaining TTL, so that the
 /// representation behind an ETag does not change over time.
 /// </param>
-/// <param name="Version">The log index of the write that produced this value.</param>
+/// <param name="Version">The log index of the write or swap that put this value under the key.</param>
 /// <param name="Term">The term of that write.</param>
 /// <param name="Token">The <see cref="SessionToken"/> for the client's next request.</param>
 internal sealed record KeyInfo(
-    string Key,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] string? Key,
+    string? KeyBase64,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] object? Value,
     string? ValueBase64,
     string? Type,
@@ -56,8 +59,10 @@ internal sealed record KeyInfo(
             ? null
             : DateTimeOffset.FromUnixTimeMilliseconds(Math.Min(result.ExpiresAtMs, MaxExpiresAtMs)).UtcDateTime;
         var position = result.Position;
+        var (keyText, keyBase64) = KeyEncoding.ToTextOrBase64(key);
         return new KeyInfo(
-            Encoding.UTF8.GetString(key),
+            keyText,
+            keyBase64,
             elements ?? text,
             base64,
             typeName,

@@ -1,3 +1,4 @@
+using KvStore.Storage;
 using Microsoft.AspNetCore.Mvc;
 using Microsoft.AspNetCore.OpenApi;
 using Microsoft.Net.Http.Headers;
@@ -20,6 +21,12 @@ internal static class OpenApiExtensions
     /// <summary>Declares the key in the path, which <see cref="RequestRewriting"/> decodes.</summary>
     public static RouteHandlerBuilder WithKeyInPath(this RouteHandlerBuilder endpoint) =>
         endpoint.WithParameter("key", ParameterLocation.Path, "The key: any UTF-8 text, percent-encoded once.");
+
+    /// <summary>Declares the parameter of <see cref="Caller.SelectDatabase"/>.</summary>
+    public static RouteHandlerBuilder WithDatabase(this RouteHandlerBuilder endpoint) => endpoint.WithParameter(
+        "db",
+        ParameterLocation.Query,
+        $"The number of the database, from 0 (the default) to {DatabaseCatalog.DatabaseCount - 1}.");
 
     /// <summary>Declares the headers of a <see cref="Precondition"/>.</summary>
     public static RouteHandlerBuilder WithPreconditionHeaders(this RouteHandlerBuilder endpoint) => endpoint

@@ -1,4 +1,5 @@
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
 using Microsoft.Extensions.Primitives;
 using Microsoft.Net.Http.Headers;
 
@@ -6,7 +7,8 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// The <c>If-Match</c> and <c>If-None-Match</c> conditions on one key (RFC 9110, section 13.1). A value's ETag is the
-/// log position (term and index) of its write, which is unique even across failovers.
+/// log position (term and index) of its write, which is unique even across failovers. See also
+/// <see cref="WithVersion"/>.
 /// </summary>
 /// <param name="IfMatch">ETags of which one must match; <c>*</c> matches any existing key. Null if absent.</param>
 /// <param name="IfNoneMatch">ETags of which none may match. Null if absent.</param>
@@ -14,6 +16,14 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
 {
     /// <summary>Returns the quoted ETag of the value that was written at a log position.</summary>
     public static string FormatETag(LogPosition position) => $"\"{position}\"";
+
+    /// <summary>
+    /// Gives the result of a read the position that HTTP clients see as its version and ETag: that of the key's write,
+    /// or of a later <c>SWAPDB</c> or <c>FLUSHDB</c> that replaced the selected database. One entry can write the same
+    /// key in two databases, so the position of the write alone would match another value after a swap.
+    /// </summary>
+    public static ReadResult WithVersion(Transaction txn, ReadResult result) =>
+        result with { Position = result.Position.Max(txn.AssignedPosition) };
 
     /// <summary>Reads the conditional headers of a request.</summary>
     /// <returns>Null if the request has neither header.</returns>
@@ -38,14 +48,15 @@ internal sealed record Precondition(IList<EntityTagHeaderValue>? IfMatch, IList<
     /// <summary>Builds the 412 response, which reports the key's current version.</summary>
     public static ApiProblem CreateFailure(byte[] key, ReadResult current)
     {
-        var keyText = Encoding.UTF8.GetString(key);
+        var (text, base64) = KeyEncoding.ToTextOrBase64(key);
         var exists = current.Value is not null;
         var state = exists ? $"has the ETag {FormatETag(current.Position)}" : "does not exist";
         return new ApiProblem(
             StatusCodes.Status412PreconditionFailed,
-            $"The precondition failed: the key '{ApiProblem.Truncate(keyText)}' {state}.")
+            $"The precondition failed: the key '{ApiProblem.Truncate(text ?? base64!)}' {state}.")
         {
-            Key = keyText,
+            Key = text,
+            KeyBase64 = base64,
             Version = exists ? current.Position.Index : null,
             Term = exists ? current.Position.Term : null,
         };

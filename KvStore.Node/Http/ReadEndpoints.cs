@@ -1,9 +1,11 @@
 using System.IO.Hashing;
 using System.Runtime.InteropServices;
+using System.Text.Json.Nodes;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
+using Microsoft.AspNetCore.Mvc;
+using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;
 
@@ -11,6 +13,9 @@ namespace KvStore.Node.Http;
 internal static class ReadEndpoints
 {
     private const int MaxPageSize = 10_000;
+
+    // Only keys that are too long to be text can fill a page before it has its number of keys.
+    private const int MaxPageBytes = MaxPageSize * Limits.MaxTextKeyBytes;
 
     /// <summary>The response to a read or delete of a key that does not exist.</summary>
     public static ApiProblem KeyNotFound { get; } = new(StatusCodes.Status404NotFound, "Key not found");
@@ -22,18 +27,25 @@ internal static class ReadEndpoints
             .WithDescription(
                 "With `prefix` or `limit`, the response is one page in byte order, and `after` is the `next` value of "
                 + "the previous page. Send the session token in the header in that case.")
+            .WithParameter(
+                KeyEncoding.KeyParameter,
+                ParameterLocation.Query,
+                "Instead of listing keys, reads this one like `GET /keys/{key}`. The key can be any bytes.")
+            .WithDatabase()
             .WithSessionToken()
             .Produces<KeysInfo>();
         app.MapGet("/keys/{key}", GetKeyAsync)
             .WithSummary("Read a key")
             .WithDescription("With `latest=true`, the read is linearizable, and followers redirect it to the leader.")
             .WithKeyInPath()
+            .WithDatabase()
             .WithPreconditionHeaders()
             .WithSessionToken()
             .Produces<KeyInfo>()
             .Produces(StatusCodes.Status304NotModified);
         app.MapGet("/state", GetStateAsync)
             .WithSummary("Read all keys and values from one consistent view")
+            .WithDatabase()
             .WithSessionToken()
             .Produces<StateInfo>();
         app.MapGet("/replication/digest", GetDigestAsync)
@@ -53,10 +65,11 @@ internal static class ReadEndpoints
         var session = SessionToken.Read(context);
         var precondition = Precondition.Read(context.Request.Headers);
         var key = context.GetKey();
+        var database = caller.SelectDatabase();
         caller.Authorize("get", key);
 
         var (outcome, (result, elements)) =
-            await loop.ReadAsync(txn => CollectionJson.Read(txn, key), session, latest == "true");
+            await loop.ReadAsync(txn => ReadKey(txn, database, key), session, latest == "true");
         var sessionPosition = session ?? default;
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context, loop);
 
@@ -81,6 +94,13 @@ internal static class ReadEndpoints
             : Precondition.CreateFailure(key, result) with { Token = token };
     }
 
+    private static (ReadResult Result, JsonNode? Elements) ReadKey(Transaction txn, int database, byte[] key)
+    {
+        txn.Select(database);
+        var (result, elements) = CollectionJson.Read(txn, key);
+        return (Precondition.WithVersion(txn, result), elements);
+    }
+
     // Returns the Redis command that reads a whole value of the given type.
     private static string GetReadCommand(DataType type) => type switch
     {
@@ -93,9 +113,14 @@ internal static class ReadEndpoints
     };
 
     private static async Task<IResult> ListKeysAsync(
-        HttpContext context, string? prefix, string? limit, StateStreamer streamer, ReplicationLoop loop)
+        HttpContext context,
+        string? prefix,
+        [FromQuery(Name = "prefix_base64")] string? prefixBase64,
+        string? limit,
+        StateStreamer streamer,
+        ReplicationLoop loop)
     {
-        if (prefix is null && limit is null)
+        if (prefix is null && prefixBase64 is null && limit is null)
         {
             await streamer.WriteKeysAsync(context);
             return Results.Empty;
@@ -107,10 +132,12 @@ internal static class ReadEndpoints
         var pageSize = limit is null
             ? MaxPageSize
             : (int)RequestParameter.ParseInteger("limit", limit, min: 1, MaxPageSize);
-        var range = GetPageRange(prefix ?? "", cursor: context.Request.Query["after"].ToString());
+        var database = caller.SelectDatabase();
+        var prefixBytes = KeyEncoding.ParsePrefix(prefix, prefixBase64);
+        var after = KeyEncoding.ParseCursor(context.Request.Query["after"].ToString());
 
         // The cache can answer a local read. Only a view gives the consistent prefix of the log that a session needs.
-        var keys = session is null ? (await loop.ReadAsync(ReadKeyspace)).Result : null;
+        var page = session is null ? (await loop.ReadAsync(ReadKeyspace)).Result : null;
 
         // The view is opened second, so that its token covers the keys above. A page is small and buffered, so it does
         // not count against StateStreamer's limit on concurrent streams.
@@ -119,37 +146,47 @@ internal static class ReadEndpoints
         using var view = openedView;
         SessionToken.ThrowIfReadFailed(outcome, session ?? default, context, loop);
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
-        keys ??= TakePage(view!.Rows(range.Start, withStrings: false)
-            .Select(row => row.Key)
-            .TakeWhile(key => KeyRange.IsBefore(key.Span, range.End)));
+        page ??= TakePage(view!.Rows(database, withStrings: false, prefixBytes, after).Select(row => row.Key));
 
         var token = view!.Token.ToString();
         context.Response.Headers[SessionToken.HeaderName] = token;
-        return JsonResponse.Create(keys.Count > pageSize
-            ? new KeysInfo(keys[..pageSize], Next: keys[pageSize - 1], token)
-            : new KeysInfo(keys, Next: null, token));
+        return JsonResponse.Create(page with { Token = token });
 
-        List<string> ReadKeyspace(Transaction txn)
+        KeysInfo ReadKeyspace(Transaction txn)
         {
-            var page = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
+            txn.Select(database);
+            var range = StoredKey.GetRange(txn.Space, prefixBytes, after);
+            var result = TakePage(txn.Keyspace.Scan(range).Select(item => item.Key));
             txn.DiscardReadSet(); // Otherwise every new key would force a retry.
-            return page;
+            return result;
         }
 
-        // One extra key reveals whether there is another page.
-        List<string> TakePage(IEnumerable<ReadOnlyMemory<byte>> candidates) => candidates
-            .Where(key => !caller.IsRestricted || caller.CanRead(key))
-            .Take(pageSize + 1)
-            .Select(key => Encoding.UTF8.GetString(key.Span))
-            .ToList();
+        KeysInfo TakePage(IEnumerable<ReadOnlyMemory<byte>> keys) => CreatePage(keys.Where(caller.CanRead), pageSize);
     }
 
-    // The cursor is the last key of the previous page, or empty for the first page.
-    private static KeyRange GetPageRange(string prefix, string cursor)
+    // The page still lacks its token.
+    private static KeysInfo CreatePage(IEnumerable<ReadOnlyMemory<byte>> keys, int pageSize)
     {
-        var range = KeyRange.WithPrefix(Encoding.UTF8.GetBytes(prefix));
-        var afterCursor = KeyRange.Successor(Encoding.UTF8.GetBytes(cursor));
-        return KeyRange.IsBefore(range.Start.Span, afterCursor) ? range with { Start = afterCursor } : range;
+        var textKeys = new List<string>();
+        var binaryKeys = new List<string>();
+        var pageBytes = 0;
+        ReadOnlyMemory<byte> lastKey = default;
+        string? next = null;
+        foreach (var key in keys)
+        {
+            pageBytes += key.Length;
+            if (textKeys.Count + binaryKeys.Count == pageSize || pageBytes > MaxPageBytes)
+            {
+                next = KeyEncoding.FormatCursor(lastKey.Span);
+                break;
+            }
+
+            var (text, base64) = KeyEncoding.ToTextOrBase64(key.Span);
+            (text is null ? binaryKeys : textKeys).Add(text ?? base64!);
+            lastKey = key;
+        }
+
+        return new KeysInfo(textKeys, binaryKeys.Count > 0 ? binaryKeys : null, next, Token: "");
     }
 
     private static Task GetStateAsync(HttpContext context, StateStreamer streamer) => streamer.WriteStateAsync(context);
@@ -171,7 +208,9 @@ internal static class ReadEndpoints
             hash.Append(MemoryMarshal.AsBytes(header));
             hash.Append(row.Key.Span);
             hash.Append(row.Value.Span);
-            if (!ElementRow.IsElementKey(row.Key.Span))
+
+            // The keys that FLUSHDB has left to the background sweep belong to no database.
+            if (!ElementRow.IsElementKey(row.Key.Span) && view.Catalog.Resolve(row.Key) is not null)
             {
                 keyCount++;
             }

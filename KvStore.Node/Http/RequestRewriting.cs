@@ -6,6 +6,7 @@ namespace KvStore.Node.Http;
 /// <remarks>
 /// The key is everything after <c>/keys/</c> in the raw request target, percent-decoded exactly once. A key can be any
 /// text, so Kestrel's decoded path is unusable: it conflates <c>%2F</c> with <c>%252F</c> and removes dot segments.
+/// A request to <c>/keys?key_base64=…</c> names a key of any bytes, and is routed as if that key were in the path.
 /// </remarks>
 internal static class RequestRewriting
 {
@@ -19,7 +20,7 @@ internal static class RequestRewriting
 
     public static IApplicationBuilder UseRequestRewriting(this IApplicationBuilder app) => app.Use(RewriteAsync);
 
-    /// <summary>Returns the decoded UTF-8 key of a request to <c>/keys/{key}</c>.</summary>
+    /// <summary>Returns the decoded key of a request to <c>/keys/{key}</c>.</summary>
     public static byte[] GetKey(this HttpContext context) => (byte[])context.Items[KeyItem]!;
 
     /// <summary>Finds the percent-encoded key in the raw request target.</summary>
@@ -49,7 +50,20 @@ internal static class RequestRewriting
             request.Method = HttpMethods.Get;
         }
 
-        if (!TryGetEncodedKey(context, out var encodedKey))
+        var hasKeyPath = TryGetEncodedKey(context, out var encodedKey);
+        if (request.QueryString.HasValue
+            && (hasKeyPath || request.Path == "/keys")
+            && (string?)request.Query[KeyEncoding.KeyParameter] is { } base64)
+        {
+            context.Items[KeyItem] = encodedKey.IsEmpty
+                ? KeyEncoding.ParseBase64(KeyEncoding.KeyParameter, base64)
+                : throw new ApiException(ApiProblem.Unprocessable(
+                    $"A key in the path cannot be combined with '{KeyEncoding.KeyParameter}'. Send only one of them."));
+            request.Path = PlaceholderPath;
+            return next(context);
+        }
+
+        if (!hasKeyPath)
         {
             // A target such as /./keys/k matches the key route only after normalization, which may have altered the
             // key as well.
@@ -89,7 +103,8 @@ internal static class RequestRewriting
         {
             throw new ApiException(new ApiProblem(
                 StatusCodes.Status400BadRequest,
-                "The key in the path is not percent-encoded UTF-8. Encode each byte as % and two hexadecimal digits."));
+                "The key in the path is not percent-encoded UTF-8. Encode each byte as % and two hexadecimal digits, "
+                + $"or use /keys?{KeyEncoding.KeyParameter}= for a key that is not text."));
         }
 
         return Encoding.UTF8.GetBytes(key);

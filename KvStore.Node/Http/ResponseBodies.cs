@@ -38,6 +38,7 @@ internal sealed record HealthInfo(
 internal sealed record WriteInfo(
     string Status,
     string? Key,
+    string? KeyBase64,
     string? Value,
     string? ValueBase64,
     int? Count,
@@ -66,20 +67,30 @@ internal sealed record AdminInfo(string Status, string Node);
 /// The response of <c>GET /keys</c>. Pages are serialized from this record; <see cref="StateStreamer"/> writes the
 /// unpaged list in the same shape.
 /// </summary>
+/// <param name="Keys">The text keys.</param>
+/// <param name="KeysBase64">All other keys; null if there are none.</param>
 /// <param name="Next">The <c>after</c> parameter that fetches the next page; null on the last page.</param>
-internal sealed record KeysInfo(IReadOnlyList<string> Keys, string? Next, string Token);
+internal sealed record KeysInfo(
+    IReadOnlyList<string> Keys, IReadOnlyList<string>? KeysBase64, string? Next, string Token);
 
 /// <summary>
 /// Describes the response of <c>GET /state</c> in the OpenAPI document. <see cref="StateStreamer"/> writes it.
 /// </summary>
-/// <param name="Store">Every key with its text value, or with null for a binary value or a collection.</param>
+/// <param name="Store">Every text key with its text value, or with null for a binary value or a collection.</param>
 /// <param name="StoreBase64">The string values that are not valid UTF-8.</param>
 /// <param name="Types">The data type of each collection. Clients read the elements key by key.</param>
+/// <param name="KeysCount">The number of keys in <paramref name="Store"/>.</param>
+/// <param name="BinaryKeys">The keys that are not text, which appear in no other property.</param>
 internal sealed record StateInfo(
     IReadOnlyDictionary<string, string?> Store,
     IReadOnlyDictionary<string, string>? StoreBase64,
     IReadOnlyDictionary<string, string>? Types,
     int KeysCount,
     IReadOnlyDictionary<string, long> Versions,
+    IReadOnlyList<BinaryKeyInfo>? BinaryKeys,
     string? FollowerId,
     string Token);
+
+/// <summary>A key that is not text in <c>GET /state</c>. It has one of a value, a binary value and a type.</summary>
+/// <param name="Type">The data type of a collection.</param>
+internal sealed record BinaryKeyInfo(string KeyBase64, string? Value, string? ValueBase64, string? Type, long Version);

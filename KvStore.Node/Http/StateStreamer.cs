@@ -22,7 +22,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
     public delegate StateView ViewFactory(Replica replica, bool hasSession);
 
     /// <summary>Streams all keys that the caller can read, in the shape of <see cref="KeysInfo"/>.</summary>
-    public Task WriteKeysAsync(HttpContext context) => StreamObjectAsync(context, WriteKeysPropertyAsync);
+    public Task WriteKeysAsync(HttpContext context) => StreamObjectAsync(context, WriteKeysPropertiesAsync);
 
     /// <summary>Streams all keys that the caller can read and their values, as a <see cref="StateInfo"/>.</summary>
     public Task WriteStateAsync(HttpContext context) => StreamObjectAsync(context, WriteStatePropertiesAsync);
@@ -65,17 +65,25 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
 
     public void Dispose() => _slots.Dispose();
 
+    private static BinaryKeyInfo DescribeBinaryKey(StateRow row, long version)
+    {
+        var isString = row.Type == DataType.String;
+        var (text, base64) = isString ? ApiJson.ToTextOrBase64(row.Value.Span) : default;
+        var typeName = isString ? null : CollectionJson.GetTypeName(row.Type);
+        return new BinaryKeyInfo(Convert.ToBase64String(row.Key.Span), text, base64, typeName, version);
+    }
+
     // Streams a JSON object that consists of the given properties followed by the session token.
     private Task StreamObjectAsync(
-        HttpContext context, Func<StateView, Utf8JsonWriter, HttpContext, Task> writeProperties)
+        HttpContext context, Func<ReadableKeys, Utf8JsonWriter, HttpContext, Task> writeProperties)
     {
         var caller = Caller.Authenticate(context);
         caller.Authorize("scan");
+        var database = caller.SelectDatabase();
         return WithViewAsync(context, static (replica, hasSession) => replica.OpenView(hasSession), WriteObjectAsync);
 
         async Task WriteObjectAsync(StateView view, HttpContext httpContext)
         {
-            view.KeyFilter = caller.IsRestricted ? caller.CanRead : null;
             var token = view.Token.ToString();
             var response = httpContext.Response;
             response.ContentType = ApiJson.ContentType;
@@ -84,32 +92,40 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             var options = new JsonWriterOptions { Encoder = ApiJson.Encoder };
             await using var json = new Utf8JsonWriter(response.BodyWriter, options);
             json.WriteStartObject();
-            await writeProperties(view, json, httpContext);
+            await writeProperties(new ReadableKeys(view, database, caller), json, httpContext);
             json.WriteString("token"u8, token);
             json.WriteEndObject();
         }
     }
 
-    private async Task WriteKeysPropertyAsync(StateView view, Utf8JsonWriter json, HttpContext context)
+    private async Task WriteKeysPropertiesAsync(ReadableKeys keys, Utf8JsonWriter json, HttpContext context)
     {
         json.WriteStartArray("keys"u8);
-        await WriteRowsAsync(json, context, view.Rows(withStrings: false), row => json.WriteStringValue(row.Key.Span));
+        await WriteRowsAsync(json, context, keys.Scan(isText: true), row => json.WriteStringValue(row.Key.Span));
         json.WriteEndArray();
+
+        if (keys.HasSeenBinaryKey)
+        {
+            json.WriteStartArray("keys_base64"u8);
+            await WriteRowsAsync(
+                json, context, keys.Scan(isText: false), row => json.WriteBase64StringValue(row.Key.Span));
+            json.WriteEndArray();
+        }
     }
 
     // Each object-valued property is a separate pass over the view, so nothing has to be buffered.
-    private async Task WriteStatePropertiesAsync(StateView view, Utf8JsonWriter json, HttpContext context)
+    private async Task WriteStatePropertiesAsync(ReadableKeys keys, Utf8JsonWriter json, HttpContext context)
     {
         var keyCount = 0L;
         var hasBinaryValues = false;
         var hasCollections = false;
         json.WriteStartObject("store"u8);
-        await WriteRowsAsync(json, context, view.RowsWithWholeStrings(), WriteTextValue);
+        await WriteRowsAsync(json, context, keys.Scan(isText: true, withStrings: true), WriteTextValue);
         json.WriteEndObject();
 
         if (hasBinaryValues)
         {
-            var rows = view.RowsWithWholeStrings()
+            var rows = keys.Scan(isText: true, withStrings: true)
                 .Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
             json.WriteStartObject("store_base64"u8);
             await WriteRowsAsync(json, context, rows, row => json.WriteBase64String(row.Key.Span, row.Value.Span));
@@ -118,7 +134,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
 
         if (hasCollections)
         {
-            var rows = view.Rows(withStrings: false)
+            var rows = keys.Scan(isText: true)
                 .Where(row => row.Type is not (DataType.String or DataType.ChunkedString));
             json.WriteStartObject("types"u8);
             await WriteRowsAsync(
@@ -134,8 +150,17 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
 
         json.WriteStartObject("versions"u8);
         await WriteRowsAsync(
-            json, context, view.Rows(withStrings: false), row => json.WriteNumber(row.Key.Span, row.Index));
+            json, context, keys.Scan(isText: true), row => json.WriteNumber(row.Key.Span, keys.GetVersion(row)));
         json.WriteEndObject();
+
+        if (keys.HasSeenBinaryKey)
+        {
+            var rows = keys.Scan(isText: false, withStrings: true);
+            json.WriteStartArray("binary_keys"u8);
+            await WriteRowsAsync(
+                json, context, rows, row => ApiJson.Write(json, DescribeBinaryKey(row, keys.GetVersion(row))));
+            json.WriteEndArray();
+        }
 
         void WriteTextValue(StateRow row)
         {
@@ -172,5 +197,30 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
                 await StreamingResponse.FlushOrAbortAsync(context, time);
             }
         }
+    }
+
+    /// <summary>The keys of one database in a view that a caller may read.</summary>
+    private sealed class ReadableKeys(StateView view, int database, Caller caller)
+    {
+        /// <summary>Whether a scan has passed a key that is not text. If none has, a scan for them is futile.</summary>
+        public bool HasSeenBinaryKey { get; private set; }
+
+        /// <summary>Enumerates either the text keys or all others.</summary>
+        /// <param name="withStrings">Whether the rows must have the whole values of strings.</param>
+        public IEnumerable<StateRow> Scan(bool isText, bool withStrings = false)
+        {
+            foreach (var row in view.Rows(database, withStrings).Where(row => caller.CanRead(row.Key)))
+            {
+                var isTextKey = Limits.IsTextKey(row.Key.Span);
+                HasSeenBinaryKey |= !isTextKey;
+                if (isTextKey == isText)
+                {
+                    yield return withStrings ? view.WithWholeString(row) : row;
+                }
+            }
+        }
+
+        /// <summary>Returns the index that <see cref="Precondition.WithVersion"/> gives a read of the row.</summary>
+        public long GetVersion(StateRow row) => Math.Max(row.Index, view.Catalog.GetAssignedIndex(database));
     }
 }

@@ -1,5 +1,6 @@
 using KvStore.Node.Replication;
 using KvStore.Storage;
+using Microsoft.AspNetCore.Mvc;
 using Microsoft.OpenApi;
 
 namespace KvStore.Node.Http;
@@ -29,17 +30,23 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private bool IsStopping => lifetime.ApplicationStopping.IsCancellationRequested;
 
     public static void Map(IEndpointRouteBuilder app) => app
-        .MapGet(
-            "/watch",
-            (HttpContext context, string? prefix, string? from, WatchEndpoint endpoint) =>
-                endpoint.WatchAsync(context, prefix, from))
+        .MapGet("/watch", HandleAsync)
         .WithSummary("Stream committed changes as server-sent events")
         .DisableHttpMetrics() // The request lasts as long as its client, which would distort the duration metrics.
+        .WithDatabase()
         .WithParameter(
             LastEventIdHeader,
             ParameterLocation.Header,
             "The `id` of the last event received. The stream resumes with the change after it.")
         .Produces<KeyInfo>(contentType: EventStreamMediaType);
+
+    private static Task HandleAsync(
+        HttpContext context,
+        string? prefix,
+        [FromQuery(Name = "prefix_base64")] string? prefixBase64,
+        string? from,
+        WatchEndpoint endpoint) =>
+        endpoint.WatchAsync(context, KeyEncoding.ParsePrefix(prefix, prefixBase64), from);
 
     private static List<WatchEvent> CreateEvents(Entry entry) =>
     [
@@ -52,14 +59,18 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     {
         var header = write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
         var result = ReadResult.FromRow(StateRow.FromWrite(write), new LogPosition(write.Term, write.Index));
-        var data = ApiJson.Serialize(KeyInfo.Create(write.Key.Span, result));
-        return new WatchEvent(write.Key, [.. header, .. data, (byte)'\n']);
+        var key = StoredKey.Decode(write.Key.Memory);
+        var data = ApiJson.Serialize(KeyInfo.Create(key.Span, result));
+        return new WatchEvent(StoredKey.GetSpace(write.Key.Span), key, [.. header, .. data, (byte)'\n']);
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
 
     private static ApiProblem LogCompacted(long index) =>
         ChangesLost($"The log has been compacted and no longer contains version {index}.");
+
+    private static ApiProblem DatabaseReplaced(int database, long index) =>
+        ChangesLost($"Version {index} deleted all keys of database {database}, or swapped them for others.");
 
     private static ApiProblem ChangesLost(string reason) => new(
         StatusCodes.Status410Gone,
@@ -69,9 +80,9 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private static bool IsReusable(Task<List<EntryEvents>?> read) =>
         !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Count: > 0 } };
 
-    private async Task WatchAsync(HttpContext context, string? prefix, string? from)
+    private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
     {
-        _ = Caller.Authenticate(context); // Fail with 401 while the status code can still be set.
+        var database = Caller.Authenticate(context).SelectDatabase();
         var position = await FindStartPositionAsync(context, from);
         var watcherCount = Interlocked.Increment(ref _watcherCount);
         try
@@ -82,7 +93,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                     $"This node already has {MaxWatchers} watchers. Use another node."));
             }
 
-            await StreamChangesAsync(context, Encoding.UTF8.GetBytes(prefix ?? ""), position);
+            await StreamChangesAsync(context, database, prefix, position);
         }
         catch (ApiException e) when (context.Response.HasStarted)
         {
@@ -128,9 +139,22 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         return position;
     }
 
-    // Streams the changes after the position until the client disconnects or the node stops.
-    private async Task StreamChangesAsync(HttpContext context, byte[] prefix, LogPosition position)
+    // Returns the space that holds the database as of an index, or null if that index is not committed yet.
+    private async Task<int?> FindSpaceAsync(int database, long index)
     {
+        var catalog = await loop.QueryAsync(replica =>
+            replica.Raft.ApplicableIndex < index ? null : replica.GetCatalogAt(replica.Raft.ApplicableIndex));
+
+        // Earlier catalogs are not kept. The stream would end at that entry anyway, if not before.
+        return catalog?.GetAssignedIndex(database) is { } assignedIndex && assignedIndex > index
+            ? throw new ApiException(DatabaseReplaced(database, assignedIndex))
+            : catalog?.GetSpace(database);
+    }
+
+    // Streams the changes after the position until the client disconnects or the node stops.
+    private async Task StreamChangesAsync(HttpContext context, int database, byte[] prefix, LogPosition position)
+    {
+        var space = await FindSpaceAsync(database, position.Index);
         var body = context.Response.BodyWriter;
         var headers = context.Response.Headers;
         headers.ContentType = EventStreamMediaType;
@@ -157,16 +181,19 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                 }
 
                 var caller = Caller.Authenticate(context); // The user's permissions may have changed meanwhile.
+                _ = caller.SelectDatabase();
+                space ??= await FindSpaceAsync(database, position.Index);
                 foreach (var entry in entries)
                 {
                     // The log does not name the deleted keys, and clients ignore event types that they do not know.
-                    if (entry.DeletesAll)
+                    if (entry.ReplacedDatabases.Contains(database))
                     {
-                        throw new ApiException(ChangesLost($"Version {entry.Position.Index} deleted all keys."));
+                        throw new ApiException(DatabaseReplaced(database, entry.Position.Index));
                     }
 
-                    var events = entry.Events.FindAll(
-                        candidate => candidate.Key.Span.StartsWith(prefix) && caller.CanRead(candidate.Key.Memory));
+                    var events = entry.Events.FindAll(candidate => candidate.Space == space
+                        && candidate.Key.Span.StartsWith(prefix)
+                        && caller.CanRead(candidate.Key));
                     await WriteEventsAsync(context, entry.Position, events);
                     position = entry.Position;
                 }
@@ -218,13 +245,13 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         return readChanges()?
             .Select(entry => new EntryEvents(
-                new LogPosition(entry.Term, entry.Index), entry.DeletesAll, CreateEvents(entry)))
+                new LogPosition(entry.Term, entry.Index), entry.GetReplacedDatabases(), CreateEvents(entry)))
             .ToList();
     }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
-    private readonly record struct WatchEvent(ByteString Key, byte[] Lines);
+    private readonly record struct WatchEvent(int Space, ReadOnlyMemory<byte> Key, byte[] Lines);
 
     /// <summary>The events of one log entry, one for each key that it changed.</summary>
-    private sealed record EntryEvents(LogPosition Position, bool DeletesAll, List<WatchEvent> Events);
+    private sealed record EntryEvents(LogPosition Position, int[] ReplacedDatabases, List<WatchEvent> Events);
 }

@@ -24,6 +24,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         app.MapPost("/keys", PutAsync)
             .WithSummary("Write a key")
             .WithJsonBody<WriteBody>()
+            .WithDatabase()
             .WithPreconditionHeaders()
             .WithIdempotencyKey()
             .WithSessionToken()
@@ -31,12 +32,15 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         app.MapPost("/batch", WriteBatchAsync)
             .WithSummary("Write and delete several keys atomically")
             .WithJsonBody<BatchBody>()
+            .WithDatabase()
             .WithIdempotencyKey()
             .WithSessionToken()
             .Produces<WriteInfo>();
         app.MapDelete("/keys/{key}", DeleteAsync)
             .WithSummary("Delete a key")
+            .WithDescription("`DELETE /keys?key_base64=…` deletes a key of any bytes.")
             .WithKeyInPath()
+            .WithDatabase()
             .WithPreconditionHeaders()
             .WithIdempotencyKey()
             .WithSessionToken()
@@ -88,6 +92,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
         var startedAt = loop.Timestamp;
         var caller = Caller.Authenticate(context);
         var request = await readRequest(context);
+        request.Database = caller.SelectDatabase();
         foreach (var write in request.Writes)
         {
             caller.Authorize(write.Value is null ? "del" : "set", write.Key);
@@ -132,9 +137,11 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
 
         var write = request.Writes[0];
         var (text, base64) = request.IsBatch || write.Value is null ? default : ApiJson.ToTextOrBase64(write.Value);
+        var (keyText, keyBase64) = request.IsBatch ? default : KeyEncoding.ToTextOrBase64(write.Key);
         return JsonResponse.Create(new WriteInfo(
             Status: "success",
-            Key: request.IsBatch ? null : Encoding.UTF8.GetString(write.Key),
+            Key: keyText,
+            KeyBase64: keyBase64,
             Value: text,
             ValueBase64: base64,
             Count: request.IsBatch ? request.Writes.Length : null,
@@ -165,8 +172,8 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
                 return WriteProblems.Unavailable("This node is no longer the leader.").AsNotLeader(leaderUrl);
 
             case WriteResult.Unchanged unchanged:
-                // A request changes nothing only if a precondition failed or it deletes a key that does not exist.
-                var problem = request.PreconditionFailure ?? ReadEndpoints.KeyNotFound;
+                // A request changes nothing only if it has failed or it deletes a key that does not exist.
+                var problem = request.Failure ?? ReadEndpoints.KeyNotFound;
                 return problem with { Token = CreateToken(sessionPosition, unchanged.At) };
 
             case WriteResult.SessionLost:

@@ -59,10 +59,7 @@ internal static class WriteReportEndpoints
 
         if (replica.FindWrite(index) is { } write)
         {
-            // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
-            var key = ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key ?? ByteString.Empty;
-            caller.Authorize("get", key.Memory);
-            return JsonResponse.Create(DescribeWrite(write, key, replica));
+            return JsonResponse.Create(DescribeWrite(write, caller, replica));
         }
 
         if (index >= raft.FirstIndex)
@@ -79,20 +76,40 @@ internal static class WriteReportEndpoints
         StatusCodes.Status404NotFound,
         $"There is no write with version {ApiProblem.Truncate(version)}. The log ends at version {lastIndex}.");
 
-    private static WriteStatusInfo DescribeWrite(Entry write, ByteString key, Replica replica)
+    private static WriteStatusInfo DescribeWrite(Entry write, Caller caller, Replica replica)
     {
+        // A batch is reported under its first key. An entry without keys, such as a script load, has an empty one.
+        var storedKey = ElementRow.GetTopLevelWrites(write).FirstOrDefault()?.Key;
+        var key = storedKey is null ? default : StoredKey.Decode(storedKey.Memory);
+        caller.Authorize("get", key);
+        var (keyText, keyBase64) = storedKey is null ? ("", null) : KeyEncoding.ToTextOrBase64(key.Span);
+
         // Timelines are kept only for recent writes.
         var statistics = replica.Statistics;
         var timeline = statistics.Find(new LogPosition(write.Term, write.Index));
         return new WriteStatusInfo(
             write.Index,
             write.Term,
-            key.ToStringUtf8(),
+            keyText,
             ReplicatedTo: replica.Raft.CountAcknowledgements(write.Index),
             write.WriteQuorum,
             Committed: write.Index <= replica.Raft.CommitIndex,
             StoredAfterSeconds: timeline is null ? null : SecondsUntil(timeline.PersistedAt, timeline, statistics),
-            Followers: timeline is null ? null : DescribeFollowers(timeline, statistics));
+            Followers: timeline is null ? null : DescribeFollowers(timeline, statistics))
+        {
+            KeyBase64 = keyBase64,
+            Db = storedKey is null ? null : FindDatabase(storedKey, write.Index, replica),
+        };
+    }
+
+    // Earlier catalogs are not kept, so the result is null once the database has been swapped or flushed.
+    private static int? FindDatabase(ByteString storedKey, long index, Replica replica)
+    {
+        var catalog = replica.GetCatalogAt(replica.Raft.LastIndex);
+        return catalog.Resolve(storedKey.Memory) is { Database: var database }
+            && catalog.GetAssignedIndex(database) <= index
+                ? database
+                : null;
     }
 
     private static List<WriteFollowerInfo> DescribeFollowers(WriteTimeline timeline, WriteStatistics statistics) =>
@@ -120,11 +137,7 @@ internal static class WriteReportEndpoints
             .Where(latency => latency.Count > 0);
         var slowest = statistics.Slowest
             .Where(timeline => caller.CanRead(timeline.Key))
-            .Select(timeline => new SlowWriteInfo(
-                timeline.Position.Index,
-                Encoding.UTF8.GetString(timeline.Key),
-                ToSeconds(statistics.GetLatency(timeline)),
-                timeline.TraceId));
+            .Select(timeline => DescribeSlowWrite(timeline, statistics));
         return new WriteStatisticsInfo(
             statistics.WriteCount,
             settings?.MinDelayMs ?? 0,
@@ -133,6 +146,13 @@ internal static class WriteReportEndpoints
             statistics.Last is { } last ? DescribeLastWrite(last, statistics) : null,
             [.. latencyByQuorum],
             [.. slowest]);
+    }
+
+    private static SlowWriteInfo DescribeSlowWrite(WriteTimeline timeline, WriteStatistics statistics)
+    {
+        var (text, base64) = timeline.Key is [] ? ("", null) : KeyEncoding.ToTextOrBase64(timeline.Key);
+        var latency = ToSeconds(statistics.GetLatency(timeline));
+        return new SlowWriteInfo(timeline.Position.Index, text, latency, timeline.TraceId) { KeyBase64 = base64 };
     }
 
     private static LastWriteInfo DescribeLastWrite(WriteTimeline timeline, WriteStatistics statistics)

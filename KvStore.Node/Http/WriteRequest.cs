@@ -17,8 +17,11 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     private const int MaxBatchSize = 1_000;
     private const long MaxTtlSeconds = 1_000_000_000; // About 31 years.
 
-    /// <summary>The 412 response if a precondition failed in the last <see cref="Execute"/>; otherwise null.</summary>
-    public ApiProblem? PreconditionFailure { get; private set; }
+    /// <summary>The database of all the keys.</summary>
+    public int Database { get; set; }
+
+    /// <summary>Why the last <see cref="Execute"/> refused to write, such as a failed precondition; or null.</summary>
+    public ApiProblem? Failure { get; private set; }
 
     /// <summary>Parses <c>POST /keys</c>. Conditional headers take precedence over conditions in the body.</summary>
     /// <exception cref="ApiException">The request is invalid.</exception>
@@ -30,15 +33,10 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     }
 
     /// <summary>Parses <c>DELETE /keys/{key}</c>.</summary>
-    /// <exception cref="ApiException">The request is invalid, or the key's length rules out that it exists.</exception>
+    /// <exception cref="ApiException">The request is invalid.</exception>
     public static ValueTask<WriteRequest> ReadDeleteAsync(HttpContext context)
     {
         var key = context.GetKey();
-        if (key.Length is 0 or > Limits.MaxTextKeyBytes)
-        {
-            throw new ApiException(ReadEndpoints.KeyNotFound);
-        }
-
         var delete = new KeyWrite(key, Value: null, Precondition: Precondition.Read(context.Request.Headers));
         return ValueTask.FromResult(new WriteRequest(IsBatch: false, [delete]));
     }
@@ -54,8 +52,11 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         }
 
         var seenKeys = new HashSet<ByteString>(KeyComparer.Instance);
-        var writes = await ReadBodyAsync(
-            context, body => body.ReadObjectArray("writes", MaxBatchSize, item => ReadBatchItem(item, seenKeys)));
+        var writes = await ReadBodyAsync(context, body =>
+        {
+            RejectDatabaseField(body);
+            return body.ReadObjectArray("writes", MaxBatchSize, item => ReadBatchItem(item, seenKeys));
+        });
         return new WriteRequest(IsBatch: true, [.. writes]);
     }
 
@@ -65,7 +66,8 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     /// </summary>
     public void Execute(Transaction txn)
     {
-        PreconditionFailure = null;
+        Failure = null;
+        txn.Select(Database);
         foreach (var write in Writes)
         {
             if (write.Precondition is null)
@@ -73,7 +75,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
                 continue;
             }
 
-            var current = txn.Read(write.Key);
+            var current = Precondition.WithVersion(txn, txn.Read(write.Key));
             if (write.Precondition.IsSatisfiedBy(current))
             {
                 continue;
@@ -83,7 +85,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             var deletesMissingKey = !IsBatch && write.Value is null && current.Value is null;
             if (!deletesMissingKey)
             {
-                PreconditionFailure =
+                Failure =
                     Precondition.CreateFailure(write.Key, current) with { Outcome = WriteProblems.RejectedOutcome };
             }
 
@@ -109,6 +111,15 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         {
             txn.DeleteRow(Writes[0].Key);
         }
+
+        // After a cache miss, the request is executed again anyway.
+        if (txn.NeedsNewerFormat && !txn.HasCacheMiss)
+        {
+            txn.Begin(txn.NowMs); // Discards the writes.
+            Failure = WriteProblems.Unavailable(
+                "Some nodes run an older version that has only database 0, or have been offline since the upgrade. "
+                + "Start all nodes with the new version.");
+        }
     }
 
     /// <summary>Hashes the request, to detect a different request that reuses an idempotency key.</summary>
@@ -116,6 +127,12 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
     public ulong ComputeFingerprint()
     {
         var hash = new XxHash3();
+        if (Database != 0)
+        {
+            // The number is negated, so that it cannot be mistaken for the length of the first key.
+            hash.Append(BitConverter.GetBytes((long)-Database));
+        }
+
         foreach (var write in Writes)
         {
             ReadOnlySpan<long> header = [write.Key.Length, write.Value?.Length ?? -1, write.TtlMs];
@@ -142,8 +159,28 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
         return JsonBodyReader.ReadAsync(context, readFields);
     }
 
+    private static byte[] ReadKey(JsonBodyReader body)
+    {
+        RejectDatabaseField(body);
+        if (body.Has(KeyEncoding.KeyParameter) && !body.Has("key"))
+        {
+            body.AddFieldError("key", "is missing. Send it as text; only a Redis client can write other keys.");
+        }
+
+        return body.ReadKey("key");
+    }
+
+    // Other unknown fields are ignored, but ignoring this one would overwrite a key of another database.
+    private static void RejectDatabaseField(JsonBodyReader body)
+    {
+        if (body.Has("db"))
+        {
+            body.AddFieldError("db", "does not belong in the body. Name the database in the URL, as in ?db=1.");
+        }
+    }
+
     private static KeyWrite ReadPut(JsonBodyReader body) => new(
-        body.ReadKey("key"),
+        ReadKey(body),
         body.ReadValue("value", "value_base64"),
         body.Has("ttl_seconds") ? body.ReadSecondsAsMilliseconds("ttl_seconds", MaxTtlSeconds) : 0,
         Precondition.Read(body));
@@ -160,7 +197,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
         var write = isDelete == false
             ? ReadPut(item)
-            : new KeyWrite(item.ReadKey("key"), Value: null, Precondition: Precondition.Read(item));
+            : new KeyWrite(ReadKey(item), Value: null, Precondition: Precondition.Read(item));
         if (!seenKeys.Add(UnsafeByteOperations.UnsafeWrap(write.Key)))
         {
             item.AddFieldError("key", "repeats the key of an earlier write. A batch can write each key only once.");

@@ -14,6 +14,7 @@ internal static class HttpRelayExtensions
         builder.WebHost.ConfigureKestrel(kestrel =>
         {
             kestrel.AddServerHeader = false;
+            kestrel.Limits.AllowLongKeys();
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1; // The node explains a bad header.
             if (options.Certificates is { LocalCertificate: not null } certificates)
             {

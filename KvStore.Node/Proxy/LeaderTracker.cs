@@ -46,6 +46,7 @@ internal sealed class LeaderTracker(
             AllowAutoRedirect = false,
             ConnectTimeout = PollTimeout,
             ActivityHeadersPropagator = null,
+            MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes >> 10, // In KiB. A redirect repeats the target.
         };
         if (options.Certificates is { } certificates)
         {

@@ -225,6 +225,9 @@ internal sealed partial class Replica
     /// </summary>
     public StateView OpenAppliedView() => _store.OpenAppliedView();
 
+    /// <inheritdoc cref="NodeStore.GetCatalogAt"/>
+    public DatabaseCatalog GetCatalogAt(long index) => _store.GetCatalogAt(index);
+
     /// <summary>Reads the write at a log index; null for a missing, compacted or configuration entry.</summary>
     public Entry? FindWrite(long index) =>
         index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;

@@ -1,4 +1,5 @@
 using KvStore.Node.Telemetry;
+using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
@@ -18,6 +19,7 @@ internal sealed class WriteTimeline(string[] followers)
     private Activity? _quorumSpan;
     private Activity? _commitSpan;
 
+    /// <summary>The first key, or empty if it is too long to keep for thousands of writes.</summary>
     public byte[] Key { get; private set; } = [];
 
     public LogPosition Position { get; private set; }
@@ -54,7 +56,7 @@ internal sealed class WriteTimeline(string[] followers)
         }
 
         Array.Clear(_followerTimes);
-        Key = write.Command.Key;
+        Key = write.Command.Key.Length <= Limits.MaxTextKeyBytes ? write.Command.Key : [];
         Position = write.Position;
         WriteQuorum = write.WriteQuorum;
         ArrivedAt = write.Command.ArrivedAt;

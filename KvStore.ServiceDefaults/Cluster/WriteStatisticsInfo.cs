@@ -33,4 +33,9 @@ public sealed record QuorumLatencyInfo(int WriteQuorum, long Count, double SumSe
 
 /// <summary>A slow write. <c>GET /writes/{version}</c> returns its timeline.</summary>
 /// <param name="TraceId">The write's trace, or null if the write was not sampled.</param>
-public sealed record SlowWriteInfo(long Version, string Key, double LatencySeconds, string? TraceId);
+/// <param name="Key">The write's first key: empty if it has none or one above 1 KiB, and null if it is binary.</param>
+public sealed record SlowWriteInfo(long Version, string? Key, double LatencySeconds, string? TraceId)
+{
+    /// <summary>The key if it is binary; otherwise null.</summary>
+    public string? KeyBase64 { get; init; }
+}

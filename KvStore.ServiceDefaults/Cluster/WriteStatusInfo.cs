@@ -5,17 +5,25 @@ namespace KvStore.ServiceDefaults.Cluster;
 /// the latest few thousand writes; for older writes they are null.
 /// </summary>
 /// <param name="Version">The write's log index.</param>
+/// <param name="Key">The write's first key: empty if it has none, and null if the key is not text.</param>
 /// <param name="StoredAfterSeconds">The time from the write's arrival until the leader had persisted it.</param>
 /// <param name="Followers">The timings of each follower.</param>
 public sealed record WriteStatusInfo(
     long Version,
     long Term,
-    string Key,
+    string? Key,
     int ReplicatedTo,
     int WriteQuorum,
     bool Committed,
     double? StoredAfterSeconds,
-    IReadOnlyList<WriteFollowerInfo>? Followers);
+    IReadOnlyList<WriteFollowerInfo>? Followers)
+{
+    /// <summary>The key if it is not text; otherwise null.</summary>
+    public string? KeyBase64 { get; init; }
+
+    /// <summary>The key's database. Null without a key, or if the database has been swapped or flushed since.</summary>
+    public int? Db { get; init; }
+}
 
 /// <summary>One follower's timings for a write, measured from the write's arrival at the leader.</summary>
 /// <param name="LagSeconds">The simulated lag that the leader drew for this follower.</param>

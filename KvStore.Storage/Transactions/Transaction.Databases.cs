@@ -8,6 +8,7 @@ internal sealed partial class Transaction
 {
     private DatabaseCatalog _startCatalog = DatabaseCatalog.Initial;
     private byte[] _storedKeyBuffer = [];
+    private int? _flushedDatabase; // Meaningful only while _deletesAll is set.
 
     /// <summary>The catalog at the start of the transaction, with the transaction's own changes.</summary>
     public DatabaseCatalog Catalog { get; private set; } = DatabaseCatalog.Initial;
@@ -17,6 +18,13 @@ internal sealed partial class Transaction
 
     /// <summary>The space that holds the selected keys.</summary>
     public int Space { get; private set; }
+
+    /// <summary>
+    /// The position of the entry that last gave the selected database another space; <c>default</c> if none has. Valid
+    /// only while the transaction has not changed the catalog.
+    /// </summary>
+    public LogPosition AssignedPosition =>
+        Catalog.GetAssignedIndex(Database) is > 0 and var index ? source.Cache.GetPosition(Catalog, index) : default;
 
     // The catalog changes so rarely that every transaction simply conflicts with a change.
     private bool IsCatalogCurrent => source.Catalog == _startCatalog;
@@ -54,7 +62,10 @@ internal sealed partial class Transaction
         // Range deletions are much cheaper than sweeping an abandoned space, but cannot tell the databases apart.
         if (Keyspace.Spaces.All(space => space == Space || Catalog.FindDatabase(space) is null))
         {
+            // After earlier writes, another database may be empty only because this transaction has emptied it.
+            var isFirstWrite = WriteCount == 0;
             DeleteAll();
+            _flushedDatabase = isFirstWrite ? Database : null;
         }
         else if (Keyspace.RowCount > 0)
         {
@@ -84,7 +95,7 @@ internal sealed partial class Transaction
         ReadPosition = ReadPosition.Max(position);
         if (_startCatalog.Index > ReadPosition.Index)
         {
-            ReadPosition = source.Cache.GetPosition(_startCatalog);
+            ReadPosition = source.Cache.GetPosition(_startCatalog, _startCatalog.Index);
         }
     }
 

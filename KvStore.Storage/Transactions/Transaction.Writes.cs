@@ -109,6 +109,7 @@ internal sealed partial class Transaction
         }
 
         _deletesAll = true;
+        _flushedDatabase = null;
         _keyWrites = null;
         _droppedCollectionIds = null;
         _modifiedCollections?.Clear();
@@ -230,6 +231,11 @@ internal sealed partial class Transaction
         {
             Entry = CreateMultiRowEntry(minPackedRows);
             Entry?.NewCollections = FindNewCollections();
+        }
+
+        if (_deletesAll && _flushedDatabase is { } database)
+        {
+            Entry!.FlushedDatabase = database;
         }
 
         if (_droppedCollectionIds is not null)

@@ -22,6 +22,21 @@ public sealed class AclTests : IAsyncLifetime
     public Task DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
+    public async Task Key_patterns_apply_to_the_keys_of_every_database()
+    {
+        (await _cluster.Client.PostAsync("/keys?db=1", new { key = "mine:4", value = "v" })).AssertOk();
+        (await _cluster.Client.PostAsync("/keys?db=1", new { key = "other", value = "v" })).AssertOk();
+        await SetUserAsync("bo on >pw ~mine:* +@all");
+
+        using var bo = CreateClient("bo:pw");
+        Assert.Equal(["mine:4"], (await bo.GetJsonAsync("/keys?db=1")).GetStrings("keys"));
+        Assert.Equal(["mine:4"], (await bo.GetJsonAsync("/keys?db=1&limit=5")).GetStrings("keys"));
+        var version = (await bo.GetJsonAsync("/keys/mine:4?db=1")).GetInt64("version");
+        Assert.Equal("mine:4", (await bo.GetJsonAsync($"/writes/{version}")).GetString("key"));
+        (await bo.FetchAsync("/keys?db=1&key_base64=b3RoZXI=")).AssertProblem(HttpStatusCode.Forbidden);
+    }
+
+    [Fact]
     public async Task A_request_needs_credentials_and_the_permissions_of_the_equivalent_Redis_command()
     {
         await SetUserAsync("ana on >pw %R~mine:* %W~writeonly -@all +get +set +del +scan");
@@ -38,6 +53,7 @@ public sealed class AclTests : IAsyncLifetime
         var store = (await ana.GetJsonAsync("/state")).GetProperty("store");
         Assert.Equal("""{"mine:1":"a","mine:2":"b","mine:3":null}""", store.GetRawText());
         (await ana.GetKeyAsync("mine:1")).AssertOk();
+        (await ana.FetchAsync("/keys/mine:1?db=1")).AssertProblem(HttpStatusCode.Forbidden); // It needs SELECT.
         (await ana.GetKeyAsync("mine:none")).AssertKeyNotFound();
         (await ana.GetKeyAsync("other")).AssertProblem(
             HttpStatusCode.Forbidden,

@@ -177,7 +177,7 @@ public sealed class LargeStringTests
         using var folder = new TemporaryFolder();
         store.Run("SET", "k", Large);
 
-        new TruncatedEntryArchive(folder.Path).Save([store.LastEntry!]);
+        new TruncatedEntryArchive(folder.Path).Save([store.LastEntry!], DatabaseCatalog.Initial);
 
         var line = Assert.Single(File.ReadAllLines(Directory.GetFiles(folder.Path).Single()));
         Assert.Contains($"\"key\":\"k\",\"value\":\"{Large}\"", line, StringComparison.Ordinal);

@@ -211,7 +211,7 @@ internal static class Simulation
         foreach (var machine in world.Machines)
         {
             using var view = machine.Replica!.OpenAppliedView();
-            var keyRows = view.Rows().ToList();
+            var keyRows = view.AllRows().Where(row => !ElementRow.IsElementKey(row.Key.Span)).ToList();
             var keys = string.Join(' ', keyRows.Select(DescribeKey));
             if (keys != expectedKeys)
             {

@@ -378,7 +378,7 @@ public sealed class NodeStoreTests : IDisposable
         using (var view = reopened.OpenView(reopened.LastIndex, prefixOnly: false, nowMs: 100))
         {
             Assert.Equal(["b", "c", "d"], view.Rows().Select(row => Encoding.UTF8.GetString(row.Key.Span)));
-            Assert.Equal(3, view.Rows(new byte[] { 0 }).Count()); // The scan skips the expiry index.
+            Assert.Equal(3, view.AllRows(new byte[] { 0 }).Count()); // The scan skips the expiry index.
         }
 
         // Truncation removes the write that had cleared the TTL of "d".
@@ -428,7 +428,7 @@ public sealed class NodeStoreTests : IDisposable
 
         Assert.Null(store.Visible.Read("\0\0\0\u0002\u0001\u0001\u0001\u0001\u0001a"u8).Value);
         using var view = store.OpenView(1, prefixOnly: false, nowMs: 0);
-        Assert.Equal("a", Encoding.UTF8.GetString(Assert.Single(view.Rows(new byte[1])).Key.Span));
+        Assert.Equal("a", Encoding.UTF8.GetString(Assert.Single(view.AllRows(new byte[1])).Key.Span));
     }
 
     [Fact]

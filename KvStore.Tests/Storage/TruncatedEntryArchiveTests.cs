@@ -1,4 +1,6 @@
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using KvStore.Tests.Simulation;
 
 namespace KvStore.Tests.Storage;
 
@@ -10,10 +12,36 @@ public sealed class TruncatedEntryArchiveTests
     {
         using var folder = new TemporaryFolder();
 
-        new TruncatedEntryArchive(folder.Path).Save([new Entry { Index = 7, Term = 2, DeletesAll = true }]);
+        new TruncatedEntryArchive(folder.Path)
+            .Save([new Entry { Index = 7, Term = 2, DeletesAll = true }], DatabaseCatalog.Initial);
 
         Assert.Equal(
             ["""{"version":7,"term":2,"deletes_all":true}"""],
+            File.ReadAllLines(Assert.Single(Directory.GetFiles(folder.Path))));
+    }
+
+    [Fact]
+    public void Keys_are_recorded_with_their_database_and_as_clients_name_them()
+    {
+        using var folder = new TemporaryFolder();
+        using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", Random.Shared);
+        store.Commit(new HardState(Format: FormatVersions.Latest));
+        var txn = new Transaction(store.LogTail);
+        txn.Begin(nowMs: 1);
+        txn.Put(new byte[] { 0xFF }, "v"u8.ToArray());
+        txn.SwapDatabases(0, 2);
+        txn.Put("k"u8.ToArray(), "w"u8.ToArray());
+        txn.CreateEntry();
+        txn.Entry!.SetPosition(term: 2, index: 7);
+
+        new TruncatedEntryArchive(folder.Path).Save([txn.Entry], DatabaseCatalog.Initial);
+
+        Assert.Equal(
+            [
+                """{"version":7,"term":2,"replaces_databases":{"0":2,"2":0}}""",
+                """{"version":7,"term":2,"db":2,"key_base64":"/w==","value":"v"}""",
+                """{"version":7,"term":2,"key":"k","value":"w"}""",
+            ],
             File.ReadAllLines(Assert.Single(Directory.GetFiles(folder.Path))));
     }
 }

@@ -143,7 +143,7 @@ public sealed class WatchTests(TestCluster cluster)
         var version = await flushable.GetLastIndexAsync();
         await watcher.ReadEventAsync("put");
         var lost = await watcher.ReadEventAsync("lost");
-        Assert.StartsWith($"Version {version} deleted all keys.", lost.GetString("detail"), StringComparison.Ordinal);
+        Assert.StartsWith($"Version {version} deleted all keys", lost.GetString("detail"), StringComparison.Ordinal);
         await watcher.AssertEndOfStreamAsync();
         Assert.Equal("", (await flushable.Client.GetJsonAsync($"/writes/{version}")).GetString("key"));
         Assert.Empty((await flushable.Client.GetJsonAsync("/keys")).GetStrings("keys"));

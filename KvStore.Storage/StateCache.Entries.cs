@@ -24,7 +24,7 @@ internal sealed partial class StateCache
     public UnappliedEntry? GetEntry(long index) =>
         index > AppliedIndex && index <= LastIndex ? _entries[(int)(index - AppliedIndex - 1)] : null;
 
-    /// <summary>Returns the catalog as of an index from <see cref="AppliedIndex"/> to <see cref="LastIndex"/>.</summary>
+    /// <summary>Returns the catalog as of the applied index or of a later entry.</summary>
     public DatabaseCatalog GetCatalogAt(long index) => GetEntry(index)?.Catalog ?? _appliedCatalog;
 
     /// <summary>Appends an entry, which stays hidden until <see cref="MakeVisible"/> is called for it.</summary>

@@ -49,7 +49,7 @@ internal static class KeyEncoding
     };
 
     /// <summary>Returns the cursor of the page that follows a key. For a text key, it is normally the key.</summary>
-    /// <remarks>All cursors share one field, so that a client that knows only text keys still gets every page.</remarks>
+    /// <remarks>All cursors share one field, so a client that knows only text keys still gets every page.</remarks>
     public static string FormatCursor(ReadOnlySpan<byte> key) =>
         ToTextOrBase64(key).Text is { } text && !text.StartsWith(CursorPrefix, StringComparison.Ordinal)
             ? text

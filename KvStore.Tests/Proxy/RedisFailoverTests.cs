@@ -1,0 +1,208 @@
+using KvStore.Tests.Redis;
+using StackExchange.Redis;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>What Redis clients of the primary endpoint experience when the leader changes.</summary>
+public sealed class RedisFailoverTests
+{
+    [Theory]
+    [InlineData(false, "")]
+    [InlineData(true, "")]
+    [InlineData(true, "runtime")]
+    public async Task Idle_sessions_are_restored_on_the_next_leader(bool crashes, string sockets)
+    {
+        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["SOCKETS"] = sockets });
+        var admin = await test.ConnectAsync("ACL SETUSER ada on >secret ~ada:* +@all", "SET cached 1");
+        var configured = await test.ConnectAsync(
+            "HELLO 3 AUTH ada secret SETNAME worker", "SELECT 2", "CLIENT SETINFO LIB-NAME lib", "SET ada:1 x");
+        var id = await configured.ExecuteAsync("CLIENT ID");
+        var queuing = await test.ConnectAsync("SELECT 1", "MULTI", "INCR counter");
+        var watching = await test.ConnectAsync("WATCH untouched", "MULTI", "SET watched 1");
+        var subscriber = await test.ConnectAsync("SUBSCRIBE news", "SUBSCRIBE old", "UNSUBSCRIBE old", "PSUBSCRIBE p*");
+        var caching = await test.ConnectAsync("HELLO 3", "CLIENT TRACKING ON", "GET cached");
+        var target = await test.ConnectAsync();
+        var targetId = (await target.ExecuteAsync("CLIENT ID"))[1..];
+        await target.ExecuteAsync("SUBSCRIBE __redis__:invalidate");
+        var redirecting = await test.ConnectAsync($"CLIENT TRACKING ON REDIRECT {targetId} BCAST PREFIX b");
+        var reset = await test.ConnectAsync("SELECT 3", "SUBSCRIBE gone", "RESET");
+
+        await (crashes ? test.CrashLeaderAsync() : test.TransferLeadershipAsync("follower1"));
+
+        Assert.Equal(":1", await admin.ExecuteAsync("PUBLISH news hello"));
+        Assert.Equal(":0", await admin.ExecuteAsync("PUBLISH old hello"));
+        Assert.Equal(":1", await admin.ExecuteAsync("PUBLISH pq hello"));
+        Assert.Equal("*3 $7 message $4 news $5 hello", await subscriber.ReadReplyAsync());
+        Assert.Matches(
+            $"id={id[1..]} .* name=worker .* db=2 .* user=ada .* resp=3 lib-name=lib ",
+            await configured.ExecuteAsync("CLIENT INFO"));
+        Assert.StartsWith("-NOPERM", await configured.ExecuteAsync("GET cached"), StringComparison.Ordinal);
+        Assert.Equal("+QUEUED", await queuing.ExecuteAsync("INCR counter"));
+        Assert.Equal("*2 :1 :2", await queuing.ExecuteAsync("EXEC"));
+        Assert.Equal("$-1", await admin.ExecuteAsync("GET counter"));
+        Assert.Equal("*-1", await watching.ExecuteAsync("EXEC"));
+        Assert.Equal(">2 $10 invalidate _", await caching.ReadReplyAsync());
+        Assert.Equal($":{targetId}", await redirecting.ExecuteAsync("CLIENT GETREDIR"));
+        Assert.Equal("*3 $7 message $20 __redis__:invalidate $-1", await target.ReadReplyAsync());
+        Assert.Equal("$1 1", await reset.ExecuteAsync("GET cached"));
+    }
+
+    [Fact]
+    public async Task Transfers_under_load_lose_repeat_and_reorder_nothing()
+    {
+        const int Depth = 20;
+        await using var test = await RelayedCluster.StartAsync();
+        var worker = await test.ConnectAsync();
+        await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
+        var subscriber = await test.ConnectAsync("SUBSCRIBE counts");
+        var publisher = await test.ConnectAsync();
+        var silent = await test.ConnectAsync();
+        await silent.SendAsync("CLIENT REPLY OFF\r\nINCR silent\r\n"u8.ToArray());
+        RedisClient[] writers = [await test.ConnectAsync(), await test.ConnectAsync("SELECT 1")];
+        await using var multiplexer = await ConnectionMultiplexer.ConnectAsync(
+            $"127.0.0.1:{test.Proxy.RedisPort},asyncTimeout=60000,connectTimeout=60000");
+
+        var transfers = TransferAsync();
+        await Task.WhenAll([transfers, PublishAsync(), UseMultiplexerAsync(), .. writers.Select(IncrementAsync)]);
+
+        Assert.Single(multiplexer.GetEndPoints());
+        Assert.Equal(":1", await publisher.ExecuteAsync("LPUSH jobs job"));
+        Assert.Equal("*2 $4 jobs $3 job", await worker.ReadReplyAsync());
+        await silent.SendAsync("INCR silent\r\n"u8.ToArray());
+        Assert.Equal("+OK", await silent.ExecuteAsync("CLIENT REPLY ON"));
+        Assert.Equal("$1 2", await silent.ExecuteAsync("GET silent"));
+
+        async Task TransferAsync()
+        {
+            await test.TransferLeadershipAsync("follower1");
+            await test.TransferLeadershipAsync("leader");
+        }
+
+        async Task IncrementAsync(RedisClient client)
+        {
+            var pipeline = Encoding.ASCII.GetBytes(string.Concat(Enumerable.Repeat("INCR n\r\nGET n\r\n", Depth)));
+            for (var count = 0; !transfers.IsCompleted;)
+            {
+                await client.SendAsync(pipeline);
+                for (var i = 0; i < Depth; i++)
+                {
+                    Assert.Equal($":{++count}", await client.ReadReplyAsync());
+                    Assert.EndsWith($" {count}", await client.ReadReplyAsync(), StringComparison.Ordinal);
+                }
+            }
+        }
+
+        async Task PublishAsync()
+        {
+            for (var count = 0; !transfers.IsCompleted; count++)
+            {
+                await publisher.ExecuteAsync($"PUBLISH counts {count}");
+                Assert.EndsWith($" {count}", await subscriber.ReadReplyAsync(), StringComparison.Ordinal);
+                await publisher.ExecuteAsync("INCR published");
+            }
+        }
+
+        async Task UseMultiplexerAsync()
+        {
+            for (var count = 1; !transfers.IsCompleted; count++)
+            {
+                Assert.Equal(count, await multiplexer.GetDatabase().StringIncrementAsync("multiplexed"));
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Reads_in_flight_are_repeated_but_writes_never_are(bool closesConnections)
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var reader = await test.ConnectAsync("SET city Soroca");
+        var writer = await test.ConnectAsync("PING");
+        var committer = await test.ConnectAsync("MULTI", "INCR n");
+        var worker = await test.ConnectAsync("PING");
+        var direct = await test.ConnectToNodeAsync("leader");
+
+        test.Link.Silence();
+        await reader.SendAsync(RedisClient.Encode("GET city"));
+        await writer.SendAsync(RedisClient.Encode("INCR n"));
+        await committer.SendAsync(RedisClient.Encode("EXEC"));
+        await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
+        await test.WaitForBlockedClientAsync();
+        await Eventually.IsTrueAsync("both increments", async () => await direct.ExecuteAsync("GET n") == "$1 2");
+        await (closesConnections ? test.CrashLeaderAsync() : test.TransferLeadershipAsync("follower1"));
+
+        Assert.Equal("$6 Soroca", await reader.ReadReplyAsync());
+        Assert.Null(await writer.ReadReplyAsync());
+        Assert.Null(await committer.ReadReplyAsync());
+        Assert.Null(await worker.ReadReplyAsync());
+        Assert.Equal("$1 2", await reader.ExecuteAsync("GET n"));
+    }
+
+    [Fact]
+    public async Task Clients_leave_a_leader_that_is_partitioned_from_its_followers()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var client = await test.ConnectAsync("SET balance 100");
+        var worker = await test.ConnectAsync();
+        await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
+        await test.WaitForBlockedClientAsync();
+
+        (await test.Cluster.PostAdminAsync("/admin/cut/600")).AssertOk();
+        await Eventually.IsTrueAsync(
+            "a new leader", () => Task.FromResult(test.Cluster.Followers.Any(node => node.IsLeader)));
+
+        Assert.Equal(":101", await client.ExecuteAsync("INCR balance"));
+        Assert.Equal(":1", await client.ExecuteAsync("LPUSH jobs job"));
+        Assert.Equal("*2 $4 jobs $3 job", await worker.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task Without_a_leader_requests_are_rejected_after_the_timeout_and_idle_clients_keep_waiting()
+    {
+        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
+        var idle = await test.ConnectAsync("SELECT 1", "SET kept 1");
+        await test.Link.BreakAsync();
+
+        var client = await test.ConnectAsync();
+        await client.SendAsync("SELECT 1\r\nSET kept 2\r\nBRPOP jobs 0\r\n"u8.ToArray());
+        const string Error = "-TRYAGAIN No leader could be reached for 0.3 s. Nothing was written.";
+        Assert.Equal(Error, await client.ReadReplyAsync());
+        Assert.Equal(Error, await client.ReadReplyAsync());
+        Assert.Null(await client.ReadReplyAsync());
+
+        await test.TransferLeadershipAsync("follower1");
+        await Eventually.IsTrueAsync("the idle client to move", async () =>
+        {
+            var direct = await test.ConnectToNodeAsync("follower1");
+            return (await direct.ExecuteAsync("CLIENT LIST")).Contains(" db=1 ", StringComparison.Ordinal);
+        });
+        Assert.Equal("$1 1", await idle.ExecuteAsync("GET kept"));
+    }
+
+    [Fact]
+    public async Task A_session_whose_password_has_changed_is_closed_rather_than_restored_as_another_user()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var admin = await test.ConnectAsync("ACL SETUSER ada on >old ~ada:* +@all");
+        var client = await test.ConnectAsync("AUTH ada old");
+        await admin.ExecuteAsync("ACL SETUSER ada resetpass >new");
+
+        await test.TransferLeadershipAsync("follower1");
+
+        Assert.Null(await client.ReadReplyAsync());
+    }
+
+    [Fact]
+    public async Task A_leader_of_an_earlier_release_is_named_in_the_error()
+    {
+        await using var test = await RelayedCluster.StartAsync(proxySettings: new() { ["LEADER_TIMEOUT_MS"] = "300" });
+        test.Link.HidesRedisListener = true;
+        await Eventually.IsTrueAsync(
+            "the next poll", () => Task.FromResult(test.Proxy.Tracker.Current is { RedisEndPoint: null }));
+
+        var client = await test.ConnectAsync();
+
+        Assert.Matches("^-TRYAGAIN .* predates the primary endpoint", await client.ExecuteAsync("GET city"));
+    }
+}

@@ -1,0 +1,143 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
+using KvStore.Tests.Api;
+using KvStore.Tests.Redis;
+
+namespace KvStore.Tests.Proxy;
+
+/// <summary>Redis clients of the primary endpoint while the leader stays the same.</summary>
+public sealed class RedisRelayTests
+{
+    private const string Secret = "the cluster's secret";
+
+    [Fact]
+    public async Task The_endpoint_looks_like_a_master_without_replicas()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var client = await test.ConnectAsync();
+
+        Assert.Matches(@"^\*3 \$6 master :\d+ \*0$", await client.ExecuteAsync("ROLE"));
+        Assert.Matches(@"role:master\s+connected_slaves:0\s+master_", await client.ExecuteAsync("INFO replication"));
+        Assert.Matches("^-ERR unknown command", await client.ExecuteAsync("SENTINEL MASTERS"));
+    }
+
+    [Fact]
+    public async Task The_node_closes_a_relayed_client_as_it_would_a_direct_one()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var killed = await test.ConnectAsync();
+        var quitting = await test.ConnectAsync($"CLIENT KILL ID {(await killed.ExecuteAsync("CLIENT ID"))[1..]}");
+        var malformed = await test.ConnectAsync();
+        await malformed.SendAsync("*1\r\n:1\r\n"u8.ToArray());
+
+        Assert.Null(await killed.ReadReplyAsync());
+        Assert.Equal("+OK", await quitting.ExecuteAsync("QUIT"));
+        Assert.Null(await quitting.ReadReplyAsync());
+        Assert.Matches("^-ERR Protocol error", await malformed.ReadReplyAsync());
+        Assert.Null(await malformed.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("runtime")]
+    public async Task A_client_that_closes_its_side_gets_its_replies_and_stops_blocking(string sockets)
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 2 });
+        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, proxy.RedisPort);
+        using var replies = new StreamReader(client.GetStream());
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(90));
+        await client.Client.SendAsync("PING\r\n"u8.ToArray());
+        Assert.Equal("+PONG", await replies.ReadLineAsync(deadline.Token));
+
+        await client.Client.SendAsync("INCR n\r\nBRPOP jobs 0\r\n"u8.ToArray());
+        client.Client.Shutdown(SocketShutdown.Send);
+
+        Assert.Equal(":1\r\n*-1\r\n", await replies.ReadToEndAsync(deadline.Token));
+    }
+
+    [Theory]
+    [InlineData(Secret, true)]
+    [InlineData("", false)]
+    public async Task The_node_believes_the_client_address_only_with_the_cluster_secret(string secret, bool isBelieved)
+    {
+        await using var test = await RelayedCluster.StartAsync(secret);
+        using var client = new TcpClient(AddressFamily.InterNetwork);
+        await client.ConnectAsync(IPAddress.Loopback, test.Proxy.RedisPort);
+        using var replies = new StreamReader(client.GetStream());
+
+        await client.Client.SendAsync("CLIENT INFO\r\n"u8.ToArray());
+
+        await replies.ReadLineAsync();
+        var info = await replies.ReadLineAsync();
+        Assert.Equal(isBelieved, info!.Contains($" addr={client.Client.LocalEndPoint} ", StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_client_gets_none_of_the_privileges_of_the_proxy()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 2, Secret = Secret, Settings = { ["REDIS_PASSWORD"] = "password" } });
+        await using var proxy = await TestProxy.StartAsync(cluster);
+        await using var impostor = await TestProxy.StartAsync(cluster, new() { ["CLUSTER_SECRET"] = "another" });
+        using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
+        using var refused = await RedisClient.ConnectAsync(impostor.RedisPort);
+
+        Assert.Matches("^-ERR unknown command", await client.ExecuteAsync("RELAY/1 x 1 10.0.0.1:1 0 0"));
+        Assert.Matches("^-NOAUTH", await client.ExecuteAsync("GET city"));
+        Assert.Equal("+OK", await client.ExecuteAsync("AUTH password"));
+        Assert.Equal("$-1", await client.ExecuteAsync("GET city"));
+        Assert.Matches("^-ERR .* same CLUSTER_SECRET", await refused.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData(false, "")]
+    [InlineData(true, "")]
+    [InlineData(true, "runtime")]
+    public async Task A_client_can_send_a_huge_pipeline_before_it_reads(bool usesTls, string sockets)
+    {
+        const int Count = 20;
+        using var authority = new TestCertificateAuthority("trusted authority");
+        await using var cluster = await TestCluster.StartAsync(new()
+        {
+            Size = 2,
+            Scheme = usesTls ? "https" : "http",
+            Settings = usesTls ? authority.IssueNodeSettings("127.0.0.1") : [],
+        });
+        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        var tls = new SslClientAuthenticationOptions
+        {
+            TargetHost = "127.0.0.1",
+            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+        };
+        using var client = await RedisClient.ConnectAsync(proxy.RedisPort, usesTls ? tls : null);
+        var padding = new string('x', 1_000_000);
+
+        for (var i = 0; i < Count; i++)
+        {
+            await client.SendAsync(RedisClient.Encode($"ECHO {padding}{i}"));
+        }
+
+        for (var i = 0; i < Count; i++)
+        {
+            Assert.EndsWith($" {padding}{i}", await client.ReadReplyAsync(), StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
+    public async Task A_monitor_sees_other_clients_and_skipped_replies_stay_skipped()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var monitor = await test.ConnectAsync("MONITOR");
+        var client = await test.ConnectAsync();
+
+        await client.SendAsync("CLIENT REPLY SKIP\r\nINCR n\r\n"u8.ToArray());
+
+        Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
+        await Eventually.IsTrueAsync(
+            "the monitor's line",
+            async () => (await monitor.ReadReplyAsync())!.Contains("\"INCR\" \"n\"", StringComparison.Ordinal));
+    }
+}

@@ -1,0 +1,45 @@
+using KvStore.Node.Proxy.Redis;
+
+namespace KvStore.Tests.Proxy;
+
+public sealed class RequestLogTests
+{
+    [Theory]
+    [InlineData("", "GET a\r\nPING\r\nSUBSCRIBE c\r\n", true)]
+    [InlineData("", "GET a\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n", true)]
+    [InlineData("", "GET a\r\nincr a\r\n", false)]
+    [InlineData("", "PUBLISH c m\r\n", false)]
+    [InlineData("", "EVAL script 0\r\n", false)]
+    [InlineData("", "CLIENT KILL ID 1\r\n", false)]
+    [InlineData("", "NEWER a\r\n", false)]
+    [InlineData("MULTI\r\nINCR a\r\n", "", true)]
+    [InlineData("MULTI\r\nINCR a\r\n", "EXEC\r\n", false)]
+    [InlineData("MULTI\r\nGET a\r\n", "EXEC\r\n", true)]
+    public void Only_requests_without_effects_can_be_repeated(string answered, string unanswered, bool canRepeat)
+    {
+        using var log = new RequestLog();
+        log.Append(Encoding.ASCII.GetBytes(answered + unanswered));
+        log.Advance(answered.Length, replayPosition: 0);
+
+        Assert.Equal(canRepeat, RequestInspector.CanRepeat(log));
+    }
+
+    [Fact]
+    public void A_request_above_the_limit_is_dropped_and_the_log_recovers_once_it_is_answered()
+    {
+        const int Megabytes = 20;
+        using var log = new RequestLog();
+        var megabyte = new byte[1 << 20];
+        for (var i = 0; i < Megabytes; i++)
+        {
+            log.Append(megabyte);
+        }
+
+        log.Append("PING\r\n"u8);
+        Assert.False(log.IsComplete);
+
+        log.Advance(Megabytes << 20, Megabytes << 20);
+        Assert.True(log.IsComplete);
+        Assert.Equal("PING\r\n"u8, log.Unanswered.Span);
+    }
+}

@@ -1,4 +1,5 @@
 using System.Text.RegularExpressions;
+using KvStore.Storage.Types;
 
 namespace KvStore.SystemTests.Comparison;
 
@@ -35,6 +36,12 @@ internal static class KnownDifferences
     [
         "SUNION", "SDIFF", "SPOP", "KEYS", "SCAN", "ZRANDMEMBER",
         "GEOSEARCH", "GEORADIUS", "GEORADIUS_RO", "GEORADIUSBYMEMBER", "GEORADIUSBYMEMBER_RO",
+    ];
+
+    // The commands whose order is defined only while Redis keeps the collection in a listpack or an intset.
+    private static readonly HashSet<string> ListpackOrderedCommands =
+    [
+        "HKEYS", "HVALS", "HGETALL", "HSCAN", "HRANDFIELD", "SMEMBERS", "SINTER", "SSCAN", "SRANDMEMBER", "ZSCAN",
     ];
 
     private static readonly HashSet<string> PairedCommands = ["HGETALL", "HSCAN", "ZSCAN"];
@@ -88,8 +95,13 @@ internal static class KnownDifferences
         _ => false,
     };
 
+    /// <summary>Returns whether a step has an argument that would make Redis convert a listpack.</summary>
+    public static bool HasLongElement(string[][] step) => step.Any(request =>
+        request.Skip(request[0] == "EVAL" ? 2 : 1).Any(word => word.Length > InsertionOrder.MaxListpackValueBytes));
+
     /// <summary>Reduces a reply to what both servers must agree on, such as the first word of an error.</summary>
-    public static string Normalize(string[] request, ServerReply reply)
+    /// <param name="hasListpacks">Whether Redis is known to keep every collection in a compact encoding.</param>
+    public static string Normalize(string[] request, ServerReply reply, bool hasListpacks)
     {
         var isWrappedInScript = request[0] == "EVAL" && request.Length > 3;
         var command = isWrappedInScript ? request[3..] : request;
@@ -116,8 +128,9 @@ internal static class KnownDifferences
         }
 
         // A map has no order, and neither does the Lua table that a script makes of a RESP3 reply.
-        var items = NormalizeItems(request, name, reply.Items);
-        if (reply.Kind == '%' || (isWrappedInScript && request[1].Contains("setresp")) || IsUnordered(command))
+        var items = NormalizeItems(request, name, reply.Items, hasListpacks);
+        var isUnordered = IsUnordered(command) || (!hasListpacks && ListpackOrderedCommands.Contains(name));
+        if (reply.Kind == '%' || (isWrappedInScript && request[1].Contains("setresp")) || isUnordered)
         {
             items = items.Chunk(reply.Kind == '%' || PairedCommands.Contains(name) ? 2 : 1)
                 .Select(static group => string.Join(' ', group))
@@ -156,10 +169,10 @@ internal static class KnownDifferences
 
     // Hides the idle times of consumers and pending entries.
     private static IEnumerable<string> NormalizeItems(
-        string[] request, string command, IReadOnlyList<ServerReply> items)
+        string[] request, string command, IReadOnlyList<ServerReply> items, bool hasListpacks)
     {
         var isPendingEntry = command == "XPENDING" && items.Count == 4 && items[2].Kind == ':';
-        return items.Select((item, i) => IsIdleTime(i) ? "…" : Normalize(request, item));
+        return items.Select((item, i) => IsIdleTime(i) ? "…" : Normalize(request, item, hasListpacks));
 
         bool IsIdleTime(int i) => (isPendingEntry && i == 2) || (i > 0 && items[i - 1].Text is "idle" or "inactive");
     }

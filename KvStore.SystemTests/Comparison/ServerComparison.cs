@@ -108,8 +108,11 @@ internal sealed class ServerComparison : IDisposable
             }
 
             var actual = RunOnKvStore(steps, isResp3);
-            var index = Enumerable.Range(0, steps.Count)
-                .FirstOrDefault(i => Normalize(steps[i], expected[i]) != Normalize(steps[i], actual[i]), -1);
+            var compactSteps = steps.TakeWhile(step => !KnownDifferences.HasLongElement(step)).Count();
+            var index = Enumerable.Range(0, steps.Count).FirstOrDefault(
+                i => Normalize(steps[i], expected[i], i < compactSteps)
+                    != Normalize(steps[i], actual[i], i < compactSteps),
+                -1);
             var stepsSoFar = steps[..(index + 1)];
             var isKnown = stepsSoFar.Zip(actual, KnownDifferences.HitsLimit).Contains(true)
                 || stepsSoFar.Zip(expected, KnownDifferences.HasRoundingDifference).Contains(true);
@@ -137,9 +140,12 @@ internal sealed class ServerComparison : IDisposable
     private static bool RunsInTransaction(string[][] step) =>
         step.Length > 1 || BuiltInCommands.Table.Find(Encoding.ASCII.GetBytes(step[0][0])) is BlockingCommand;
 
-    private static string Normalize(string[][] step, ServerReply reply) =>
-        !RunsInTransaction(step) || reply.Items.Count != step.Length ? KnownDifferences.Normalize(step[0], reply)
-            : string.Join(' ', step.Zip(reply.Items, KnownDifferences.Normalize));
+    private static string Normalize(string[][] step, ServerReply reply, bool hasListpacks)
+    {
+        var replies = RunsInTransaction(step) && reply.Items.Count == step.Length ? reply.Items : [reply];
+        return string.Join(
+            ' ', step.Zip(replies, (request, item) => KnownDifferences.Normalize(request, item, hasListpacks)));
+    }
 
     private static string Quote(string word) =>
         word.Length > 0 && word.All(static character => character is > ' ' and <= '~' and not '"')

@@ -71,6 +71,7 @@ internal static class BaseLibrary
             ("string", LuaFactory.CreateLibrary(StringLibrary.Members)),
             ("table", LuaFactory.CreateLibrary(TableLibrary.Members)),
             ("math", LuaFactory.CreateLibrary(MathLibrary.Members)),
+            ("os", LuaFactory.CreateLibrary([.. LuaFactory.CreateFunctions(("clock", Clock))])),
             ("bit", LuaFactory.CreateLibrary(BitLibrary.Members)),
             ("cjson", LuaFactory.CreateLibrary(CjsonLibrary.Members)),
             ("cmsgpack", LuaFactory.CreateLibrary(MessagePackLibrary.Members)),
@@ -81,6 +82,9 @@ internal static class BaseLibrary
         globals.Metatable = ReadOnlyTable.CreateMetatable(LuaFactory.CreateFunction("index", RejectUndefinedGlobal));
         return globals;
     }
+
+    // As in C, this is the processor time of the whole process, in seconds.
+    private static int Clock(LuaCall call) => call.Return(Environment.CpuUsage.TotalTime.TotalSeconds);
 
     private static int RejectUndefinedGlobal(LuaCall call) =>
         throw call.Error($"Script attempted to access nonexistent global variable '{call[1]}'");

@@ -28,6 +28,7 @@ internal static class RedisLibrary
         .. LuaFactory.CreateFunctions(
             ("call", static call => ExecuteCommand(call, raisesErrors: true)),
             ("pcall", static call => ExecuteCommand(call, raisesErrors: false)),
+            ("acl_check_cmd", AclCheckCommand),
             ("error_reply", ErrorReply),
             ("status_reply", static call => call.Return(ReplyConverter.CreateTaggedTable("ok", call.GetString(0)))),
             ("register_function", RegisterFunction),
@@ -69,6 +70,23 @@ internal static class RedisLibrary
         }
 
         return call.Return(result);
+    }
+
+    private static int AclCheckCommand(LuaCall call)
+    {
+        if (call.Count == 0 || CreateRequest(call) is not { } request)
+        {
+            throw call.Error("redis.acl_check_cmd() takes a command and its arguments, as strings or integers");
+        }
+
+        try
+        {
+            return call.Return(call.Context.Caller?.MayExecute(request) == true);
+        }
+        catch (CommandException e)
+        {
+            throw new LuaRuntimeException(call.State, ReplyConverter.ToLua(e.Reply, call.Context.IsResp3));
+        }
     }
 
     /// <summary>Converts the call's arguments to a request. Returns null if one is not a string or a number.</summary>
@@ -151,6 +169,16 @@ internal static class RedisLibrary
             {
                 throw call.Error("unknown argument given to redis.register_function");
             }
+        }
+
+        if (table["description"].Type != LuaValueType.Nil && LuaConvert.AsString(table["description"]) is null)
+        {
+            throw call.Error("description argument given to redis.register_function must be a string");
+        }
+
+        if (table["flags"].Type is not (LuaValueType.Nil or LuaValueType.Table))
+        {
+            throw call.Error("flags argument to redis.register_function must be a table representing function flags");
         }
 
         var name = LuaConvert.AsString(table["function_name"])

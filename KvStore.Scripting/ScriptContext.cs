@@ -54,6 +54,9 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>The generator seeded by <c>math.randomseed</c>, or null if the script has not called it.</summary>
     public Random? Random { get; set; }
 
+    /// <summary>The client that runs the script, or null if it is unknown.</summary>
+    public IScriptCaller? Caller => txn.Caller as IScriptCaller;
+
     public CjsonOptions CjsonOptions => field ??= new();
 
     /// <summary>Returns the context of the script that is running in a Lua state.</summary>

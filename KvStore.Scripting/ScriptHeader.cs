@@ -52,7 +52,9 @@ internal static class ScriptHeader
         CommandException.ThrowIf(!source.StartsWith(Shebang, StringComparison.Ordinal), "ERR Missing library metadata");
 
         var words = SplitShebang(source);
-        CommandException.ThrowIf(words is not ["lua", ..], $"ERR Engine '{words.FirstOrDefault()}' not found");
+        var engine = words.FirstOrDefault() ?? "";
+        CommandException.ThrowIf(
+            !engine.Equals("lua", StringComparison.OrdinalIgnoreCase), $"ERR Engine '{engine}' not found");
         var unknownOption = FindOptionOtherThan(Option, words);
         CommandException.ThrowIf(unknownOption is not null, $"ERR Invalid metadata value given: {unknownOption}");
         CommandException.ThrowIf(
@@ -60,6 +62,7 @@ internal static class ScriptHeader
         CommandException.ThrowIf(words.Length < 2, "ERR Library name was not given");
 
         var name = words[1][Option.Length..];
+        name = name is ['"', .., '"'] or ['\'', .., '\''] ? name[1..^1] : name;
         CommandException.ThrowIf(!IsValidName(name), $"ERR {InvalidNameError}");
         return name;
     }

@@ -47,7 +47,8 @@ internal static class CollectionJson
     private static JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch
     {
         DataType.Hash => RenderHash(txn, key),
-        DataType.List or DataType.Set => new JsonArray([.. CollectionElements.Enumerate(txn, key).Select(RenderBytes)]),
+        DataType.Set => new JsonArray([.. RedisSet.Find(txn, key)!.Enumerate().Select(RenderBytes)]),
+        DataType.List => new JsonArray([.. CollectionElements.Enumerate(txn, key).Select(RenderBytes)]),
         DataType.SortedSet => RenderSortedSet(txn, key),
         DataType.Stream => RenderStream(txn, key),
         _ => null,

@@ -30,6 +30,7 @@ internal static class RdbConverter
         {
             DataType.Hash => RedisHash.Find(txn, key)!.Fields()
                 .Select(field => new RdbElement(field.Key, field.Value, ExpiresAtMs: field.ExpiresAtMs)),
+            DataType.Set => RedisSet.Find(txn, key)!.Enumerate().Select(member => new RdbElement(member)),
             DataType.SortedSet => RedisSortedSet.Find(txn, key)!.Members()
                 .Select(scored => new RdbElement(scored.Member, Score: scored.Score)),
             _ => CollectionElements.Enumerate(txn, key).Select(element => new RdbElement(element)),

@@ -6,7 +6,7 @@ namespace KvStore.Storage.Types;
 internal static class CollectionElements
 {
     /// <summary>
-    /// Enumerates a list by index, a set in its own order, or a sorted set by score. A missing key has no elements.
+    /// Enumerates a list by index, a set in byte order, or a sorted set by score. A missing key has no elements.
     /// </summary>
     /// <param name="skip">The number of elements to leave out at the beginning, which costs O(log n).</param>
     /// <param name="limit">The maximum number of elements.</param>
@@ -23,7 +23,7 @@ internal static class CollectionElements
         return value.Type switch
         {
             DataType.List => new RedisList(Open()).Scan(skip, limit, isReverse).Select(row => row.Value),
-            DataType.Set => new RedisSet(txn, Open()).Enumerate(skip, limit, isReverse),
+            DataType.Set => new RedisSet(txn, Open()).Scan(skip, limit, isReverse),
             DataType.SortedSet =>
                 new RedisSortedSet(Open()).ScanByRank(skip, limit, isReverse).Select(scored => scored.Member),
             _ => throw new WrongTypeException(),

@@ -52,23 +52,19 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
     /// <summary>
     /// Enumerates the members. A small set has Redis's order. Any other set is enumerated lazily, in byte order.
     /// </summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Enumerate() =>
+        Count <= (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers)
+            ? ReadInOrder()
+            : Scan();
+
+    /// <summary>Lazily enumerates the members in byte order.</summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
-    public IEnumerable<ReadOnlyMemory<byte>> Enumerate(
-        long skip = 0, long limit = long.MaxValue, bool isReverse = false)
+    public IEnumerable<ReadOnlyMemory<byte>> Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
     {
-        if (Count > (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers))
+        foreach (var row in Collection.ScanByRank(MemberRows, skip, limit, isReverse))
         {
-            return Scan(skip, limit, isReverse);
+            yield return GetMember(row);
         }
-
-        var members = ReadInOrder();
-        if (isReverse)
-        {
-            members.AsSpan().Reverse();
-        }
-
-        var start = (int)Math.Min(skip, members.Count);
-        return members.Slice(start, (int)Math.Min(limit, members.Count - start));
     }
 
     /// <summary>Returns whether Redis would keep these members in an intset.</summary>
@@ -144,14 +140,6 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
 
     private static long GetSequence(ReadOnlyMemory<byte> memberValue) =>
         memberValue.Length > SlotElementBytes ? InsertionOrder.Decode(memberValue.Span[SlotElementBytes..], out _) : 0;
-
-    private IEnumerable<ReadOnlyMemory<byte>> Scan(long skip = 0, long limit = long.MaxValue, bool isReverse = false)
-    {
-        foreach (var row in Collection.ScanByRank(MemberRows, skip, limit, isReverse))
-        {
-            yield return GetMember(row);
-        }
-    }
 
     // Members without a sequence number come first: integers by value, then any others in byte order.
     private ArraySegment<ReadOnlyMemory<byte>> ReadInOrder()

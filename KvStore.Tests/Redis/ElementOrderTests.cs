@@ -51,7 +51,8 @@ public sealed class ElementOrderTests
             SSCAN s 0 COUNT 1 → *2 $1 0 *5 $2 -5 $2 10 $1 1 $1 a $1 z
             SADD t z 1 10 → :3
             SINTER s t → *3 $1 z $1 1 $2 10
-            SORT t BY nosort → *3 $1 z $1 1 $2 10
+            SORT t BY nosort STORE l → :3
+            LRANGE l 0 -1 → *3 $1 1 $2 10 $1 z
             """
         },
         {

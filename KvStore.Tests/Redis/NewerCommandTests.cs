@@ -49,6 +49,18 @@ public sealed class NewerCommandTests
             """
         },
         {
+            "a group's read counter after trimming", """
+            XGROUP CREATE s g $ MKSTREAM → +OK
+            XADD s 1 f v → $3 1-0
+            XREADGROUP GROUP g c NOACK STREAMS s > → *1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 v
+            XADD s 2 f v → $3 2-0
+            XADD s MAXLEN 1 3 f v → $3 3-0
+            XREADGROUP GROUP g c NOACK STREAMS s > → *1 *2 $1 s *1 *2 $3 3-0 *2 $1 f $1 v
+            XINFO GROUPS s → *1 *12 $4 name $1 g $9 consumers :1 $7 pending :0 $17 last-delivered-id $3 3-0
+                $12 entries-read :3 $3 lag :0
+            """
+        },
+        {
             "XSETID and the highest deleted ID", """
             XADD s 6-1 f v → $3 6-1
             XDEL s 6-1 → :1

@@ -126,7 +126,9 @@ public sealed class ScriptTests
     {
         { "return x y", "ERR Error compiling script (new function): user_script:1: " },
         { "return foo", "ERR user_script:1: Script attempted to access nonexistent global variable 'foo' script: " },
-        { "return os.time()", "ERR user_script:1: Script attempted to access nonexistent global variable 'os'" },
+        { "return io.read()", "ERR user_script:1: Script attempted to access nonexistent global variable 'io'" },
+        { "return os.time()", "ERR user_script:1: attempt to call a nil value" },
+        { "return redis.acl_check_cmd('nothing')", "ERR Invalid command passed to redis.acl_check_cmd()" },
         { "foo = 1", "ERR user_script:1: Attempt to modify a readonly table" },
         { "setmetatable(_G, {})", "ERR user_script:1: Attempt to modify a readonly table" },
         { "getmetatable(_G).__index = {}", "ERR user_script:1: Attempt to modify a readonly table" },

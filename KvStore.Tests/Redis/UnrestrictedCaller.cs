@@ -35,6 +35,8 @@ internal sealed class UnrestrictedCaller : IRedisCaller
     {
     }
 
+    public bool IsPermitted(Command command, Arguments request) => true;
+
     public void TrackKeys(Command command, Arguments request)
     {
     }

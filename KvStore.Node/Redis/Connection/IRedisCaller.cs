@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Acl;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Scripting;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -9,7 +10,7 @@ namespace KvStore.Node.Redis.Connection;
 /// The client on whose behalf a transaction executes. Scripts, <c>EXEC</c> and <c>SORT</c> need it for ACL checks that
 /// cannot be made before execution.
 /// </summary>
-internal interface IRedisCaller : ICommandCaller
+internal interface IRedisCaller : ICommandCaller, IScriptCaller
 {
     /// <summary>The command table in which the client's nested commands are looked up.</summary>
     CommandTable Commands { get; }
@@ -35,6 +36,18 @@ internal interface IRedisCaller : ICommandCaller
     /// <param name="context">One of the <see cref="AclContext"/> constants.</param>
     /// <exception cref="CommandException">The client is not authenticated, or lacks a permission.</exception>
     void Authorize(Command command, Arguments request, string context);
+
+    /// <summary>Returns whether the client may execute a request, without logging a denial.</summary>
+    bool IsPermitted(Command command, Arguments request);
+
+    bool IScriptCaller.MayExecute(Arguments request)
+    {
+        var command = Commands.Find(request[0].Span)
+            ?? throw new CommandException("ERR Invalid command passed to redis.acl_check_cmd()");
+        CommandException.ThrowIf(
+            !command.AcceptsArgumentCount(request.Count), "ERR Wrong number of args for redis.acl_check_cmd()");
+        return IsPermitted(command, request);
+    }
 
     /// <summary>Registers the keys that a command is about to read, if the client caches them.</summary>
     void TrackKeys(Command command, Arguments request);

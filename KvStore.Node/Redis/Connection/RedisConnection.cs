@@ -118,6 +118,9 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     void IRedisCaller.Authorize(Command command, Arguments request, string context) =>
         Session.Authorize(command, request, context);
 
+    bool IRedisCaller.IsPermitted(Command command, Arguments request) =>
+        Session.User is { } user && user.Check(command, request) is null;
+
     int IRedisCaller.CountReceivers(Publication publication) => listener.PubSub.CountReceivers(publication);
 
     string ICommandCaller.GetInfo(Transaction txn, IReadOnlySet<string> sections) =>
@@ -293,6 +296,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();
+        Tracking?.Redirect?.Add(null); // The application may not know yet that its cache is no longer kept fresh.
         StopTracking();
         var closing = transport.DisposeAsync().AsTask();
         await closing.WaitAsync(SendTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -46,10 +46,9 @@ internal sealed class TrackingClient(InvalidationQueue ownQueue)
         queue?.Add(key);
     }
 
-    /// <summary>Stops all invalidations. A <c>REDIRECT</c> client receives a final one for all keys.</summary>
+    /// <summary>Stops all invalidations.</summary>
     public void Stop()
     {
-        Redirect?.Add(null);
         _ownQueue = null;
         Redirect = null;
     }

@@ -96,6 +96,7 @@ internal static class ListPopCommands
         CommandException.ThrowIf(sideIndex == request.Count);
         var isLeft = ParseIsLeft(request, sideIndex);
         var options = request.ParseOptions(sideIndex + 1, "COUNT 1");
+        CommandException.ThrowIf(options.All.Count > 1);
         var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
         return KeyWait.PopFromFirst(keys, key => RedisList.Find(txn, key), PopFrom);
 

@@ -169,7 +169,7 @@ internal static class SetCommands
 
     private static List<ReadOnlyMemory<byte>> Draw(Transaction txn, RedisSet set, long count) =>
         RandomSampling.Draw<ReadOnlyMemory<byte>>(
-            txn, new(() => set.Enumerate(), set.Count, set.Count, set.GetAt), count);
+            txn, new(set.Enumerate, set.Count, set.Count, set.GetAt), count);
 
     private static Reply TestMembership(RedisSet? set, ReadOnlyMemory<byte> member) =>
         set?.Contains(member.Span) == true ? 1 : 0;

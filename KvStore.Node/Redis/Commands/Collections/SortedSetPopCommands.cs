@@ -89,6 +89,7 @@ internal static class SortedSetPopCommands
         var isMax = request.Is(sideIndex, "MAX"u8);
         CommandException.ThrowIf(!isMax && !request.Is(sideIndex, "MIN"u8));
         var options = request.ParseOptions(sideIndex + 1, "COUNT 1");
+        CommandException.ThrowIf(options.All.Count > 1);
         var count = options.GetInteger("COUNT", CommandException.InvalidCount, min: 1) ?? 1;
         return KeyWait.PopFromFirst(keys, key => RedisSortedSet.Find(txn, key), PopFrom);
 

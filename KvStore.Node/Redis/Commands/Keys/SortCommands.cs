@@ -82,7 +82,8 @@ internal static class SortCommands
             .Select(option => request[option.ArgumentIndex])
             .ToList();
 
-        // A BY pattern without an asterisk, conventionally "nosort", keeps the stored order.
+        // A BY pattern without an asterisk, conventionally "nosort", keeps the stored order. For a set that is byte
+        // order, which Redis guarantees in scripts and for STORE.
         var keepsOrder = byPattern is { } pattern && !pattern.Span.Contains((byte)'*');
 
         // The keys that a pattern expands to are not known in advance, so the user must be able to read every key.

@@ -53,6 +53,8 @@ internal static class ConfigCommands
         ["maxmemory-samples"] = "5",
         [KeyspaceEventsParameter] = "AKE",
         ["set-max-intset-entries"] = "512",
+        ["set-max-listpack-entries"] = "128",
+        ["set-max-listpack-value"] = "64",
         [SlowLog.ThresholdParameter] = "10000",
         ["stream-node-max-bytes"] = "4096",
         ["stream-node-max-entries"] = "100",

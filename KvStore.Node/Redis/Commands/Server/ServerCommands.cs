@@ -44,7 +44,7 @@ internal static class ServerCommands
         },
         new ConnectionCommand("module", arity: -2, NoScript | Loading | Stale, AclCategories.None,
         [
-            new("list", arity: -2, AclCategories.Admin, usage: null, (_, _) => Array.Empty<Reply>()),
+            new("list", arity: -2, AclCategories.Admin, "LIST", (_, _) => Array.Empty<Reply>()),
             new("load", AclCategories.Admin),
             new("loadex", AclCategories.Admin),
             new("unload", AclCategories.Admin),

@@ -234,15 +234,27 @@ internal static class ConsumerGroupCommands
             }
         }
 
-        // The read counter can be advanced only if it is known and no deleted entry was skipped.
-        var canAdvanceCounter = group.State.EntriesRead >= 0 && !stream.HasTombstonesFrom(entries[0].Id);
-        group.State.EntriesRead = canAdvanceCounter
-            ? group.State.EntriesRead + entries.Count
-            : stream.CountUpTo(entries[^1].Id) ?? UnknownEntriesRead;
+        group.State.EntriesRead =
+            CountEntriesRead(stream, group, entries[0].Id, entries[^1].Id, entries.Count) ?? UnknownEntriesRead;
         group.LastDeliveredId = entries[^1].Id;
         group.Save();
         group.TouchConsumer(read.Consumer, nowMs, isActive: true);
         return entries;
+    }
+
+    // The read counter after a delivery. It advances only from a known value, and over no deleted or trimmed entry.
+    private static long? CountEntriesRead(
+        RedisStream stream, ConsumerGroup group, StreamId firstId, StreamId lastId, int count)
+    {
+        if (group.State.EntriesRead >= 0
+            && !stream.HasTombstonesFrom(group.LastDeliveredId)
+            && group.LastDeliveredId >= stream.FindEndId(isNewest: false))
+        {
+            return group.State.EntriesRead + count;
+        }
+
+        var atFirst = stream.HasTombstonesFrom(firstId) ? null : stream.CountUpTo(firstId);
+        return (atFirst + count - 1) ?? stream.CountUpTo(lastId);
     }
 
     // The CLAIM option. The longest-idle entries come first, and each reply item adds the entry's idle time and its

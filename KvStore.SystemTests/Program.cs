@@ -1,5 +1,6 @@
 using KvStore.SystemTests.Comparison;
 using KvStore.SystemTests.Namespaces;
+using KvStore.SystemTests.Suite;
 
 // The entry point for long runs that are started by hand. `dotnet test` does not use it.
 switch (args)
@@ -8,7 +9,11 @@ switch (args)
         return await CompareCommand.RunAsync(rest);
     case ["distances", .. var rest]:
         return await DistanceCommand.RunAsync(rest);
+    case ["suite", .. var rest]:
+        return await SuiteCommand.RunAsync(rest);
     default:
-        Console.Error.WriteLine($"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments}");
+        Console.Error.WriteLine(
+            $"Usage: compare {CompareCommand.Arguments} | distances {DistanceCommand.Arguments} "
+            + $"| suite {SuiteCommand.Arguments}");
         return 1;
 }

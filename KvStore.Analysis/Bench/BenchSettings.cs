@@ -72,6 +72,10 @@ internal sealed class BenchSettings : CommandSettings
     [Description("With --workloads: also compare with the build of KvStore.Node in this directory.")]
     public string? Baseline { get; init; }
 
+    [CommandOption("--endpoint")]
+    [Description("With --workloads: also measure KvStore through its primary endpoint.")]
+    public bool Endpoint { get; init; }
+
     [CommandOption("--cache-size-mb <MB>")]
     [Description("With --workloads: the CACHE_SIZE_MB of each KvStore node. Default: the node's own default.")]
     public int? CacheSizeMb { get; init; }
@@ -146,8 +150,8 @@ internal sealed class BenchSettings : CommandSettings
             return FindWorkloadsError();
         }
 
-        return (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null
-            ? "--rows, --systems, --baseline and --cache-size-mb need --workloads."
+        return (Rows ?? Systems ?? Baseline) is not null || CacheSizeMb is not null || Endpoint
+            ? "--rows, --systems, --baseline, --endpoint and --cache-size-mb need --workloads."
             : null;
     }
 

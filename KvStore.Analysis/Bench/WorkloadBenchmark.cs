@@ -72,6 +72,12 @@ internal sealed class WorkloadBenchmark(IAnsiConsole console, BenchSettings sett
     {
         var kvStore = new KvStoreCluster(maxDelayMs: 0, settings.Followers) { CacheSizeMb = settings.CacheSizeMb };
         yield return new(SystemRole.KvStore, kvStore, kvStore.RedisEndPoint);
+        if (settings.Endpoint)
+        {
+            var proxy = new KvStoreProxy(kvStore);
+            yield return new(SystemRole.Endpoint, proxy, proxy.RedisEndPoint);
+        }
+
         if (settings.Baseline is not null)
         {
             var baseline = new KvStoreCluster(maxDelayMs: 0, settings.Followers, "Baseline")

@@ -8,12 +8,14 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
 {
     private const string MemoryTitle = "Peak resident memory of each process, in MiB";
     private const int MaxErrorLength = 160;
+    private const double EndpointTarget = 0.7;
     private const int MinConsoleWidth = 200;
 
     private static readonly (SystemRole Role, string Header, Func<Workload, double?> GetTarget)[] Ratios =
     [
         (SystemRole.Redis, "vs. Redis (target)", workload => workload.Target),
         (SystemRole.RedisWithWait, "vs. Redis, WAIT (target)", workload => workload.TargetWithWait),
+        (SystemRole.Endpoint, "endpoint vs. direct (target)", _ => EndpointTarget),
         (SystemRole.Baseline, "vs. baseline", _ => null),
     ];
 
@@ -61,6 +63,10 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
         return Header + string.Concat(lines);
     }
 
+    private static double? GetRatio(WorkloadResult result, SystemRole role) => role == SystemRole.Endpoint
+        ? result.GetThroughput(role) / result.GetThroughput(SystemRole.KvStore)
+        : result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(role);
+
     private static string FormatRatio(double? ratio, double? target) => (ratio, target) switch
     {
         (null, _) => "",
@@ -106,9 +112,7 @@ internal sealed class WorkloadReport(string title, List<WorkloadSystem> systems,
         [
             result.Workload.Title,
             .. systems.Select(system => $"{result.Cells.Find(cell => cell.System == system)}"),
-            .. ratios.Select(ratio => FormatRatio(
-                result.GetThroughput(SystemRole.KvStore) / result.GetThroughput(ratio.Role),
-                ratio.GetTarget(result.Workload))),
+            .. ratios.Select(ratio => FormatRatio(GetRatio(result, ratio.Role), ratio.GetTarget(result.Workload))),
         ];
     }
 

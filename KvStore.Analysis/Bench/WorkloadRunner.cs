@@ -57,7 +57,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
         var target = new BenchTarget(system.Name, system.Cluster, system.Server, createProtocol);
         var requests = Enumerable.Range(0, maxRequests);
         var measurement = Measurement.Run(target, connections, requests, duration, cancellationToken);
-        await system.Cluster.WaitForFollowersAsync(cancellationToken);
+        await system.Cluster.Store.WaitForFollowersAsync(cancellationToken);
         return measurement.Errors == 0
             ? measurement
             : throw new AnalysisException(
@@ -70,7 +70,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
     private async Task LoadAsync(WorkloadSystem system, DataSet? data, CancellationToken cancellationToken)
     {
-        if (data is null || _loaded.Contains((system.Cluster, data)))
+        if (data is null || _loaded.Contains((system.Cluster.Store, data)))
         {
             return;
         }
@@ -83,7 +83,7 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
             data.RequestCount,
             TimeSpan.MaxValue,
             cancellationToken);
-        _loaded.Add((system.Cluster, data));
+        _loaded.Add((system.Cluster.Store, data));
         await LoadAsync(system, data.WarmUp, cancellationToken);
     }
 
@@ -95,7 +95,8 @@ internal sealed class WorkloadRunner(IReadOnlyList<WorkloadSystem> systems, Benc
 
         // All stores receive the same requests, but no store receives a sequence twice: repeated keys would be in
         // its cache, and a repeated PFADD would write nothing.
-        var seed = workload.Id.Aggregate((round * 10) + system.WaitReplicas, (hash, letter) => (31 * hash) + letter);
+        var variant = system.Role == SystemRole.Endpoint ? 1 : system.WaitReplicas;
+        var seed = workload.Id.Aggregate((round * 10) + variant, (hash, letter) => (31 * hash) + letter);
         var random = new Random(seed);
         var measurement = await MeasureAsync(
             system,

@@ -15,8 +15,11 @@ internal sealed record WorkloadSystem(SystemRole Role, LocalCluster Cluster, IPE
 /// <summary>The part that a system plays in the ratios.</summary>
 internal enum SystemRole
 {
-    /// <summary>The build of KvStore that is being measured, and the numerator of every ratio.</summary>
+    /// <summary>The build of KvStore that is being measured.</summary>
     KvStore,
+
+    /// <summary>The measured build, through its primary endpoint.</summary>
+    Endpoint,
 
     /// <summary>Another build of KvStore.</summary>
     Baseline,

@@ -21,12 +21,15 @@ internal sealed class KvStoreCluster(int maxDelayMs, int followers = 5, string n
     /// <summary>The leader's endpoint for Redis clients. The followers serve only HTTP.</summary>
     public IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
 
+    /// <summary>The value of <c>NODES</c>.</summary>
+    public string NodesSetting => string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"));
+
     protected override ServerProcess StartNode(int index, string directory)
     {
         List<(string Name, string Value)> environment =
         [
             ("NODE_ID", GetNodeId(index)),
-            ("NODES", string.Join(',', Nodes.Select((node, i) => $"{GetNodeId(i)}=http://{node}"))),
+            ("NODES", NodesSetting),
             ("ASPNETCORE_URLS", $"http://{Nodes[index]}"),
             ("DATA_DIR", Path.Combine(directory, "data")),
             ("REDIS_PORT", index == 0 ? $"{RedisEndPoint.Port}" : ""),

@@ -23,6 +23,9 @@ internal abstract class LocalCluster(string name, int followers) : IDisposable
     /// <summary>The store's name in the results.</summary>
     public string Name => name;
 
+    /// <summary>The cluster that holds the data: this one, unless it is only a proxy.</summary>
+    public virtual LocalCluster Store => this;
+
     /// <summary>How many followers must acknowledge a write. Together with the leader they form a majority.</summary>
     public int WriteQuorum => (followers + 1) / 2;
 

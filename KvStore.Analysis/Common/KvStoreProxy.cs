@@ -1,0 +1,28 @@
+using System.Net;
+
+namespace KvStore.Analysis.Common;
+
+/// <summary>
+/// The primary endpoint of a <see cref="KvStoreCluster"/>. Its only process is the proxy, whose CPU time and memory are
+/// therefore reported in place of a leader's.
+/// </summary>
+internal sealed class KvStoreProxy(KvStoreCluster cluster) : LocalCluster("Primary endpoint", followers: 0)
+{
+    public override LocalCluster Store => cluster;
+
+    /// <summary>The proxy's endpoint for Redis clients.</summary>
+    public IPEndPoint RedisEndPoint { get; } = AllocateEndPoints(1)[0];
+
+    protected override ServerProcess StartNode(int index, string directory) => new(
+        directory,
+        ["dotnet", Path.Combine(cluster.BuildDirectory, KvStoreCluster.NodeAssembly), "proxy"],
+        ("NODES", cluster.NodesSetting),
+        ("ASPNETCORE_URLS", $"http://{Nodes[0]}"),
+        ("REDIS_PORT", $"{RedisEndPoint.Port}"));
+
+    protected override async Task<bool> IsSynchronizedAsync(CancellationToken cancellationToken) =>
+        (await NodeApi.GetAsync($"http://{Nodes[0]}/", cancellationToken)).GetProperty("role").ValueEquals("leader");
+
+    protected override async Task<string> GetDigestAsync(IPEndPoint node, CancellationToken cancellationToken) =>
+        (await NodeApi.GetAsync($"http://{node}/replication/digest", cancellationToken)).ToString();
+}

@@ -1,5 +1,5 @@
 # Adds TLS to docker-compose.yml. The directory CERTIFICATES must contain tls.crt, tls.key and ca.crt, and the
-# certificate must be valid for the names of all nodes.
+# certificate must be valid for the names of all nodes, and for the name by which clients reach `primary`.
 #   CERTIFICATES=DIRECTORY docker compose -f docker-compose.yml -f docker-compose.tls.yml up --build --detach
 
 x-nodes: &nodes
@@ -41,6 +41,11 @@ services:
     environment:
       <<: *node
       PUBLIC_URL: https://localhost:${FOLLOWER5_PORT:-8005}
+    secrets: *secrets
+  primary:
+    environment:
+      <<: *nodes
+      ASPNETCORE_URLS: https://*:8090
     secrets: *secrets
   web:
     environment: *nodes

@@ -136,6 +136,52 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower5-data:/data
+  primary:
+    image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
+    build:
+      context: .
+      dockerfile: KvStore.Node/Dockerfile
+    command:
+    - proxy
+    environment:
+      NODES: leader=http://leader:8080,follower1=http://follower1:8080,follower2=http://follower2:8080,follower3=http://follower3:8080,follower4=http://follower4:8080,follower5=http://follower5:8080
+      CLUSTER_SECRET: ${CLUSTER_SECRET:-}
+      OTEL_DOTNET_EXPERIMENTAL_OTLP_RETRY: in_memory
+      HTTP_PORTS: "8090"
+      CLUSTER_SECRET_FILE: /secret/cluster-secret
+      ASPNETCORE_FORWARDEDHEADERS_ENABLED: "true"
+      REDIS_PORT: "6390"
+      OTEL_EXPORTER_OTLP_ENDPOINT: http://dashboard:18889
+      OTEL_SERVICE_NAME: primary
+    ports:
+    - ${BIND_ADDRESS:-127.0.0.1}:${PRIMARY_PORT:-8090}:8090
+    - ${BIND_ADDRESS:-127.0.0.1}:${PRIMARY_REDIS_PORT:-6390}:6390
+    volumes:
+    - cluster-secret:/secret
+    healthcheck:
+      test:
+      - CMD
+      - dotnet
+      - /app/KvStore.Node.dll
+      - --health-check
+      interval: 5s
+      timeout: 10s
+      retries: 3
+      start_period: 120s
+    user: "1654"
+    read_only: true
+    tmpfs:
+    - /tmp
+    cap_drop:
+    - ALL
+    security_opt:
+    - no-new-privileges:true
+    restart: unless-stopped
+    stop_grace_period: ${STOP_GRACE_PERIOD:-20s}
+    deploy:
+      resources:
+        limits:
+          memory: ${MEMORY_LIMIT:-1G}
   web:
     image: ${KVSTORE_WEB_IMAGE:-kvstore-web}
     build:

@@ -1,6 +1,6 @@
 // Runs a six-node cluster, in which each node is a process with its own data directory. The leader replicates every
 // write to the five followers, and responds once it and `write-quorum` followers have persisted the write. The node
-// named `leader` is the preferred leader.
+// named `leader` is the preferred leader, and `primary` is a proxy that relays clients to whichever node leads.
 //
 // To override a setting:
 //   dotnet run --project KvStore.AppHost -- --Parameters:write-quorum=2 --Parameters:max-delay-ms=50
@@ -20,7 +20,7 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "false"))
     .WithDataVolume(builder.Configuration["Data:Path"] ?? "data")
     .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
-    .WithFixedPorts(firstHttpPort: 8000, firstRedisPort: 6380, pagePort: 8010);
+    .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);
 
 builder.AddComposePublisher(kvstore);
 builder.Build().Run();

@@ -27,11 +27,13 @@ internal static partial class ComposeFileGenerator
         foreach (var resource in model.Resources.OfType<IResourceWithEndpoints>())
         {
             var configuration = await ExecutionConfigurationBuilder.Create(resource)
+                .WithArgumentsConfig()
                 .WithEnvironmentVariablesConfig()
                 .BuildAsync(context.ExecutionContext, context.Logger, context.CancellationToken);
             var environment = configuration.EnvironmentVariables
                 .ToDictionary(variable => variable.Key, variable => ResolvePlaceholders(model, variable.Value));
-            services[resource.Name] = CreateService(resource, environment);
+            var arguments = configuration.Arguments.Select(argument => argument.Value).ToArray();
+            services[resource.Name] = CreateService(resource, arguments, environment);
         }
 
         var volumes = model.Resources
@@ -64,7 +66,9 @@ internal static partial class ComposeFileGenerator
     private static string FormatVariable(string name, string? defaultValue) =>
         $"${{{name.Replace('-', '_').ToUpperInvariant()}:-{defaultValue}}}";
 
-    private static bool IsNode(IResource resource) => GetProject(resource) == NodeProject;
+    // The primary endpoint runs the same program, but stores nothing.
+    private static bool IsNode(IResource resource) =>
+        GetProject(resource) == NodeProject && GetMounts(resource).Any(mount => mount.Target == "/data");
 
     // Returns the project that a resource's image is built from, or null for a third-party image. The Compose file
     // builds from source, instead of using the binaries in the KvStore.Hosting package.
@@ -93,7 +97,8 @@ internal static partial class ComposeFileGenerator
         resource.Annotations.OfType<ContainerMountAnnotation>();
 
     // The property names are Compose's keys. Null properties are omitted from the file.
-    private static object CreateService(IResourceWithEndpoints resource, Dictionary<string, string> environment)
+    private static object CreateService(
+        IResourceWithEndpoints resource, string[] arguments, Dictionary<string, string> environment)
     {
         var project = GetProject(resource);
         var ports = resource.Annotations.OfType<EndpointAnnotation>()
@@ -105,6 +110,7 @@ internal static partial class ComposeFileGenerator
         {
             image = GetImage(resource),
             build = project is null ? null : new { context = ".", dockerfile = $"{project}/Dockerfile" },
+            command = arguments.Length == 0 ? null : arguments,
             environment,
             ports = ports.ToArray(),
             volumes = project is null ? null : volumes.ToArray(),
@@ -117,7 +123,7 @@ internal static partial class ComposeFileGenerator
             restart = "unless-stopped",
 
             // A graceful shutdown can take the write timeout plus five seconds.
-            stop_grace_period = IsNode(resource) ? "${STOP_GRACE_PERIOD:-20s}" : null,
+            stop_grace_period = project == NodeProject ? "${STOP_GRACE_PERIOD:-20s}" : null,
             deploy = new { resources = new { limits = new { memory = "${MEMORY_LIMIT:-1G}" } } },
         };
     }

@@ -15,11 +15,14 @@ internal static class SettingsExtensions
     }
 
     /// <summary>
-    /// Assigns consecutive ports to the nodes and a fixed port to the cluster page. Does nothing under
-    /// <c>Aspire.Hosting.Testing</c>, which randomizes ports.
+    /// Assigns consecutive ports to the nodes, and fixed ports to the primary endpoint and the cluster page. Does
+    /// nothing under <c>Aspire.Hosting.Testing</c>, which randomizes ports.
     /// </summary>
     public static IResourceBuilder<KvStoreResource> WithFixedPorts(
-        this IResourceBuilder<KvStoreResource> cluster, int firstHttpPort, int firstRedisPort, int pagePort)
+        this IResourceBuilder<KvStoreResource> cluster,
+        (int Http, int Redis) primaryPorts,
+        (int Http, int Redis) firstNodePorts,
+        int pagePort)
     {
         if (cluster.ApplicationBuilder.Configuration.GetValue<bool>("DcpPublisher:RandomizePorts"))
         {
@@ -28,10 +31,12 @@ internal static class SettingsExtensions
 
         foreach (var (index, node) in cluster.Resource.Nodes.Index())
         {
-            Expose(node.HttpEndpoint, firstHttpPort + index);
-            Expose(node.RedisEndpoint, firstRedisPort + index);
+            Expose(node.HttpEndpoint, firstNodePorts.Http + index);
+            Expose(node.RedisEndpoint, firstNodePorts.Redis + index);
         }
 
+        Expose(cluster.Resource.Primary.HttpEndpoint, primaryPorts.Http);
+        Expose(cluster.Resource.Primary.RedisEndpoint, primaryPorts.Redis);
         Expose(cluster.Resource.Page.HttpEndpoint, pagePort);
         return cluster;
     }

@@ -10,6 +10,9 @@ namespace KvStore.Hosting;
 /// <summary>Calls the nodes' HTTP API on behalf of the health checks and the dashboard commands.</summary>
 internal static class ClusterClient
 {
+    /// <summary>The path at which the primary endpoint reports whether it reaches a leader.</summary>
+    public const string PrimaryReadinessPath = "/ready";
+
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan LeaderTimeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan LeaderPollInterval = TimeSpan.FromMilliseconds(200);
@@ -75,11 +78,28 @@ internal static class ClusterClient
     /// <summary>Sends a request to one node, authenticated with the cluster secret.</summary>
     /// <returns>The response body.</returns>
     /// <exception cref="DistributedApplicationException">The node is unreachable, or returned an error.</exception>
-    public static async Task<JsonElement> SendAsync(
-        KvStoreNodeResource node, HttpMethod method, string path, object? body, CancellationToken cancellationToken)
+    public static Task<JsonElement> SendAsync(
+        KvStoreNodeResource node, HttpMethod method, string path, object? body, CancellationToken cancellationToken) =>
+        SendAsync(node.Cluster, node.HttpEndpoint, method, path, body, cancellationToken);
+
+    /// <summary>Sends a request to the primary endpoint, authenticated with the cluster secret.</summary>
+    /// <returns>The response body.</returns>
+    /// <exception cref="DistributedApplicationException">The endpoint is unreachable, or returned an error.</exception>
+    public static Task<JsonElement> SendToPrimaryAsync(
+        KvStoreResource cluster, HttpMethod method, string path, object? body, CancellationToken cancellationToken) =>
+        SendAsync(cluster, cluster.HttpEndpoint, method, path, body, cancellationToken);
+
+    private static async Task<JsonElement> SendAsync(
+        KvStoreResource cluster,
+        EndpointReference endpoint,
+        HttpMethod method,
+        string path,
+        object? body,
+        CancellationToken cancellationToken)
     {
-        var secret = await node.Cluster.SecretParameter.GetValueAsync(cancellationToken);
-        using var request = new HttpRequestMessage(method, $"{node.HttpEndpoint.Url}{path}")
+        var secret = await cluster.SecretParameter.GetValueAsync(cancellationToken);
+        var address = await endpoint.GetValueAsync(cancellationToken); // Waits until the port is allocated.
+        using var request = new HttpRequestMessage(method, $"{address}{path}")
         {
             Content = JsonContent.Create(body),
             Headers = { Authorization = new AuthenticationHeaderValue("Bearer", secret) },
@@ -97,7 +117,7 @@ internal static class ClusterClient
         }
         catch (Exception e) when (IsConnectionFailure(e))
         {
-            throw new DistributedApplicationException($"{node.Name} is unreachable: {e.Message}", e);
+            throw new DistributedApplicationException($"{endpoint.Resource.Name} is unreachable: {e.Message}", e);
         }
     }
 

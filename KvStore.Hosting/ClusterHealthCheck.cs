@@ -5,7 +5,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 namespace KvStore.Hosting;
 
 /// <summary>
-/// Reports a cluster as healthy once a probe write has succeeded, and from then on while it has a healthy leader.
+/// Reports a cluster as healthy once a probe write has succeeded, and from then on while it has a healthy leader that
+/// the primary endpoint reaches.
 /// </summary>
 internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 {
@@ -26,6 +27,8 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 
         try
         {
+            await ClusterClient.SendToPrimaryAsync(
+                cluster, HttpMethod.Get, ClusterClient.PrimaryReadinessPath, body: null, cancellationToken);
             if (!_hasProbeSucceeded)
             {
                 await ProbeAsync(cancellationToken);
@@ -36,15 +39,15 @@ internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
         }
         catch (DistributedApplicationException e)
         {
-            return HealthCheckResult.Unhealthy($"{status}. The cluster does not accept writes yet: {e.Message}");
+            return HealthCheckResult.Unhealthy($"{status}. The primary endpoint does not accept writes: {e.Message}");
         }
     }
 
     private async Task ProbeAsync(CancellationToken cancellationToken)
     {
         var write = new { key = ProbeKey, value = "" };
-        await ClusterClient.SendToLeaderAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
-        await ClusterClient.SendToLeaderAsync(
+        await ClusterClient.SendToPrimaryAsync(cluster, HttpMethod.Post, "/keys", write, cancellationToken);
+        await ClusterClient.SendToPrimaryAsync(
             cluster, HttpMethod.Delete, $"/keys/{ProbeKey}", body: null, cancellationToken);
     }
 }

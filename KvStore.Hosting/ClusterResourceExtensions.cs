@@ -8,8 +8,9 @@ using Microsoft.Extensions.Logging;
 namespace KvStore.Hosting;
 
 /// <summary>
-/// Adds the resources that make up a cluster: its nodes and the cluster page. They are local processes in run mode and
-/// containers in publish mode. Their endpoints are not proxied, so a killed node refuses connections immediately.
+/// Adds the resources that make up a cluster: its nodes, the primary endpoint and the cluster page. They are local
+/// processes in run mode and containers in publish mode. Aspire does not proxy their endpoints, so a killed node
+/// refuses connections immediately.
 /// </summary>
 internal static class ClusterResourceExtensions
 {
@@ -17,6 +18,8 @@ internal static class ClusterResourceExtensions
     private const string ContainerDataDirectory = "/data";
     private const int ContainerHttpPort = 8080;
     private const int ContainerRedisPort = 6379;
+    private const int ContainerPrimaryHttpPort = 8090;
+    private const int ContainerPrimaryRedisPort = 6390;
     private const int ContainerPagePort = 8010;
 
     private static readonly Lazy<string> ProgramsDirectory = new(FindProgramsDirectory);
@@ -28,18 +31,25 @@ internal static class ClusterResourceExtensions
         var node = new KvStoreNodeResource(id, cluster.Resource, ProgramsDirectory.Value);
         cluster.Resource.MutableNodes.Add(node);
         cluster.AddProgram(node, "KvStore.Node", ContainerHttpPort, dockerfileStage: "node")
-            .WithEndpoint(
-                targetPort: isPublishMode ? ContainerRedisPort : null,
-                scheme: "redis",
-                name: "redis",
-                env: "REDIS_PORT",
-                isProxied: false)
+            .WithRedisEndpoint(ContainerRedisPort)
             .WithIconName("Database")
             .WithHealthCheck(GetHealthCheckName(node))
             .WithNodeCommands()
             .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
             .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context))
             .PublishAsDockerFile(container => container.WithVolume($"{node.Name}-data", ContainerDataDirectory));
+    }
+
+    /// <summary>Adds the primary endpoint, which is the node's program running as a proxy.</summary>
+    public static void AddPrimary(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        var primary = new KvStorePrimaryResource(cluster.Resource, ProgramsDirectory.Value);
+        cluster.Resource.Primary = primary;
+        cluster.AddProgram(primary, "KvStore.Node", ContainerPrimaryHttpPort, dockerfileStage: "node")
+            .WithArgs("proxy")
+            .WithRedisEndpoint(ContainerPrimaryRedisPort)
+            .WithIconName("ArrowRouting")
+            .WithHttpHealthCheck(ClusterClient.PrimaryReadinessPath);
     }
 
     /// <summary>
@@ -55,9 +65,9 @@ internal static class ClusterResourceExtensions
 
         return cluster.SubscribeHttpsEndpointsUpdate(_ =>
         {
-            foreach (var node in cluster.Resource.Nodes)
+            foreach (var program in cluster.Resource.Nodes.Append<ExecutableResource>(cluster.Resource.Primary))
             {
-                EnableRedisTls(cluster.ApplicationBuilder.CreateResourceBuilder(node));
+                EnableRedisTls(cluster.Resource, cluster.ApplicationBuilder.CreateResourceBuilder(program));
             }
         });
     }
@@ -114,7 +124,7 @@ internal static class ClusterResourceExtensions
     private static HealthCheckRegistration CreateRegistration(IResource resource, IHealthCheck check) =>
         new(GetHealthCheckName(resource), check, failureStatus: null, tags: null);
 
-    // Adds an executable with the configuration that the nodes and the page have in common.
+    // Adds an executable with the configuration that all of a cluster's programs have in common.
     private static IResourceBuilder<T> AddProgram<T>(
         this IResourceBuilder<KvStoreResource> cluster,
         T program,
@@ -158,6 +168,15 @@ internal static class ClusterResourceExtensions
         }
     }
 
+    private static IResourceBuilder<T> WithRedisEndpoint<T>(this IResourceBuilder<T> program, int containerPort)
+        where T : ExecutableResource =>
+        program.WithEndpoint(
+            targetPort: program.ApplicationBuilder.ExecutionContext.IsPublishMode ? containerPort : null,
+            scheme: "redis",
+            name: "redis",
+            env: "REDIS_PORT",
+            isProxied: false);
+
     private static async Task AddClusterArgumentsAsync(KvStoreResource cluster, CommandLineArgsCallbackContext context)
     {
         foreach (var annotation in cluster.Annotations.OfType<CommandLineArgsCallbackAnnotation>())
@@ -182,19 +201,19 @@ internal static class ClusterResourceExtensions
         }
     }
 
-    private static void EnableRedisTls(IResourceBuilder<KvStoreNodeResource> node)
+    private static void EnableRedisTls(KvStoreResource cluster, IResourceBuilder<ExecutableResource> program)
     {
-        if (node.Resource.Cluster.TryGetLastAnnotation<HttpsCertificateAnnotation>(out var certificate))
+        if (cluster.TryGetLastAnnotation<HttpsCertificateAnnotation>(out var certificate))
         {
-            node.WithAnnotation(certificate, ResourceAnnotationMutationBehavior.Replace);
+            program.WithAnnotation(certificate, ResourceAnnotationMutationBehavior.Replace);
         }
 
-        node.WithEndpoint("redis", endpoint =>
+        program.WithEndpoint("redis", endpoint =>
         {
             endpoint.UriScheme = "rediss";
             endpoint.TlsEnabled = true;
         });
-        node.WithHttpsCertificateConfiguration(context =>
+        program.WithHttpsCertificateConfiguration(context =>
         {
             context.EnvironmentVariables["TLS_CERT_FILE"] = context.CertificatePath;
             context.EnvironmentVariables["TLS_KEY_FILE"] = context.KeyPath;

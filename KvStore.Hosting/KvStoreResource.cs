@@ -1,9 +1,9 @@
 namespace Aspire.Hosting.ApplicationModel;
 
 /// <summary>
-/// A KvStore cluster: nodes that replicate the same data and elect a leader. Redis clients connect to all nodes and
-/// send writes to the leader. Arguments, environment variables and a certificate set on this resource apply to every
-/// node.
+/// A KvStore cluster: nodes that replicate the same data and elect a leader. Clients connect to the primary endpoint,
+/// which always reaches the leader. Arguments and environment variables set on this resource apply to every node, and a
+/// certificate also to the primary endpoint.
 /// </summary>
 public sealed class KvStoreResource
     : Resource, IResourceWithConnectionString, IResourceWithArgs, IResourceWithEnvironment, IResourceWithWaitSupport
@@ -17,6 +17,9 @@ public sealed class KvStoreResource
     /// <summary>The nodes. The first is the preferred leader, which takes over whenever it is available.</summary>
     public IReadOnlyList<KvStoreNodeResource> Nodes => MutableNodes;
 
+    /// <summary>The proxy behind <see cref="PrimaryEndpoint"/> and <see cref="HttpEndpoint"/>.</summary>
+    public KvStorePrimaryResource Primary { get; internal set; } = null!;
+
     /// <summary>The cluster page: the web UI that shows the state of the nodes.</summary>
     public KvStorePageResource Page { get; internal set; } = null!;
 
@@ -26,15 +29,15 @@ public sealed class KvStoreResource
     /// <summary>The cluster secret, which authenticates peers and admin requests.</summary>
     public required ParameterResource SecretParameter { get; init; }
 
-    /// <summary>The first node's Redis endpoint.</summary>
-    public EndpointReference PrimaryEndpoint => Nodes[0].RedisEndpoint;
+    /// <summary>The Redis endpoint that always reaches the leader.</summary>
+    public EndpointReference PrimaryEndpoint => Primary.RedisEndpoint;
 
-    /// <summary>The first node's HTTP endpoint.</summary>
-    public EndpointReference HttpEndpoint => Nodes[0].HttpEndpoint;
+    /// <summary>The HTTP endpoint that always reaches the leader.</summary>
+    public EndpointReference HttpEndpoint => Primary.HttpEndpoint;
 
     /// <summary>
-    /// The first node's URI, for clients that accept only one address: <c>redis://:password@host:port</c>. The scheme
-    /// is <c>rediss</c> if TLS is enabled.
+    /// The URI of the primary endpoint: <c>redis://:password@host:port</c>. The scheme is <c>rediss</c> if TLS is
+    /// enabled.
     /// </summary>
     public ReferenceExpression UriExpression
     {
@@ -47,24 +50,23 @@ public sealed class KvStoreResource
     }
 
     /// <summary>
-    /// A StackExchange.Redis connection string that lists all nodes: <c>host:port,host:port,password=…</c>, followed
-    /// by <c>ssl=true</c> if TLS is enabled.
+    /// A StackExchange.Redis connection string for the primary endpoint: <c>host:port,password=…</c>, followed by
+    /// <c>ssl=true</c> if TLS is enabled.
     /// </summary>
     public ReferenceExpression ConnectionStringExpression
     {
         get
         {
-            var addresses = JoinNodes(
-                node => ReferenceExpression.Create($"{node.RedisEndpoint.Property(EndpointProperty.HostAndPort)}"));
+            var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
             var tls = PrimaryEndpoint.GetTlsValue(ReferenceExpression.Create($",ssl=true"), ReferenceExpression.Empty);
-            return ReferenceExpression.Create($"{addresses},password={PasswordParameter}{tls}");
+            return ReferenceExpression.Create($"{address},password={PasswordParameter}{tls}");
         }
     }
 
     /// <summary>The list behind <see cref="Nodes"/>, which changes while the application model is built.</summary>
     internal List<KvStoreNodeResource> MutableNodes { get; } = [];
 
-    /// <summary>The prefix of the resource names of the nodes, the page and the generated secrets.</summary>
+    /// <summary>The prefix of the names of the child resources and the generated secrets.</summary>
     internal string Prefix { get; }
 
     /// <summary>The quorum passed to <c>WithWriteQuorum</c>, or 0 if that method was not called.</summary>
@@ -77,8 +79,20 @@ public sealed class KvStoreResource
     internal bool IsDataTemporary { get; set; } = true;
 
     /// <summary>The value of the <c>NODES</c> setting.</summary>
-    internal ReferenceExpression NodesExpression =>
-        JoinNodes(node => ReferenceExpression.Create($"{node.Id}={node.HttpEndpoint.Property(EndpointProperty.Url)}"));
+    internal ReferenceExpression NodesExpression
+    {
+        get
+        {
+            var list = new ReferenceExpressionBuilder();
+            foreach (var node in Nodes)
+            {
+                var separator = node == Nodes[^1] ? "" : ",";
+                list.Append($"{node.Id}={node.HttpEndpoint.Property(EndpointProperty.Url)}{separator}");
+            }
+
+            return list.Build();
+        }
+    }
 
     IEnumerable<KeyValuePair<string, ReferenceExpression>> IResourceWithConnectionString.GetConnectionProperties() =>
     [
@@ -88,17 +102,4 @@ public sealed class KvStoreResource
         new("Uri", UriExpression),
         new("HttpUri", ReferenceExpression.Create($"{HttpEndpoint.Property(EndpointProperty.Url)}")),
     ];
-
-    // Builds a comma-separated list with one item per node.
-    private ReferenceExpression JoinNodes(Func<KvStoreNodeResource, ReferenceExpression> format)
-    {
-        var list = new ReferenceExpressionBuilder();
-        foreach (var node in Nodes)
-        {
-            var separator = node == Nodes[^1] ? "" : ",";
-            list.Append($"{format(node)}{separator}");
-        }
-
-        return list.Build();
-    }
 }

@@ -70,19 +70,22 @@ public sealed class ManifestTests
         var expected = string.Join(',', entries);
 
         Assert.Equal(expected, GetVariables(StatefulSet.Metadata.Name)["NODES"].Value);
+        Assert.Equal(expected, GetVariables("primary")["NODES"].Value);
         Assert.Equal(expected, GetVariables("web")["NODES"].Value);
         Assert.Equal(ComposeFile.Services.Keys.Count(IsNode), NodePodNames.Length);
     }
 
     [Theory]
     [MemberData(nameof(ComposeServices))]
-    public void A_pod_has_the_same_image_and_environment_as_its_compose_service(string serviceName)
+    public void A_pod_has_the_same_image_arguments_and_environment_as_its_compose_service(string serviceName)
     {
         var service = ComposeFile.Services[serviceName];
         var workload = IsNode(serviceName) ? StatefulSet.Metadata.Name : serviceName;
+        var container = Manifests.PodTemplates[workload].Spec.Containers.Single();
         var podVariables = GetVariables(workload);
 
-        Assert.Equal($"{service["image"]}", Manifests.PodTemplates[workload].Spec.Containers.Single().Image);
+        Assert.Equal($"{service["image"]}", container.Image);
+        Assert.Equal(service["command"]?.AsArray().Select(argument => $"{argument}"), container.Args);
         foreach (var (name, value) in service["environment"]?.AsObject() ?? [])
         {
             // Kubernetes uses DNS instead of service discovery variables. An empty variable counts as unset.
@@ -100,14 +103,16 @@ public sealed class ManifestTests
         var composeOverlay = ReadFile("docker-compose.tls.yml");
         var composeNodes = ToHttps($"{ComposeFile.Services["leader"]["environment"]!["NODES"]}");
         Assert.Contains(composeNodes, composeOverlay, StringComparison.Ordinal);
-        foreach (var node in ComposeFile.Services.Keys.Where(IsNode))
+        foreach (var service in ComposeFile.Services.Keys.Except(["dashboard"]))
         {
-            Assert.Contains($"\n  {node}:\n", composeOverlay, StringComparison.Ordinal);
+            Assert.Contains($"\n  {service}:\n", composeOverlay, StringComparison.Ordinal);
         }
 
         var kubernetesNodes = ToHttps(GetVariables("web")["NODES"].Value);
-        Assert.Contains(kubernetesNodes, ReadFile("deploy", "kubernetes-tls", "nodes.yaml"), StringComparison.Ordinal);
-        Assert.Contains(kubernetesNodes, ReadFile("deploy", "kubernetes-tls", "web.yaml"), StringComparison.Ordinal);
+        foreach (var patch in new[] { "nodes.yaml", "primary.yaml", "web.yaml" })
+        {
+            Assert.Contains(kubernetesNodes, ReadFile("deploy", "kubernetes-tls", patch), StringComparison.Ordinal);
+        }
 
         static string ToHttps(string nodes) => nodes.Replace("http:", "https:", StringComparison.Ordinal);
 

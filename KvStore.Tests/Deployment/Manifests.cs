@@ -14,7 +14,7 @@ internal static class Manifests
             .Select(Parse)
             .ToList();
 
-    /// <summary>The pod templates by workload name: <c>kvstore</c>, <c>web</c> and <c>dashboard</c>.</summary>
+    /// <summary>The pod templates by workload name: <c>kvstore</c>, <c>primary</c> and so on.</summary>
     public static IReadOnlyDictionary<string, V1PodTemplateSpec> PodTemplates { get; } = All.OfType<V1StatefulSet>()
         .Select(statefulSet => (statefulSet.Metadata.Name, statefulSet.Spec.Template))
         .Concat(All.OfType<V1Deployment>().Select(deployment => (deployment.Metadata.Name, deployment.Spec.Template)))
@@ -34,6 +34,7 @@ internal static class Manifests
             "v1 Service" => KubernetesJson.Deserialize<V1Service>(resource),
             "apps/v1 StatefulSet" => KubernetesJson.Deserialize<V1StatefulSet>(resource),
             "apps/v1 Deployment" => KubernetesJson.Deserialize<V1Deployment>(resource),
+            "policy/v1 PodDisruptionBudget" => KubernetesJson.Deserialize<V1PodDisruptionBudget>(resource),
             var kind => throw new NotSupportedException($"Unsupported resource kind '{kind}'."),
         };
     }

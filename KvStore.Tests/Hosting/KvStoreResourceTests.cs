@@ -4,7 +4,7 @@ namespace KvStore.Tests.Hosting;
 public sealed class KvStoreResourceTests
 {
     [Fact]
-    public async Task The_last_WithFollowers_call_wins_and_the_connection_string_lists_every_node()
+    public async Task The_last_WithFollowers_call_wins_and_the_connection_properties_name_the_primary_endpoint()
     {
         await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
 
@@ -14,14 +14,19 @@ public sealed class KvStoreResourceTests
         var nodes = builder.Resources.OfType<KvStoreNodeResource>().Where(node => node.Cluster == cluster);
         Assert.Equal(expectedNames, nodes.Select(node => node.Name));
 
-        var addresses = expectedNames.Select(name => $"{{{name}.bindings.redis.host}}:{{{name}.bindings.redis.port}}");
+        const string Host = "{shop-primary.bindings.redis.host}";
+        const string Port = "{shop-primary.bindings.redis.port}";
         Assert.StartsWith(
-            string.Join(',', addresses) + ",password={shop-password.value}",
+            $"{Host}:{Port},password={{shop-password.value}}",
             cluster.ConnectionStringExpression.ValueExpression,
             StringComparison.Ordinal);
-        Assert.Equal(
-            ["Host", "Port", "Password", "Uri", "HttpUri"],
-            ((IResourceWithConnectionString)cluster).GetConnectionProperties().Select(property => property.Key));
+
+        var properties = ((IResourceWithConnectionString)cluster).GetConnectionProperties()
+            .ToDictionary(property => property.Key, property => property.Value.ValueExpression);
+        Assert.Equal(["Host", "Port", "Password", "Uri", "HttpUri"], properties.Keys);
+        Assert.Equal((Host, Port), (properties["Host"], properties["Port"]));
+        Assert.EndsWith($"@{Host}:{Port}", properties["Uri"], StringComparison.Ordinal);
+        Assert.Equal("{shop-primary.bindings.http.url}", properties["HttpUri"]);
     }
 
     [Fact]

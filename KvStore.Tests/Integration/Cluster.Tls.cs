@@ -42,6 +42,22 @@ public sealed partial class Cluster : IClusterEndpoints
         };
     }
 
+    // The primary endpoint serves HTTP in plain text, for the health checks, and uses TLS for everything else.
+    private void ConfigureTls(IResourceBuilder<KvStorePrimaryResource> primary)
+    {
+        if (_certificates is null)
+        {
+            return;
+        }
+
+        foreach (var (name, value) in _certificates.IssueNodeSettings(TlsHost))
+        {
+            primary.WithEnvironment(name, value);
+        }
+
+        primary.WithEnvironment("NODES", string.Join(',', Nodes.Select(node => $"{node}={_tlsAddresses[node]}")));
+    }
+
     // The node keeps its plain HTTP port, because Aspire's health checks use it.
     private void ConfigureTls(IResourceBuilder<KvStoreNodeResource> node)
     {

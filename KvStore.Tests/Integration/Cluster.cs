@@ -17,6 +17,9 @@ public sealed partial class Cluster : IAsyncDisposable
     /// <summary>The cluster secret.</summary>
     public const string Secret = "a-secret-of-the-tests-that-is-long-enough";
 
+    /// <summary>The resource name of the primary endpoint, which methods that address a node also accept.</summary>
+    public const string Primary = "primary";
+
     /// <summary>The timeout of operations such as starting or stopping a node.</summary>
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(90);
 
@@ -146,6 +149,10 @@ public sealed partial class Cluster : IAsyncDisposable
         await App.GetConnectionStringAsync("kvstore")
         ?? throw new InvalidOperationException("The AppHost has no connection string.");
 
+    /// <summary>Returns a StackExchange.Redis connection string that lists the nodes themselves.</summary>
+    public string GetNodesConnectionString() =>
+        string.Join(',', Nodes.Select(node => GetRedisAddress(node).Authority));
+
     /// <summary>Returns the directory of a node's database.</summary>
     public string GetDataDirectory(string node) => Path.Combine(_dataPath, node);
 
@@ -219,9 +226,12 @@ public sealed partial class Cluster : IAsyncDisposable
             ConfigureTls(node);
         }
 
+        ConfigureTls(builder.CreateResourceBuilder<KvStorePrimaryResource>(Primary));
+
         _app = await builder.BuildAsync();
         await _app.StartAsync().WaitAsync(Deadline);
-        await Task.WhenAll(Nodes.Select(node => _app.ResourceNotifications.WaitForResourceHealthyAsync(node)))
+        var resources = Nodes.Append(Primary);
+        await Task.WhenAll(resources.Select(name => _app.ResourceNotifications.WaitForResourceHealthyAsync(name)))
             .WaitAsync(Deadline);
     }
 

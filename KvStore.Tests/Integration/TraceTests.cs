@@ -7,6 +7,23 @@ namespace KvStore.Tests.Integration;
 public sealed class TraceTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
 {
     [Fact]
+    public async Task A_trace_continues_through_the_primary_endpoint()
+    {
+        var traceId = ActivityTraceId.CreateRandom().ToHexString();
+        var clientSpan = ActivitySpanId.CreateRandom().ToHexString();
+        var write = await Cluster.WriteAsync("relayed", "value", $"00-{traceId}-{clientSpan}-01", Cluster.Primary);
+        Assert.True(write.IsAcknowledged, write.Detail);
+
+        var spans = await Cluster.Telemetry.WaitForTraceAsync(
+            trace => trace[0].TraceId == traceId && trace.Count(span => span.Kind == ActivityKind.Server) == 2,
+            Cluster.Deadline);
+
+        var relay = Assert.Single(spans, span => span.ParentSpanId == clientSpan);
+        Assert.Equal(Cluster.Primary, relay.ServiceName);
+        Assert.Equal(Cluster.Leader, Assert.Single(spans, span => span.ParentSpanId == relay.SpanId).ServiceName);
+    }
+
+    [Fact]
     public async Task The_trace_of_a_write_is_one_tree_over_six_processes()
     {
         await Cluster.SetLagAsync(20, 120);

@@ -9,7 +9,8 @@ using Xunit.Abstractions;
 namespace KvStore.Tests.Redis;
 
 /// <summary>
-/// Tests StackExchange.Redis against six node processes, with the connection string that the AppHost provides.
+/// Tests StackExchange.Redis against six node processes, with a connection string that lists them all, and with the one
+/// that the AppHost provides.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output) : ClusterTest(fixture, output)
@@ -17,7 +18,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     [Fact]
     public async Task A_client_resumes_writing_after_the_leader_is_killed()
     {
-        var options = ConfigurationOptions.Parse(await Cluster.GetRedisConnectionStringAsync());
+        var options = ConfigurationOptions.Parse(Cluster.GetNodesConnectionString());
         options.ConfigCheckSeconds = 3600; // Rules out discovery by the periodic topology check.
         using var client = await ConnectionMultiplexer.ConnectAsync(options);
         var database = client.GetDatabase();
@@ -48,7 +49,7 @@ public sealed class ClientTests(ClusterFixture fixture, ITestOutputHelper output
     [Fact]
     public async Task Reads_that_prefer_a_replica_go_to_followers()
     {
-        using var client = await ConnectionMultiplexer.ConnectAsync(await Cluster.GetRedisConnectionStringAsync());
+        using var client = await ConnectionMultiplexer.ConnectAsync(Cluster.GetNodesConnectionString());
         var database = client.GetDatabase();
         await Cluster.SetQuorumAsync(5);
         await database.StringSetAsync("river", "Prut");

@@ -6,5 +6,6 @@ namespace: kvstore
 resources:
   - namespace.yaml
   - nodes.yaml
+  - primary.yaml
   - web.yaml
   - dashboard.yaml

@@ -1,3 +1,4 @@
+using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.RegularExpressions;
@@ -50,9 +51,11 @@ public sealed partial class ShopTests
             Assert.Equal(name == TlsCluster, options.Ssl);
             using var redis = await ConnectionMultiplexer.ConnectAsync(options);
             Assert.True(await redis.GetDatabase().StringSetAsync("name", name, when: When.NotExists));
-            Assert.Equal(3, redis.GetEndPoints().Length);
+            Assert.Equal(app.GetEndpoint($"{name}-primary", "redis").Port, GetPort(redis.GetEndPoints().Single()));
         }
     }
+
+    private static int GetPort(EndPoint address) => (address as DnsEndPoint)?.Port ?? ((IPEndPoint)address).Port;
 
     private static X509Certificate2 CreateSelfSignedCertificate()
     {

@@ -59,11 +59,11 @@ public sealed partial class DocumentationExampleTests(ClusterFixture fixture, IT
 
     private string MapPort(Match port)
     {
-        var node = Cluster.Nodes[port.Value[3] - '0'];
+        var node = port.Value[2] == '9' ? Cluster.Primary : Cluster.Nodes[port.Value[3] - '0'];
         return $"{(port.Value[0] == '8' ? Cluster.GetHttpAddress(node) : Cluster.GetRedisAddress(node)).Port}";
     }
 
-    [GeneratedRegex(@"\b(800|638)[0-5]\b")]
+    [GeneratedRegex(@"\b((800|638)[0-5]|8090|6390)\b")]
     private static partial Regex Port();
 
     // Matches a command with its output, or an instruction to press Start in the dashboard.

@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.Caching.Hybrid;
 using Microsoft.Extensions.Caching.StackExchangeRedis;
@@ -12,9 +11,9 @@ namespace KvStore.SystemTests.Libraries;
 /// <summary>Scenarios for distributed caches.</summary>
 internal static class Caches
 {
-    public static async Task<Func<Task>> DistributedCacheAsync(Cluster cluster)
+    public static async Task<Func<Task>> DistributedCacheAsync(RedisTarget target)
     {
-        var connectionString = await cluster.GetRedisConnectionStringAsync();
+        var connectionString = await target.GetConnectionStringAsync();
         var server = new ServiceCollection()
             .AddStackExchangeRedisCache(options => options.Configuration = connectionString)
             .BuildServiceProvider();
@@ -41,9 +40,9 @@ internal static class Caches
         };
     }
 
-    public static async Task<Func<Task>> HybridAsync(Cluster cluster)
+    public static async Task<Func<Task>> HybridAsync(RedisTarget target)
     {
-        var connectionString = await cluster.GetRedisConnectionStringAsync();
+        var connectionString = await target.GetConnectionStringAsync();
         var observer = StartServer();
         var shared = observer.GetRequiredService<IDistributedCache>();
         Assert.Equal("first", await GetAsync("first"));
@@ -82,9 +81,9 @@ internal static class Caches
         }
     }
 
-    public static async Task<Func<Task>> FusionAsync(Cluster cluster)
+    public static async Task<Func<Task>> FusionAsync(RedisTarget target)
     {
-        var connectionString = await cluster.GetRedisConnectionStringAsync();
+        var connectionString = await target.GetConnectionStringAsync();
         var firstServer = StartServer();
         var secondServer = StartServer();
         var writer = firstServer.GetRequiredService<IFusionCache>();

@@ -6,10 +6,11 @@ namespace KvStore.SystemTests.Libraries;
 /// <summary>Scenarios for .NET clients other than StackExchange.Redis.</summary>
 internal static class Clients
 {
-    public static async Task<Func<Task>> CsRedisAsync(Cluster cluster)
+    public static async Task<Func<Task>> CsRedisAsync(RedisTarget target)
     {
-        var client =
-            new CSRedisClient("mymaster", [.. Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority)]);
+        var client = target.IsPrimaryEndpoint
+            ? new CSRedisClient(target.GetAddress(Cluster.Primary))
+            : new CSRedisClient("mymaster", target.NodeAddresses);
         Assert.True(await client.SetAsync("by CSRedis", "Orhei"));
 
         return async () =>

@@ -4,16 +4,21 @@ namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
 /// Runs a script from this folder as a <see cref="LibraryScenario"/>. The script prints <c>ready</c> after its first
-/// half, waits for its standard input to close, runs its second half, and exits with 0 on success.
+/// half, waits for its standard input to close, runs its second half, and exits with 0 on success. It connects to
+/// the primary endpoint in <c>KVSTORE_URL</c>, or else to the sentinels in <c>KVSTORE_NODES</c>.
 /// </summary>
 internal static class ExternalScript
 {
     private static readonly TimeSpan OutputTimeout = TimeSpan.FromMinutes(2);
 
-    /// <summary>Runs the script's first half, and returns a function that runs the second.</summary>
-    public static async Task<Func<Task>> RunAsync(string file, Cluster cluster)
+    /// <summary>Returns a scenario for each script, by file name.</summary>
+    public static Dictionary<string, LibraryScenario> CreateScenarios(IEnumerable<string> files) =>
+        files.ToDictionary(file => file, file => (LibraryScenario)(target => RunAsync(file, target)));
+
+    // Runs the script's first half, and returns a function that runs the second.
+    private static async Task<Func<Task>> RunAsync(string file, RedisTarget target)
     {
-        var process = Start(file, cluster);
+        var process = Start(file, target);
         var output = new StringBuilder();
         await ReadUntilAsync("ready");
 
@@ -48,7 +53,7 @@ internal static class ExternalScript
         }
     }
 
-    private static Process Start(string file, Cluster cluster)
+    private static Process Start(string file, RedisTarget target)
     {
         var interpreter = Path.GetExtension(file) switch
         {
@@ -57,7 +62,9 @@ internal static class ExternalScript
             ".rb" => "ruby",
             _ => "node",
         };
-        var addresses = Cluster.Nodes.Select(node => cluster.GetRedisAddress(node).Authority);
+        var (variable, addresses) = target.IsPrimaryEndpoint
+            ? ("KVSTORE_URL", $"redis://{target.GetAddress(Cluster.Primary)}")
+            : ("KVSTORE_NODES", string.Join(',', target.NodeAddresses));
 
         // The shell merges standard error into standard output.
         return Process.Start(new ProcessStartInfo("/bin/sh", ["-c", "exec \"$0\" \"$@\" 2>&1", interpreter, file])
@@ -67,7 +74,7 @@ internal static class ExternalScript
             RedirectStandardOutput = true,
             Environment =
             {
-                ["KVSTORE_NODES"] = string.Join(',', addresses),
+                [variable] = addresses,
                 ["NODE_PATH"] = Prerequisites.NodeModules,
                 ["PYTHONDONTWRITEBYTECODE"] = "1",
             },

@@ -1,5 +1,4 @@
 using System.Net;
-using KvStore.Tests.Integration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using StackExchange.Redis;
@@ -76,9 +75,9 @@ public sealed class City([PersistentState("city")] IPersistentState<CityState> s
 /// <summary>The scenario for Orleans's clustering, grain storage and reminder providers.</summary>
 internal static class Grains
 {
-    public static async Task<Func<Task>> OrleansAsync(Cluster cluster)
+    public static async Task<Func<Task>> OrleansAsync(RedisTarget target)
     {
-        var redis = ConfigurationOptions.Parse(await cluster.GetRedisConnectionStringAsync());
+        var redis = ConfigurationOptions.Parse(await target.GetConnectionStringAsync());
         var first = await StartAsync();
         await GetCity(first).RenameAsync("Orhei");
         await GetCity(first).RegisterReminderAsync("a fair");

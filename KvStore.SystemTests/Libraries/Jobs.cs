@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using Hangfire;
 using Hangfire.Redis.StackExchange;
-using KvStore.Tests.Integration;
 using StackExchange.Redis;
 
 namespace KvStore.SystemTests.Libraries;
@@ -14,9 +13,9 @@ public static class Jobs
     /// <summary>The job that Hangfire runs. It must be public.</summary>
     public static void Complete(string id) => Completed[id] = true;
 
-    internal static async Task<Func<Task>> HangfireAsync(Cluster cluster)
+    internal static async Task<Func<Task>> HangfireAsync(RedisTarget target)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await target.GetConnectionStringAsync());
         var storage = CreateStorage(redis, "{main}:");
         var client = new BackgroundJobClient(storage);
         var server = StartServer(storage);

@@ -4,13 +4,13 @@ using Xunit.Abstractions;
 namespace KvStore.SystemTests.Libraries;
 
 /// <summary>
-/// Runs popular Redis libraries for .NET across a failover, each as its own quick start describes.
+/// Runs popular Redis libraries for .NET against the nodes across a failover, each as its quick start describes.
 /// </summary>
 [Collection(IntegrationTests.Name)]
 public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
 {
-    private static readonly Dictionary<string, LibraryScenario> Scenarios = new()
+    internal static readonly Dictionary<string, LibraryScenario> Scenarios = new()
     {
         ["CSRedisCore"] = Clients.CsRedisAsync,
         ["IDistributedCache"] = Caches.DistributedCacheAsync,
@@ -31,5 +31,5 @@ public sealed class LibraryTests(ClusterFixture fixture, SharedFailover failover
     [Theory]
     [MemberData(nameof(Names))]
     public Task A_library_keeps_working_when_the_leader_is_killed(string library) =>
-        failover.VerifyAsync(library, Cluster, Scenarios);
+        failover.VerifyAsync(library, new RedisTarget(Cluster, IsPrimaryEndpoint: false), Scenarios);
 }

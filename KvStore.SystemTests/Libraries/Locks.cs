@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using Medallion.Threading.Redis;
 using RedLockNet.SERedis;
 using StackExchange.Redis;
@@ -10,9 +9,9 @@ internal static class Locks
 {
     private static readonly TimeSpan LockTtl = TimeSpan.FromSeconds(30);
 
-    public static async Task<Func<Task>> RedLockAsync(Cluster cluster)
+    public static async Task<Func<Task>> RedLockAsync(RedisTarget target)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await target.GetConnectionStringAsync());
         var factory = RedLockFactory.Create([redis]);
         var first = await factory.CreateLockAsync("door", LockTtl);
         Assert.True(first.IsAcquired);
@@ -33,9 +32,9 @@ internal static class Locks
         };
     }
 
-    public static async Task<Func<Task>> DistributedLockAsync(Cluster cluster)
+    public static async Task<Func<Task>> DistributedLockAsync(RedisTarget target)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await target.GetConnectionStringAsync());
         var mutex = new RedisDistributedLock("gate", redis.GetDatabase());
         var semaphore = new RedisDistributedSemaphore("seats", maxCount: 2, redis.GetDatabase());
         var first = await mutex.AcquireAsync();

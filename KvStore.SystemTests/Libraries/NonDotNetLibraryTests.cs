@@ -3,12 +3,12 @@ using Xunit.Abstractions;
 
 namespace KvStore.SystemTests.Libraries;
 
-/// <summary>Runs popular Redis libraries for Python, PHP, Ruby and Node.js across a failover.</summary>
+/// <summary>Runs popular Redis libraries for Python, PHP, Ruby and Node.js with Sentinel across a failover.</summary>
 [Collection(IntegrationTests.Name)]
 public sealed class NonDotNetLibraryTests(ClusterFixture fixture, SharedFailover failover, ITestOutputHelper output)
     : ClusterTest(fixture, output), IClassFixture<SharedFailover>
 {
-    private static readonly string[] Files =
+    internal static readonly string[] Files =
     [
         "redis_lock.py", "django_cache.py", "celery_tasks.py", "rq_jobs.py",
         "sessions.php", "laravel.php",
@@ -16,13 +16,12 @@ public sealed class NonDotNetLibraryTests(ClusterFixture fixture, SharedFailover
         "bullmq.js", "rate_limits.js", "client_cache.js", "socket_io.js",
     ];
 
-    private static readonly Dictionary<string, LibraryScenario> Scenarios =
-        Files.ToDictionary(file => file, file => (LibraryScenario)(cluster => ExternalScript.RunAsync(file, cluster)));
+    private static readonly Dictionary<string, LibraryScenario> Scenarios = ExternalScript.CreateScenarios(Files);
 
     public static TheoryData<string> Programs => [.. Files];
 
     [Theory]
     [MemberData(nameof(Programs))]
     public Task A_program_keeps_working_when_the_leader_is_killed(string program) =>
-        failover.VerifyAsync(program, Cluster, Scenarios);
+        failover.VerifyAsync(program, new RedisTarget(Cluster, IsPrimaryEndpoint: false), Scenarios);
 }

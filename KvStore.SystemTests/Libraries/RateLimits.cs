@@ -1,4 +1,3 @@
-using KvStore.Tests.Integration;
 using RedisRateLimiting;
 using StackExchange.Redis;
 
@@ -9,9 +8,9 @@ internal static class RateLimits
 {
     private const int Permits = 5;
 
-    public static async Task<Func<Task>> FixedWindowAsync(Cluster cluster)
+    public static async Task<Func<Task>> FixedWindowAsync(RedisTarget target)
     {
-        var redis = await ConnectionMultiplexer.ConnectAsync(await cluster.GetRedisConnectionStringAsync());
+        var redis = await ConnectionMultiplexer.ConnectAsync(await target.GetConnectionStringAsync());
         var options = new RedisFixedWindowRateLimiterOptions
         {
             ConnectionMultiplexerFactory = () => redis,

@@ -1,5 +1,4 @@
 using System.Net.Http.Json;
-using KvStore.Tests.Integration;
 using KvStore.Tests.ServiceDefaults;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.DataProtection;
@@ -16,9 +15,9 @@ namespace KvStore.SystemTests.Libraries;
 internal static class WebApplications
 {
     /// <summary>The servers share sessions and the Data Protection key ring, so all recognize a visitor.</summary>
-    public static async Task<Func<Task>> SessionsAsync(Cluster cluster)
+    public static async Task<Func<Task>> SessionsAsync(RedisTarget target)
     {
-        var connection = await cluster.GetRedisConnectionStringAsync();
+        var connection = await target.GetConnectionStringAsync();
         var redis = await ConnectionMultiplexer.ConnectAsync(connection);
         var first = await StartAsync();
         var second = await StartAsync();
@@ -64,9 +63,9 @@ internal static class WebApplications
     /// <summary>
     /// A page that one server rendered is served from the cache by the other, until it is evicted.
     /// </summary>
-    public static async Task<Func<Task>> OutputCacheAsync(Cluster cluster)
+    public static async Task<Func<Task>> OutputCacheAsync(RedisTarget target)
     {
-        var connection = await cluster.GetRedisConnectionStringAsync();
+        var connection = await target.GetConnectionStringAsync();
         var renderCount = 0;
         var first = await StartAsync();
         var second = await StartAsync();
@@ -125,9 +124,9 @@ internal static class WebApplications
     /// <summary>
     /// A message reaches the clients of both servers, each of which is connected to a different node.
     /// </summary>
-    public static async Task<Func<Task>> SignalRAsync(Cluster cluster)
+    public static async Task<Func<Task>> SignalRAsync(RedisTarget target)
     {
-        var servers = await Task.WhenAll(cluster.Followers.Take(2).Select(StartAsync));
+        var servers = await Task.WhenAll(target.Cluster.Followers.Take(2).Select(StartAsync));
         var clients = await Task.WhenAll(servers.Select(async server =>
         {
             var client = new HubConnectionBuilder().WithUrl($"{server.Address}/chat").Build();
@@ -166,7 +165,7 @@ internal static class WebApplications
 
         Task<TestService> StartAsync(string node) => TestService.StartAsync(
             configure: builder =>
-                builder.Services.AddSignalR().AddStackExchangeRedis(cluster.GetRedisAddress(node).Authority),
+                builder.Services.AddSignalR().AddStackExchangeRedis(target.GetAddress(node)),
             map: app => app.MapHub<Chat>("/chat"));
     }
 

@@ -2,15 +2,19 @@
 import subprocess
 import sys
 
+import redis
 from celery import Celery, group
 
-from cluster import NODES, lose_leader
+from cluster import NODES, URL, lose_leader, repeat_during_failover
 
-url = ";".join(f"sentinel://{host}:{port}/0" for host, port in NODES)
-app = Celery("celery_tasks", broker=url, backend=url)
-app.conf.broker_transport_options = {"master_name": "mymaster"}
-app.conf.result_backend_transport_options = {"master_name": "mymaster"}
-app.conf.task_publish_retry_policy = {"max_retries": 100}  # The default of three retries ends before a leader is elected.
+if URL:
+    app = Celery("celery_tasks", broker=f"{URL}/0", backend=f"{URL}/1")
+else:
+    url = ";".join(f"sentinel://{host}:{port}/0" for host, port in NODES)
+    app = Celery("celery_tasks", broker=url, backend=url)
+    app.conf.broker_transport_options = {"master_name": "mymaster"}
+    app.conf.result_backend_transport_options = {"master_name": "mymaster"}
+    app.conf.task_publish_retry_policy = {"max_retries": 100}  # The default of three ends before a leader is elected.
 
 
 @app.task
@@ -19,10 +23,11 @@ def add(x, y):
 
 
 def count():
-    """Sends tasks one by one and as a group, one of them with a delay."""
+    """Sends tasks one by one and as a group, one of them with a delay and one with an argument of 800 kB."""
     assert [add.delay(i, i) for i in range(5)][-1].get(timeout=60) == 8
     assert group(add.s(i, 1) for i in range(5))().get(timeout=60) == [1, 2, 3, 4, 5]
     assert add.apply_async((2, 3), countdown=1).get(timeout=60) == 5
+    assert len(add.delay("x" * 800_000, "y").get(timeout=60)) == 800_001
 
 
 if __name__ == "__main__":
@@ -30,8 +35,15 @@ if __name__ == "__main__":
                               stdin=subprocess.DEVNULL)
     try:
         count()
-        lose_leader()
+        if URL:
+            repeat_during_failover(lambda: add.delay(1, 1))
+        else:
+            lose_leader()
+        assert worker.poll() is None, "The worker has exited."
         count()
+        if URL:
+            assert redis.from_url(f"{URL}/1").keys("celery-task-meta-*")
+            assert not redis.from_url(f"{URL}/0").keys("celery-task-meta-*")
     finally:
         worker.terminate()
         worker.wait()

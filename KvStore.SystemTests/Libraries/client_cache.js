@@ -1,17 +1,11 @@
 // node-redis with its client-side cache: a cached value is invalidated when another client changes it.
 const assert = require('node:assert/strict');
 const Redis = require('ioredis');
-const { createSentinel } = require('redis');
-const { connection, eventually, loseLeader, run } = require('./cluster');
+const { connection, connectNodeRedis, eventually, loseLeader, run } = require('./cluster');
 
 run(async () => {
   const writer = new Redis(connection);
-  const redis = createSentinel({
-    name: connection.name,
-    sentinelRootNodes: connection.sentinels,
-    clientSideCache: { ttl: 0, maxEntries: 100, evictPolicy: 'LRU' },
-  });
-  await redis.on('error', error => console.log(`node-redis: ${error.message}`)).connect();
+  const redis = await connectNodeRedis({ clientSideCache: { ttl: 0, maxEntries: 100, evictPolicy: 'LRU' } });
 
   const change = async value => {
     await writer.set('menu', value);

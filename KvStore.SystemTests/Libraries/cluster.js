@@ -1,13 +1,27 @@
-// Shared by the Node.js programs: the node addresses, and failover helpers.
+// Shared by the Node.js programs: the addresses, and failover helpers.
 const assert = require('node:assert/strict');
+const { createClient, createSentinel } = require('redis');
 
-const sentinels = process.env.KVSTORE_NODES.split(',').map(node => {
+// The primary endpoint. Without it, the programs use the nodes as sentinels.
+const url = exports.url = process.env.KVSTORE_URL;
+const sentinels = process.env.KVSTORE_NODES?.split(',').map(node => {
   const [host, port] = node.split(':');
   return { host, port: Number(port) };
 });
 
-// Commands wait indefinitely for the next leader.
-exports.connection = { sentinels, name: 'mymaster', maxRetriesPerRequest: null };
+// The options of ioredis. Commands wait indefinitely for the next leader.
+exports.connection = url
+  ? { host: new URL(url).hostname, port: Number(new URL(url).port), maxRetriesPerRequest: null }
+  : { sentinels, name: 'mymaster', maxRetriesPerRequest: null };
+
+// Connects a node-redis client.
+exports.connectNodeRedis = async options => {
+  const client = url
+    ? createClient({ url, ...options })
+    : createSentinel({ name: 'mymaster', sentinelRootNodes: sentinels, ...options });
+  await client.on('error', error => console.log(`node-redis: ${error.message}`)).connect();
+  return client;
+};
 
 // Tells the test that the first half is done, and returns once the leader has been killed.
 exports.loseLeader = async () => {

@@ -2,21 +2,24 @@
 import django
 from django.conf import settings
 
-from cluster import NODES, lose_leader, until_it_works
+from cluster import NODES, URL, lose_leader, until_it_works
 
-settings.configure(
-    DJANGO_REDIS_CONNECTION_FACTORY="django_redis.pool.SentinelConnectionFactory",
-    CACHES={
-        "default": {
-            "BACKEND": "django_redis.cache.RedisCache",
-            "LOCATION": "redis://mymaster/0",
-            "OPTIONS": {
-                "SENTINELS": NODES,
-                "CONNECTION_POOL_CLASS": "redis.sentinel.SentinelConnectionPool",
-            },
-        }
-    },
-)
+if URL:
+    settings.configure(CACHES={"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{URL}/1"}})
+else:
+    settings.configure(
+        DJANGO_REDIS_CONNECTION_FACTORY="django_redis.pool.SentinelConnectionFactory",
+        CACHES={
+            "default": {
+                "BACKEND": "django_redis.cache.RedisCache",
+                "LOCATION": "redis://mymaster/0",
+                "OPTIONS": {
+                    "SENTINELS": NODES,
+                    "CONNECTION_POOL_CLASS": "redis.sentinel.SentinelConnectionPool",
+                },
+            }
+        },
+    )
 django.setup()
 
 from django.core.cache import cache  # This import requires the settings above.

@@ -21,12 +21,16 @@ $app->instance('config', new ArrayObject([
     'cache.prefix' => 'laravel',
     'cache.stores.redis' => ['driver' => 'redis', 'connection' => 'default'],
 ]));
-$app->instance('redis', new RedisManager($app, 'predis', ['default' => [
-    ...array_map(fn ($node) => "tcp://$node", explode(',', getenv('KVSTORE_NODES'))),
-    'options' => ['replication' => 'sentinel', 'service' => 'mymaster'],
-]]));
-// Without this, a worker drops one sentinel per failover until none is left.
-$app['redis']->connection()->client()->getConnection()->setUpdateSentinels(true);
+if ($url = getenv('KVSTORE_URL')) {
+    $app->instance('redis', new RedisManager($app, 'phpredis', ['default' => ['url' => $url]]));
+} else {
+    $app->instance('redis', new RedisManager($app, 'predis', ['default' => [
+        ...array_map(fn ($node) => "tcp://$node", explode(',', getenv('KVSTORE_NODES'))),
+        'options' => ['replication' => 'sentinel', 'service' => 'mymaster'],
+    ]]));
+    // Without this, a worker drops one sentinel per failover until none is left.
+    $app['redis']->connection()->client()->getConnection()->setUpdateSentinels(true);
+}
 $queues = new QueueCapsule($app);
 $queues->addConnection(['driver' => 'redis', 'connection' => 'default', 'queue' => 'sums', 'retry_after' => 5, 'block_for' => 1]);
 $queue = $queues->getConnection();
@@ -67,7 +71,7 @@ function eventually(string $what, callable $isSo): void
             if ($isSo()) {
                 return;
             }
-        } catch (Predis\PredisException $e) {
+        } catch (Predis\PredisException | RedisException $e) {
             echo $e->getMessage(), "\n";
         }
         check(time() < $deadline, $what);

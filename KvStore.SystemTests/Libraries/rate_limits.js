@@ -5,18 +5,16 @@ const { rateLimit } = require('express-rate-limit');
 const Redis = require('ioredis');
 const { RateLimiterRedis } = require('rate-limiter-flexible');
 const { RedisStore } = require('rate-limit-redis');
-const { createSentinel } = require('redis');
-const { connection, loseLeader, run } = require('./cluster');
+const { connection, connectNodeRedis, loseLeader, run, url } = require('./cluster');
 
 run(async () => {
   const limiter = new RateLimiterRedis({ storeClient: new Redis(connection), points: 5, duration: 600 });
-  const redis = createSentinel({ name: connection.name, sentinelRootNodes: connection.sentinels });
-  await redis.on('error', error => console.log(`node-redis: ${error.message}`)).connect();
+  const redis = await connectNodeRedis();
   const site = express();
   site.use(rateLimit({
     windowMs: 600_000,
     limit: 5,
-    store: new RedisStore({ sendCommand: (...words) => redis.sendCommand(false, words) }),
+    store: new RedisStore({ sendCommand: (...words) => url ? redis.sendCommand(words) : redis.sendCommand(false, words) }),
   }));
   site.get('/', (_, response) => response.send('hello'));
   const { port } = await new Promise(resolve => {

@@ -1,11 +1,14 @@
 <?php
 // phpredis: sessions with a lock, so that a visitor's concurrent requests lose no update.
 
-$nodes = array_map(fn ($node) => explode(':', $node), explode(',', getenv('KVSTORE_NODES')));
+$nodes = array_map(fn ($node) => explode(':', $node), explode(',', getenv('KVSTORE_NODES') ?: ''));
 
-// The session handler takes one address, so ask the sentinels for the leader's.
+// The session handler takes one address, so without the primary endpoint, ask the sentinels for the leader's.
 function leader(array $nodes): string
 {
+    if ($url = getenv('KVSTORE_URL')) {
+        return str_replace('redis://', 'tcp://', $url);
+    }
     foreach ($nodes as [$host, $port]) {
         try {
             $sentinel = new RedisSentinel($host, (int) $port, 1);

@@ -4,8 +4,8 @@ require 'sidekiq/api'
 
 Redis.silence_deprecations = true
 
-nodes = ENV.fetch('KVSTORE_NODES').split(',').map { |node| %i[host port].zip(node.split(':')).to_h }
-redis = { url: 'redis://mymaster', sentinels: nodes, role: :master }
+nodes = ENV.fetch('KVSTORE_NODES', '').split(',').map { |node| %i[host port].zip(node.split(':')).to_h }
+redis = nodes.empty? ? { url: ENV.fetch('KVSTORE_URL') } : { url: 'redis://mymaster', sentinels: nodes, role: :master }
 Sidekiq.configure_client { |config| config.redis = redis }
 Sidekiq.configure_server { |config| config.redis = redis }
 

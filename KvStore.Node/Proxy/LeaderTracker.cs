@@ -24,7 +24,17 @@ internal sealed class LeaderTracker(
     private static readonly TimeSpan SearchInterval = TimeSpan.FromMilliseconds(25); // While there is no leader.
     private static readonly TimeSpan PollTimeout = TimeSpan.FromSeconds(3);
 
-    private readonly HttpClient _http = new(CreateHandler(options)) { Timeout = PollTimeout };
+    private readonly HttpClient _http = new(CreateHandler(options))
+    {
+        Timeout = PollTimeout,
+
+        // An unsampled parent keeps the nodes from tracing the polls.
+        DefaultRequestHeaders =
+        {
+            { "traceparent", $"00-{ActivityTraceId.CreateRandom()}-{ActivitySpanId.CreateRandom()}-00" },
+        },
+    };
+
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Leader> _claims = []; // By node ID, from each node's latest response.
     private readonly Dictionary<string, string?> _errors = []; // By node ID, so that each is logged once.

@@ -217,6 +217,15 @@ internal static class ClusterResourceExtensions
         {
             context.EnvironmentVariables["TLS_CERT_FILE"] = context.CertificatePath;
             context.EnvironmentVariables["TLS_KEY_FILE"] = context.KeyPath;
+
+            // The proxy validates the nodes' certificate, which is also its own. The developer certificate, which the
+            // annotation does not contain, is self-signed too.
+            var isSelfSigned = certificate?.Certificate is not { } own || own.Subject == own.Issuer;
+            if (isSelfSigned && program.Resource is KvStorePrimaryResource)
+            {
+                context.EnvironmentVariables["TLS_CA_CERT_FILE"] = context.CertificatePath;
+            }
+
             return Task.CompletedTask;
         });
     }

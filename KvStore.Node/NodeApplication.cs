@@ -88,7 +88,7 @@ internal static class NodeApplication
     private static void AddNode(this IServiceCollection services, NodeOptions options)
     {
         services.AddSingleton(options);
-        services.AddSingleton(TimeProvider.System);
+        services.AddSingleton(BootTimeProvider.Instance);
         services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
         if (!options.UsesRuntimeSockets)
         {

@@ -11,6 +11,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
+    private readonly List<GrantedLease> _previousLeases = [];
 
     // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
     // to an earlier process of this node is not taken for a recent one.
@@ -23,6 +24,9 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
     public bool HasActiveMajority => GetRecentPreVotes().Count() + 1 >= state.Quorums.Election;
+
+    /// <summary>The leases that this node and its voters had granted when they voted in the latest campaign.</summary>
+    public IReadOnlyList<GrantedLease> PreviousLeases => _previousLeases;
 
     /// <summary>When <see cref="Tick"/> next has work to do.</summary>
     public TimeSpan NextTimer => state.IsCandidate ? _campaignDeadline : _nextPreVoteAt ?? state.Now;
@@ -237,7 +241,13 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
             state.IsHardStateDirty = true;
         }
 
-        state.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter));
+        // Rule 17: having moved to the candidate's term, this node grants nothing more to earlier leaders.
+        var leaseRemainingMs = (long)Math.Ceiling((state.GrantedLease.ExpiresAt - state.Now).TotalMilliseconds);
+        state.SendAfterSync(peer, new VoteResponse(isGranted, IsLearner: !state.IsVoter)
+        {
+            LeaseRemainingMs = Math.Max(leaseRemainingMs, 0),
+            LeaseHolderId = state.GrantedLease.HolderId,
+        });
     }
 
     /// <summary>Counts a vote, and abandons the campaign if it can no longer succeed.</summary>
@@ -250,6 +260,12 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         }
 
         _votes[peer] = response;
+        if (response.IsGranted)
+        {
+            var expiresAt = state.Now + TimeSpan.FromMilliseconds(response.LeaseRemainingMs);
+            _previousLeases.Add(new GrantedLease(response.LeaseHolderId, expiresAt));
+        }
+
         var granted = 1 + _votes.Count(
             vote => vote.Value is { IsGranted: true, IsLearner: false } && IsFromVoter(vote.Key, vote.Value));
         if (granted >= state.Quorums.Election)
@@ -275,6 +291,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         _isPreCandidate = false;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
         _votes.Clear();
+        _previousLeases.Clear();
+        _previousLeases.Add(state.GrantedLease);
         state.Emit(new RaftEvent.CampaignStarted(state.Term));
         var bootstrapConfig = state.LastIndex == state.BootstrapIndex ? state.Log.Configs[0].Config : null;
         foreach (var peer in state.Peers)

@@ -11,6 +11,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     private bool _hasGap;
     private long _leaderCommitIndex;
     private long _readIndexRound;
+    private long _leaseRequestMs;
     private IReadOnlyList<long> _followerVisibleIndexes = [];
 
     public Peer Leader => leader;
@@ -79,6 +80,12 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             state.Clock.ObserveLeaderTime(message.ClusterTimeMs, state.Now);
         }
 
+        if (message.LeaseRequestMs > _leaseRequestMs)
+        {
+            _leaseRequestMs = message.LeaseRequestMs;
+            state.GrantedLease = new GrantedLease(leader.Id, state.Now + LeaderLease.GrantDuration);
+        }
+
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, message.CommitIndex);
         _readIndexRound = Math.Max(_readIndexRound, message.Round);
         _followerVisibleIndexes = message.VisibleIndexes;
@@ -141,6 +148,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             WallClockMs = state.WallClockMs,
             HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
             IsDiskSlow = state.IsDiskSlow,
+            LeaseRequestMs = _leaseRequestMs,
         });
         _needsResponse = false;
         _pendingProbeNumber = 0;

@@ -76,4 +76,19 @@ public enum InjectedBug
 
     /// <summary>The cache evicts a leaf of a tree although it has writes that are not on disk yet.</summary>
     EvictsUnappliedLeaf,
+
+    /// <summary>A new leader commits entries without waiting for its predecessor's lease.</summary>
+    NewLeaderIgnoresLease,
+
+    /// <summary>A restarted follower votes as if it had granted no lease.</summary>
+    RestartForgetsLease,
+
+    /// <summary>A leader that steps down, for example in a transfer, uses its lease until it expires.</summary>
+    DeposedLeaderKeepsLease,
+
+    /// <summary>The leader uses a lease for as long as its followers honour it, without a margin.</summary>
+    LeaseIgnoresClockDrift,
+
+    /// <summary>A leader with a lease returns a value without waiting for it to be committed.</summary>
+    LeaseReadSkipsCommit,
 }

@@ -4,7 +4,9 @@ namespace KvStore.Raft;
 /// The state and message handlers of the leader for one term. The leader probes its followers, replicates the log to
 /// them, and advances the commit index.
 /// </summary>
-internal sealed class LeaderState(RaftState state, Membership membership, SnapshotTransfer snapshots)
+/// <param name="previousLeases">The leases that this node and its voters had granted when they voted.</param>
+internal sealed class LeaderState(
+    RaftState state, Membership membership, SnapshotTransfer snapshots, List<GrantedLease> previousLeases)
 {
     /// <summary>
     /// The longest time that entries are held back for a follower with many entries in flight. A lower value reduces
@@ -42,8 +44,11 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
 
     public LeadershipTransfer Transfer { get; } = new(state);
 
-    /// <summary>When the next heartbeat, batch of entries or transfer deadline is due.</summary>
-    public TimeSpan NextTimer => TimeSpans.Min(TimeSpans.Min(_nextHeartbeatAt, _nextBatchAt), Transfer.NextTimer);
+    public LeaderLease Lease => field ??= new(state, _followers, _termStartIndex, previousLeases);
+
+    /// <summary>When the next heartbeat, batch of entries, transfer deadline or end of a previous lease is due.</summary>
+    public TimeSpan NextTimer => TimeSpans.Min(
+        TimeSpans.Min(_nextHeartbeatAt, _nextBatchAt), TimeSpans.Min(Transfer.NextTimer, Lease.NextTimer));
 
     /// <summary>Whether the leader and its active followers form an election quorum (Rule 4).</summary>
     public bool HasMajority
@@ -173,6 +178,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     public void HandleAppendResponse(Peer peer, AppendResponse response)
     {
         var follower = GetProgress(peer);
+        follower.HasResponded = true;
         if (response.ProbeNumber > 0 && !follower.IsProbed && response.ProbeNumber == follower.PendingProbeNumber)
         {
             if (response.NeedsProbe)
@@ -241,6 +247,11 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     /// </summary>
     public void MaybeCommit()
     {
+        if (Lease.IsPreviousLeaseActive)
+        {
+            return; // Rule 17: the previous leader's reads would miss the entry.
+        }
+
         var matchIndexes = Array.ConvertAll(_followers, static follower => follower.IsVoter ? follower.MatchIndex : 0);
         Array.Sort(matchIndexes);
         var quorum = state.Quorums.Commit; // 0 in a two-node cluster, where an election needs both nodes.
@@ -256,6 +267,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
     /// <summary>Runs the heartbeat and its periodic checks if they are due, and drives a leadership transfer.</summary>
     public void Tick()
     {
+        Lease.Tick();
         if (CanCommit)
         {
             _lastCommitQuorumAt = state.Now;
@@ -317,6 +329,7 @@ internal sealed class LeaderState(RaftState state, Membership membership, Snapsh
             HasMajority = HasMajority,
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
             VisibleIndexes = Array.ConvertAll(_followers, static follower => follower.Visible.UpTo),
+            LeaseRequestMs = Lease.RequestMs,
         };
     }
 

@@ -71,7 +71,14 @@ public sealed record RequestVote(
 /// <param name="IsLearner">
 /// The responder's committed configuration does not list its store, so the vote must not be counted.
 /// </param>
-public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message;
+public sealed record VoteResponse(bool IsGranted, bool IsLearner) : Message
+{
+    /// <summary>How much longer the responder's latest grant of a lease lasts; 0 if it has expired (Rule 17).</summary>
+    public long LeaseRemainingMs { get; init; }
+
+    /// <summary>The node that holds that lease; null if the responder does not know.</summary>
+    public string? LeaseHolderId { get; init; }
+}
 
 /// <summary>Tells the target of a leadership transfer to campaign immediately, without a pre-vote.</summary>
 public sealed record TimeoutNow : Message;
@@ -131,6 +138,9 @@ public sealed record AppendEntries(
     /// <summary>The visible index of every follower. A former leader uses it to complete its pending writes.</summary>
     [JsonPropertyName("Visible")]
     public IReadOnlyList<long> VisibleIndexes { get; init; } = [];
+
+    /// <summary>Asks for a lease from this time on the leader's monotonic clock; 0 for no request (Rule 17).</summary>
+    public long LeaseRequestMs { get; init; }
 }
 
 /// <summary>
@@ -167,6 +177,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>Whether the follower's disk is too slow for it to become leader.</summary>
     [JsonPropertyName("IsSlow")]
     public bool IsDiskSlow { get; init; }
+
+    /// <summary>The latest <see cref="AppendEntries.LeaseRequestMs"/> that the follower has granted.</summary>
+    public long LeaseRequestMs { get; init; }
 }
 
 /// <summary>Asks a peer with a more up-to-date log for the entries that the sender lacks (Rule 5).</summary>

@@ -47,6 +47,9 @@ public sealed class Progress(Peer peer)
     /// <summary>When the last probe was sent.</summary>
     internal TimeSpan ProbeSentAt { get; set; }
 
+    /// <summary>Whether the follower has responded in this term, and so no longer leads an earlier one.</summary>
+    internal bool HasResponded { get; set; }
+
     /// <summary>The follower's last response; null before the first.</summary>
     internal AppendResponse? LastResponse { get; set; }
 

@@ -69,6 +69,12 @@ public sealed class RaftNode : RaftState
     {
         var elapsed = now - Now;
         WasProcessPaused = _hasTicked && elapsed > 2 * MaxTickInterval;
+        if (!_hasTicked && !BugInjection.IsActive(InjectedBug.RestartForgetsLease))
+        {
+            // Grants are not persisted, and the previous process may have made one just before it exited.
+            GrantedLease = new GrantedLease(HolderId: null, now + LeaderLease.GrantDuration);
+        }
+
         _hasTicked = true;
         if (WasProcessPaused)
         {
@@ -271,7 +277,7 @@ public sealed class RaftNode : RaftState
 
     private void BecomeLeader()
     {
-        Leader = new LeaderState(this, _membership, _snapshots);
+        Leader = new LeaderState(this, _membership, _snapshots, [.. _election.PreviousLeases]);
         Leader.Start(_election.EstimatePeerClocks());
     }
 

@@ -59,6 +59,13 @@ public abstract class RaftState(
     /// </summary>
     public bool HasLostQuorum => Leader?.HasLostQuorum ?? false;
 
+    /// <summary>
+    /// The time, on the scale of <see cref="RaftNode.Tick"/>, before which no later leader commits an entry (Rule 17);
+    /// <see cref="TimeSpan.MinValue"/> without a lease. The driver must stop using the lease before it sends the
+    /// messages of the step in which this node steps down.
+    /// </summary>
+    public TimeSpan LeaseExpiresAt => Leader?.Lease.ExpiresAt ?? TimeSpan.MinValue;
+
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => Leader?.Transfer.IsInProgress ?? false;
 
@@ -155,6 +162,9 @@ public abstract class RaftState(
     /// connection or its term.
     /// </summary>
     internal TimeSpan? LastLeaderContactAt { get; set; }
+
+    /// <summary>The latest lease that this node has granted, which it reports with its votes.</summary>
+    internal GrantedLease GrantedLease { get; set; }
 
     /// <inheritdoc cref="HardState.BootstrapIndex"/>
     internal long BootstrapIndex { get; set; } = hardState.BootstrapIndex;

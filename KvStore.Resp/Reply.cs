@@ -151,6 +151,26 @@ internal readonly record struct Reply(
         return bytes;
     }
 
+    /// <summary>
+    /// Copies the text that lies in a buffer, such as a key that the reply quotes from its request, so that the reply
+    /// can outlive the buffer.
+    /// </summary>
+    public Reply DetachFrom(ReadOnlySpan<byte> buffer)
+    {
+        if (_items is null || HasEncodedItems)
+        {
+            return Text.Span.Overlaps(buffer) ? this with { Text = Text.ToArray() } : this;
+        }
+
+        var items = new Reply[_items.Length];
+        for (var i = 0; i < items.Length; i++)
+        {
+            items[i] = _items[i].DetachFrom(buffer);
+        }
+
+        return this with { Items = items };
+    }
+
     private static Reply ArrayTooLarge(long bytes) =>
         Error(CommandException.DescribeLimit("ERR the reply is too large", bytes, MaxArrayBytes, "bytes or more"));
 

@@ -224,10 +224,10 @@ internal sealed partial class NodeStore : IDisposable
         return true;
     }
 
-    /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing for an applied entry.</summary>
+    /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing if they are exposed.</summary>
     public void MakeVisible(long index)
     {
-        if (LatestCache.GetEntry(index) is not { } target)
+        if (LatestCache.GetEntry(index) is not { IsVisible: false } target)
         {
             return;
         }

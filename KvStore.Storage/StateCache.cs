@@ -205,6 +205,13 @@ internal sealed partial class StateCache
         return change?.Owner.Position ?? AppliedPosition;
     }
 
+    /// <summary>Returns a position that no entry of a view exceeds.</summary>
+    public LogPosition GetLatestPosition(bool includeHidden)
+    {
+        var index = includeHidden ? _tail.Index : Math.Max(_visiblePrefix.Index, Volatile.Read(ref _lastVisibleIndex));
+        return _getTerms().PositionAt(index);
+    }
+
     /// <summary>Captures the keyspace that a view includes.</summary>
     public KeyspaceSnapshot OpenKeyspace(bool includeHidden)
     {

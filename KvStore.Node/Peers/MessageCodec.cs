@@ -212,6 +212,7 @@ internal static class MessageCodec
             HasMajority = entries.HasMajority,
             ClusterTimeMs = entries.ClusterTimeMs,
             VisibleIndexes = { entries.VisibleIndexes },
+            LeaseRequestMs = entries.LeaseRequestMs,
         },
         AppendResponse response => new AppendResponseFields
         {
@@ -226,6 +227,7 @@ internal static class MessageCodec
             WallClockMs = response.WallClockMs,
             HasActiveMajority = response.HasActiveMajority,
             IsDiskSlow = response.IsDiskSlow,
+            LeaseRequestMs = response.LeaseRequestMs,
         },
         _ => null,
     };
@@ -249,6 +251,7 @@ internal static class MessageCodec
             HasMajority = fields.HasMajority,
             ClusterTimeMs = fields.ClusterTimeMs,
             VisibleIndexes = fields.VisibleIndexes,
+            LeaseRequestMs = fields.LeaseRequestMs,
         };
 
     private static AppendResponse FromProtobuf(AppendResponseFields fields) =>
@@ -265,5 +268,6 @@ internal static class MessageCodec
             WallClockMs = fields.WallClockMs,
             HasActiveMajority = fields.HasActiveMajority,
             IsDiskSlow = fields.IsDiskSlow,
+            LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

@@ -14,7 +14,7 @@ internal sealed class ClusterTime(TimeProvider time)
     public TimeSpan Elapsed => time.GetElapsedTime(_startedAt);
 
     /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
-    public long NowMs => (long)(Elapsed + Offset).TotalMilliseconds;
+    public long NowMs => ToClusterTimeMs(Elapsed);
 
     /// <inheritdoc cref="RaftNode.ClockOffset"/>
     public TimeSpan Offset
@@ -22,4 +22,7 @@ internal sealed class ClusterTime(TimeProvider time)
         get => new(Volatile.Read(ref _offsetTicks));
         set => Volatile.Write(ref _offsetTicks, value.Ticks);
     }
+
+    /// <summary>Converts a value of <see cref="Elapsed"/> to cluster time.</summary>
+    public long ToClusterTimeMs(TimeSpan elapsed) => (long)(elapsed + Offset).TotalMilliseconds;
 }

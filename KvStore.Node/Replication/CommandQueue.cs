@@ -61,20 +61,6 @@ internal sealed class CommandQueue(
         command.PublishResult();
     }
 
-    /// <summary>
-    /// Stops a command from blocking, for example because its timeout has elapsed. A command that has already found a
-    /// value completes normally.
-    /// </summary>
-    public void CancelBlocking(PendingCommand command)
-    {
-        if (Blocked.Remove(command))
-        {
-            Complete(command, new WriteResult.Unchanged(default));
-        }
-
-        command.BlockingKeys = null; // The command might still be queued, and must not block when it is dequeued.
-    }
-
     /// <summary>Requeues all blocked commands, so that they learn that this node cannot accept writes.</summary>
     public void UnblockAll() => Blocked.RemoveAll().ForEach(Enqueue);
 

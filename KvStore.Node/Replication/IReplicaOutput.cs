@@ -22,6 +22,9 @@ internal interface IReplicaOutput
     /// <summary>Executes a batch of completions on a thread where it does not stall replication.</summary>
     void DispatchCompletions(CompletionBatch completions);
 
+    /// <summary>Executes short work that sends replies, on a thread where it does not stall replication.</summary>
+    void Dispatch(IThreadPoolWorkItem work);
+
     /// <summary>Runs work on a worker thread, where it can block on the disk. Thread-safe.</summary>
     /// <param name="isLongRunning">Whether the work needs a dedicated thread instead of a thread-pool thread.</param>
     Task RunOnWorkerAsync(Action work, bool isLongRunning);

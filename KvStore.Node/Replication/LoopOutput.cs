@@ -46,6 +46,8 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
         }
     }
 
+    public void Dispatch(IThreadPoolWorkItem work) => threads.Post(work);
+
     public void Wake() => signal.Wake();
 
     public async Task RunOnWorkerAsync(Action work, bool isLongRunning)

@@ -45,6 +45,9 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>Whether the write succeeds only once it is committed, even if the write quorum is met.</summary>
     public bool RequiresCommit { get; init; }
 
+    /// <summary>Whether the leader's lease can confirm a result that logs nothing, in place of a round trip.</summary>
+    public bool AllowsLeaseRead { get; init; }
+
     /// <summary>The context of the request's span; <c>default</c> if the request is not sampled.</summary>
     public ActivityContext Trace { get; init; }
 

@@ -7,11 +7,24 @@ namespace KvStore.Node.Replication;
 internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
 {
     private readonly List<Waiter> _waiters = [];
+    private readonly List<Waiter> _linearizable = []; // In the order of their deadlines.
     private long? _readIndexRound; // Shared by all linearizable reads of the current iteration.
     private bool _isStopped;
 
     /// <summary>The time at which the next read times out; <see cref="TimeSpan.MaxValue"/> if none waits.</summary>
-    public TimeSpan NextDeadline => _waiters.Count > 0 ? _waiters.Min(waiter => waiter.Deadline) : TimeSpan.MaxValue;
+    public TimeSpan NextDeadline
+    {
+        get
+        {
+            var deadline = _linearizable is [var oldest, ..] ? oldest.Deadline : TimeSpan.MaxValue;
+            foreach (var waiter in _waiters)
+            {
+                deadline = waiter.Deadline < deadline ? waiter.Deadline : deadline;
+            }
+
+            return deadline;
+        }
+    }
 
     /// <summary>Waits until every entry up to a session's position is visible on this node.</summary>
     public void AddSessionRead(LogPosition after, TimeSpan now, Action<ReadOutcome> complete) =>
@@ -23,10 +36,24 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     /// </summary>
     public void AddLinearizableRead(long index, TimeSpan now, Action<ReadOutcome> complete)
     {
-        _readIndexRound ??= raft.ReadIndex();
-        var round = _readIndexRound.Value;
+        var round = StartReadIndexRound();
         var term = raft.Term;
-        Add(() => CheckLinearizableRead(index, term, round), now + timeout, complete);
+        _linearizable.Add(new Waiter(() => CheckLinearizableRead(index, term, round), now + timeout, complete));
+    }
+
+    /// <summary>
+    /// Waits like <see cref="AddLinearizableRead"/>, but needs no round while the leader holds a lease (Rule 17), and
+    /// times out as soon as the leader has lost its quorum.
+    /// </summary>
+    /// <param name="now">A time that is not earlier than the start of the read.</param>
+    public void AddLeaseRead(long index, TimeSpan now, Action<ReadOutcome> complete)
+    {
+        long? round = now < raft.LeaseExpiresAt ? null : StartReadIndexRound();
+        var term = raft.Term;
+        _linearizable.Add(new Waiter(Check, now + timeout, complete));
+
+        ReadOutcome? Check() =>
+            CheckLinearizableRead(index, term, round) ?? (raft.HasLostQuorum ? ReadOutcome.TimedOut : null);
     }
 
     /// <summary>Waits for an arbitrary condition.</summary>
@@ -55,8 +82,17 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     public void CompleteReady(TimeSpan now)
     {
         _readIndexRound = null;
+        CompleteLinearizable(now);
         _waiters.RemoveAll(waiter => TryComplete(waiter, now));
     }
+
+    /// <summary>
+    /// Completes only linearizable reads. They depend on committed entries alone, so they need not wait for the fsync
+    /// of the current iteration.
+    /// </summary>
+    public void CompleteLinearizable(TimeSpan now) => _linearizable.RemoveAll(waiter => TryComplete(waiter, now));
+
+    private long StartReadIndexRound() => _readIndexRound ??= raft.ReadIndex();
 
     private bool TryComplete(Waiter waiter, TimeSpan now)
     {
@@ -77,14 +113,15 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
         _ => null,
     };
 
-    private ReadOutcome? CheckLinearizableRead(long index, long term, long round)
+    private ReadOutcome? CheckLinearizableRead(long index, long term, long? round)
     {
         if (raft.Role != Role.Leader || raft.Term != term)
         {
             return ReadOutcome.NotLeader;
         }
 
-        return index <= raft.CommitIndex && raft.IsTermConfirmed(round) ? ReadOutcome.Ready : null;
+        var isConfirmed = index <= raft.CommitIndex && (round is null || raft.IsTermConfirmed(round.Value));
+        return isConfirmed ? ReadOutcome.Ready : null;
     }
 
     private readonly record struct Waiter(Func<ReadOutcome?> Check, TimeSpan Deadline, Action<ReadOutcome> Complete);

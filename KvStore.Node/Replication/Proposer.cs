@@ -82,6 +82,23 @@ internal sealed class Proposer(
         }
     }
 
+    /// <summary>
+    /// Stops a command from blocking, for example because its timeout has elapsed. A command that has already found a
+    /// value completes normally.
+    /// </summary>
+    public void CancelBlocking(PendingCommand command)
+    {
+        if (commands.Blocked.Remove(command))
+        {
+            // That the keys are empty is the result of a read, which may have seen an uncommitted write.
+            var position = command.Transaction!.ReadPosition;
+            var unchanged = new Verdict.Respond(new WriteResult.Unchanged(position), position.Index);
+            Respond(command, raft.Role == Role.Leader ? unchanged : new(new WriteResult.NotLeader(raft.ActiveLeaderId)));
+        }
+
+        command.BlockingKeys = null; // The command might still be queued, and must not block when it is dequeued.
+    }
+
     private static int GetClockToleranceMs(PendingCommand command) => command switch
     {
         { IsLongRunning: false } => ClockToleranceMs,
@@ -251,7 +268,14 @@ internal sealed class Proposer(
             return;
         }
 
-        reads.AddLinearizableRead(index, clock.Elapsed, OnConfirmed);
+        if (command.AllowsLeaseRead)
+        {
+            reads.AddLeaseRead(index, clock.Elapsed, OnConfirmed);
+        }
+        else
+        {
+            reads.AddLinearizableRead(index, clock.Elapsed, OnConfirmed);
+        }
 
         void OnConfirmed(ReadOutcome outcome)
         {
@@ -259,7 +283,8 @@ internal sealed class Proposer(
             {
                 ReadOutcome.Ready => response.Result,
                 ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
-                _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader."),
+                _ => new WriteResult.Rejected(
+                    "Too few followers confirmed that this node is still the leader.", IsUnconfirmed: true),
             };
             commands.Complete(command, result);
         }

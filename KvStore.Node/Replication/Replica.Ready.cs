@@ -24,14 +24,14 @@ internal sealed partial class Replica
     {
         _clock.Offset = _raft.ClockOffset;
         ReportEvents(ready.Events);
-
-        // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
-        PublishStatusIfDue();
-
         foreach (var change in ready.LogChanges)
         {
             ProcessLogChange(change);
         }
+
+        // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
+        PublishLeaderReads(ready);
+        PublishStatusIfDue();
 
         if (ready.FirstIndex is { } firstIndex)
         {
@@ -39,6 +39,7 @@ internal sealed partial class Replica
         }
 
         HandleFollowerProgress(ready.ProgressUpdates);
+        _reads.CompleteLinearizable(Now);
         foreach (var request in ready.SendRequests)
         {
             Send(request);
@@ -53,6 +54,7 @@ internal sealed partial class Replica
         }
 
         _raft.Advance(fsyncTime, _store.DurableAppliedIndex);
+        PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
         {
             CloseSnapshot(peer.Id);

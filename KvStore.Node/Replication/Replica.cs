@@ -110,6 +110,7 @@ internal sealed partial class Replica
     {
         RunPostedActions();
         Tick();
+        _leaderReads?.StartConfirmation(_reads, _clock);
 
         var batchDelay = _scheduler.Exclusive is null ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
@@ -148,37 +149,8 @@ internal sealed partial class Replica
         return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
     }
 
-    /// <summary>
-    /// Calls <paramref name="complete"/> once every entry up to a session's position is visible, or the wait fails.
-    /// </summary>
-    public void ReadAfter(LogPosition after, Action<ReadOutcome> complete) =>
-        _reads.AddSessionRead(after, Now, complete);
-
-    /// <summary>
-    /// Confirms a linearizable read (Rule 14): calls <paramref name="complete"/> once what was read is committed and
-    /// this node is confirmed as the leader, or the wait fails.
-    /// </summary>
-    /// <param name="after">The latest position that the client's session has seen.</param>
-    /// <param name="read">The position that the read depends on. It must have been validated in this iteration.</param>
-    public void ConfirmLinearizableRead(LogPosition after, LogPosition read, Action<ReadOutcome> complete)
-    {
-        switch (_reads.CheckLeaderAccess(after))
-        {
-            case null:
-                _reads.AddLinearizableRead(read.Index, Now, complete);
-                break;
-            case ReadOutcome.SessionLost:
-                // The loss is certain only once the entries that replaced the session's position are committed.
-                _reads.AddLinearizableRead(
-                    _raft.LastIndex,
-                    Now,
-                    outcome => complete(outcome == ReadOutcome.Ready ? ReadOutcome.SessionLost : outcome));
-                break;
-            default:
-                complete(ReadOutcome.NotLeader);
-                break;
-        }
-    }
+    /// <inheritdoc cref="Proposer.CancelBlocking"/>
+    public void CancelBlocking(PendingCommand command) => _proposer.CancelBlocking(command);
 
     /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
     /// <param name="condition">Evaluated after each iteration.</param>

@@ -8,6 +8,9 @@ internal sealed partial class ReplicationLoop
 {
     private const int MaxReadRetries = 10;
 
+    /// <inheritdoc cref="Replica.BeginRead"/>
+    public ReadTicket BeginRead() => _replica.BeginRead();
+
     /// <summary>Runs a read-only handler against a consistent view of the keys.</summary>
     /// <remarks>
     /// A read escalates through the same threads as a write (see <see cref="CommandExecutor"/>): inline, then the

@@ -33,7 +33,8 @@ internal abstract record WriteResult
         : Logged(Index, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>The command was refused, and can safely be retried.</summary>
-    internal sealed record Rejected(string Reason) : WriteResult
+    /// <param name="IsUnconfirmed">Whether the command ran, but what it read could not be confirmed.</param>
+    internal sealed record Rejected(string Reason, bool IsUnconfirmed = false) : WriteResult
     {
         /// <summary>The node is shutting down, so a retry has to go to its successor.</summary>
         public static Rejected Stopping { get; } = new("The node is stopping.") { IsLeadershipInDoubt = true };

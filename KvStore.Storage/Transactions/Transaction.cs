@@ -83,6 +83,9 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// <summary>The number of rows looked up or scanned so far. Finding a rank counts as one lookup.</summary>
     public long RowsRead { get; private set; }
 
+    /// <summary>Whether the transaction has looked at any stored data, unlike that of a <c>PING</c>.</summary>
+    public bool HasRead => RowsRead > 0 || ReadPosition.Index > 0;
+
     /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
 
@@ -267,7 +270,13 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// <summary>
     /// Exempts the reads so far from <see cref="Validate"/>. Only a read-only command may call this, as its last step.
     /// </summary>
-    public void DiscardReadSet() => _reads.Begin();
+    public void DiscardReadSet()
+    {
+        _reads.Begin();
+
+        // Without validation, a scan may have seen entries that arrived after it opened the keyspace.
+        ReadPosition = ReadPosition.Max(source.Cache.GetLatestPosition(source.IncludesHidden));
+    }
 
     /// <summary>Declares the format version that the writes need. See <see cref="NeedsNewerFormat"/>.</summary>
     public void RequireFormat(int format) => NeedsNewerFormat |= format > Format;

@@ -9,7 +9,8 @@ namespace KvStore.Tests.Raft;
 
 /// <summary>
 /// Pins the wire format of every Raft message and the disk format of the hard state. Earlier releases read and write
-/// exactly these bytes, so a change breaks rolling upgrades unless it comes with a new format version.
+/// these bytes, and skip the fields that they do not know. Any other change breaks rolling upgrades unless it comes with
+/// a new format version.
 /// </summary>
 /// <remarks>
 /// Some JSON names, such as <c>Founding</c> and <c>IsOldCopy</c>, differ from their C# properties, which have been
@@ -41,6 +42,7 @@ public sealed class SerializationTests
         HasMajority = true,
         ClusterTimeMs = 100,
         VisibleIndexes = [1, 2],
+        LeaseRequestMs = 11,
         Payload = Entries,
     };
 
@@ -60,8 +62,8 @@ public sealed class SerializationTests
             new RequestVote(new(6, 8), Config),
             JsonFrame(2, $$""" "End":{"Term":6,"Index":8},"Founding":{{ConfigJson}}, """)),
         ["VoteResponse"] = (
-            new VoteResponse(IsGranted: true, IsLearner: true),
-            JsonFrame(3, """ "IsGranted":true,"IsLearner":true, """)),
+            new VoteResponse(IsGranted: true, IsLearner: true) { LeaseRemainingMs = 11, LeaseHolderId = "a" },
+            JsonFrame(3, """ "IsGranted":true,"IsLearner":true,"LeaseRemainingMs":11,"LeaseHolderId":"a", """)),
         ["TimeoutNow"] = (new TimeoutNow(), JsonFrame(4, "")),
         ["Probe"] = (
             new Probe(Terms, LastIndex: 10, Number: 3, HasMajority: true, Config),
@@ -71,7 +73,7 @@ public sealed class SerializationTests
         ["AppendEntries as JSON"] = (
             AppendEntries,
             JsonFrame(6, $"""
-                "LagMs":[3,4],"Round":6,"HasMajority":true,"ClockMs":100,"Visible":[1,2],
+                "LagMs":[3,4],"Round":6,"HasMajority":true,"ClockMs":100,"Visible":[1,2],"LeaseRequestMs":11,
                 "First":9,"Count":2,"Terms":{TermsJson},"Configs":{ConfigsJson},
                 """, EntriesPayloadHex)),
         ["FetchRequest"] = (
@@ -104,7 +106,7 @@ public sealed class SerializationTests
             JsonFrame(12, """ "Reason":"No.","IsOldCopy":true, """)),
         ["AppendEntries as protobuf"] = (
             AppendEntries with { Terms = null, Configs = null },
-            ProtobufFrame(38, "100918022202030428063001386442020102", EntriesPayloadHex)),
+            ProtobufFrame(38, "100918022202030428063001386442020102480B", EntriesPayloadHex)),
         ["AppendResponse as protobuf"] = (
             new AppendResponse(MatchIndex: 10, VisibleIndex: 8, VisibleAbove: [10])
             {
@@ -115,8 +117,9 @@ public sealed class SerializationTests
                 WallClockMs = 100,
                 HasActiveMajority = true,
                 IsDiskSlow = true,
+                LeaseRequestMs = 11,
             },
-            ProtobufFrame(39, "100A180822010A2803300138014006486450015801")),
+            ProtobufFrame(39, "100A180822010A2803300138014006486450015801600B")),
     };
 
     public static TheoryData<string> SampleNames => [.. Samples.Keys];

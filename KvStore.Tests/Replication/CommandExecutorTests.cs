@@ -227,6 +227,8 @@ public sealed class CommandExecutorTests : IDisposable
             return Task.CompletedTask;
         }
 
+        public void Dispatch(IThreadPoolWorkItem work) => work.Execute();
+
         public void Wake()
         {
         }

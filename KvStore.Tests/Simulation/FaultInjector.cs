@@ -46,7 +46,7 @@ internal sealed class FaultInjector(World world)
     private void InjectRandomFault()
     {
         var victim = world.OneIn(3) && world.Leader is { } leader ? leader : world.PickMachine();
-        switch (world.Random.Next(22))
+        switch (world.Random.Next(24))
         {
             case < 3:
                 CrashAndRestart(victim);
@@ -84,6 +84,9 @@ internal sealed class FaultInjector(World world)
                 break;
             case 18 or 19:
                 SkewOrCorrectClocks(victim);
+                break;
+            case 20 or 21:
+                DriftClocks(slow: victim);
                 break;
             default:
                 ChangePreferredLeader();
@@ -164,6 +167,14 @@ internal sealed class FaultInjector(World world)
             victim.WallClockSkew = TimeSpan.FromSeconds(world.Pick(0, 0, 10, -10, 3_600, -3_600));
             world.Count("clock jump");
         }
+    }
+
+    // The worst case for a lease is that its holder's clock is slow and all others are fast.
+    private void DriftClocks(Machine slow)
+    {
+        world.Count("clock drift");
+        world.Machines.ForEach(machine => machine.ClockDrift = (machine == slow ? -1 : 1) * LeaderLease.MaxClockDrift);
+        ScheduleRepair(() => world.Machines.ForEach(machine => machine.ClockDrift = 0));
     }
 
     private void ChangePreferredLeader()

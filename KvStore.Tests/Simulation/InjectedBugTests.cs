@@ -41,6 +41,12 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,
         [InjectedBug.EvictsUnappliedKey] = UpdateKeyWhileOthersFillTheCache,
         [InjectedBug.EvictsUnappliedLeaf] = cluster => cluster.Update("leader", KeyOperation.ChangeScores, count: 40),
+        [InjectedBug.NewLeaderIgnoresLease] = LeaseTests.ElectAnotherLeaderDuringLease,
+        [InjectedBug.RestartForgetsLease] = RestartFollowersDuringLease,
+        [InjectedBug.DeposedLeaderKeepsLease] = TransferLeadership,
+        [InjectedBug.LeaseIgnoresClockDrift] =
+            cluster => LeaseTests.ElectAnotherLeaderDuringLease(cluster, LeaderLease.MaxClockDrift),
+        [InjectedBug.LeaseReadSkipsCommit] = ReadUncommittedWrite,
     };
 
     public static TheoryData<InjectedBug> Bugs =>
@@ -247,6 +253,37 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.Wait(10);
         cluster.Write(cluster.Leader);
         cluster.ReadLinearizable("leader");
+    }
+
+    // The preferred leader campaigns as soon as it starts, while the isolated leader's lease is still valid.
+    private static void RestartFollowersDuringLease(Scenario cluster)
+    {
+        cluster.Crash("leader");
+        cluster.Wait(8);
+        var holder = cluster.World.Leader!;
+        cluster.WaitForLeaseRenewal();
+        cluster.World.Network.Isolate(holder.Name);
+        foreach (var machine in cluster.World.Machines.Where(machine => machine != holder).Reverse())
+        {
+            machine.Crash();
+            machine.Start();
+        }
+
+        cluster.Wait(5);
+    }
+
+    private static void TransferLeadership(Scenario cluster)
+    {
+        cluster.ChangeSettings(settings => settings with { PreferredLeader = "follower1" });
+        cluster.Wait(10);
+    }
+
+    private static void ReadUncommittedWrite(Scenario cluster)
+    {
+        cluster.WaitForLeaseRenewal();
+        cluster.Partition(LeaderIsolated);
+        cluster.Write("leader");
+        cluster.ReadWithLease("leader", waitSeconds: 1);
     }
 
     private static void WriteAloneAfterBursts(Scenario cluster)

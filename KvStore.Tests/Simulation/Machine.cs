@@ -55,6 +55,12 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     /// <inheritdoc cref="MachineTime.WallClockSkew"/>
     public TimeSpan WallClockSkew { get => _time.WallClockSkew; set => _time.WallClockSkew = value; }
 
+    /// <inheritdoc cref="MachineTime.Drift"/>
+    public double ClockDrift { get => _time.Drift; set => _time.Drift = value; }
+
+    /// <inheritdoc cref="MachineTime.TotalDriftError"/>
+    public TimeSpan TotalDriftError => _time.TotalDriftError;
+
     /// <summary>The number of writes whose result has not been reported yet.</summary>
     public int PendingWriteCount => _pendingWrites.Count;
 
@@ -163,6 +169,45 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         }
     }
 
+    /// <summary>
+    /// Reads a key as a socket thread does for a Redis client, whatever the loop is doing. If this node takes itself
+    /// for the leader, the oracle checks that the result is linearizable.
+    /// </summary>
+    /// <param name="onOutcome">Never called if the process is down or crashes first.</param>
+    public void ReadWithLease(string key, Action<ReadOutcome>? onOutcome = null)
+    {
+        if (Replica is not { } replica)
+        {
+            return;
+        }
+
+        var knowledge = world.Oracle.CaptureClientKnowledge(key);
+        var ticket = replica.BeginRead();
+        var read = Store!.Visible.Read(Encoding.UTF8.GetBytes(key)).AsOf(ticket.NowMs);
+        if (!ticket.IsLeader)
+        {
+            onOutcome?.Invoke(ReadOutcome.NotLeader);
+        }
+        else if (ticket.IsConfirmed(read.Position))
+        {
+            world.Oracle.OnImmediateRead(knowledge, key, ticket.NowMs, read);
+            onOutcome?.Invoke(ReadOutcome.Ready);
+        }
+        else
+        {
+            world.Count(ticket.HasLease ? "lease read waits for commit" : "lease read waits for round");
+            ticket.ConfirmAsync(read.Position).ContinueWith(
+                confirmation =>
+                {
+                    world.Oracle.OnLinearizableRead(knowledge, key, ticket.NowMs, confirmation.Result, read);
+                    onOutcome?.Invoke(confirmation.Result);
+                },
+                CancellationToken.None,
+                TaskContinuationOptions.ExecuteSynchronously,
+                TaskScheduler.Default);
+        }
+    }
+
     /// <summary>Submits a change of the cluster settings, whose result the oracle checks.</summary>
     public void ChangeSettings(Func<ClusterSettings, ClusterSettings> change) => Propose(
         new PendingCommand([], arrivedAt: 1) { UpdateSettings = change, RequiresCommit = true },
@@ -174,6 +219,9 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         completions.Execute();
         ReportCompletedWrites();
     }
+
+    /// <inheritdoc />
+    public void Dispatch(IThreadPoolWorkItem work) => work.Execute();
 
     /// <inheritdoc />
     public Task RunOnWorkerAsync(Action work, bool isLongRunning)
@@ -326,7 +374,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
             }
 
             _busyUntil = world.Time.Now + ElapsedSyncTime;
-            WakeAt(world.Time.Now + delay);
+            WakeAt(world.Time.Now + (delay / (1 + ClockDrift)));
         }
         catch (InvariantViolationException e)
         {

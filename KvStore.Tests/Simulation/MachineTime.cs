@@ -1,8 +1,28 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>One machine's clocks: an accurate monotonic clock, and a wall clock that may be skewed.</summary>
+/// <summary>One machine's clocks: a monotonic clock that may drift, and a wall clock that may be skewed.</summary>
 internal sealed class MachineTime(VirtualTime time) : TimeProvider
 {
+    private TimeSpan _driftChangedAt;
+    private TimeSpan _earlierGain; // What the monotonic clock had gained on the true time when the drift last changed.
+    private TimeSpan _earlierError;
+
+    /// <summary>The fraction by which the monotonic clock runs fast; negative if it runs slow.</summary>
+    public double Drift
+    {
+        get;
+        set
+        {
+            _earlierGain += CurrentGain;
+            _earlierError = TotalDriftError;
+            _driftChangedAt = time.Now;
+            field = value;
+        }
+    }
+
+    /// <summary>The time that the monotonic clock has gained, plus the time that it has lost.</summary>
+    public TimeSpan TotalDriftError => _earlierError + CurrentGain.Duration();
+
     /// <summary>
     /// The time that the current iteration has spent in its fsync. An iteration is a single event in virtual time, so
     /// this machine's monotonic clock runs ahead by that much until the iteration ends.
@@ -15,8 +35,10 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
     /// <inheritdoc />
     public override long TimestampFrequency => time.TimestampFrequency;
 
+    private TimeSpan CurrentGain => (time.Now - _driftChangedAt) * Drift;
+
     /// <inheritdoc />
-    public override long GetTimestamp() => time.GetTimestamp() + SyncDelay.Ticks;
+    public override long GetTimestamp() => time.GetTimestamp() + (_earlierGain + CurrentGain + SyncDelay).Ticks;
 
     /// <inheritdoc />
     public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew;

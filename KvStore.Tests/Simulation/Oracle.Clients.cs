@@ -49,6 +49,14 @@ internal sealed partial class Oracle
             }
         });
 
+    /// <summary>Checks that a read is linearizable, which a leader with a lease has answered between two steps.</summary>
+    /// <inheritdoc cref="OnLinearizableRead"/>
+    public void OnImmediateRead(ClientKnowledge knowledge, string key, long readAtMs, ReadResult read)
+    {
+        world.Count("lease read without waiting");
+        CheckLinearizable(knowledge, key, readAtMs, read, read.Position);
+    }
+
     /// <summary>
     /// Checks that a session read returns the value as of its new token, and that the new token extends the old one.
     /// Together these imply read-your-writes, monotonic reads and consistent prefix reads.

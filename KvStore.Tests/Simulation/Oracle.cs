@@ -240,11 +240,25 @@ internal sealed partial class Oracle(World world)
             Fail($"Session Consistency: entry {position} was reported as lost, but is now committed.");
         }
 
+        CheckNoEarlierLease(position);
         foreach (var leader in _leaders.Values)
         {
             if (leader.Term > currentTerm)
             {
                 CheckLeaderHasEntry(leader, position);
+            }
+        }
+    }
+
+    // Rule 17. This finds a lease that lasts too long even if no client reads from its holder at that moment.
+    private void CheckNoEarlierLease(LogPosition committed)
+    {
+        foreach (var machine in world.Machines)
+        {
+            if (machine.Replica is { } replica && replica.BeginRead().HasLease
+                && (replica.Raft.Term < committed.Term || !machine.IsLeader))
+            {
+                Fail($"Linearizability: {machine.Name} uses a lease of an earlier term, but {committed} is committed.");
             }
         }
     }
@@ -259,11 +273,18 @@ internal sealed partial class Oracle(World world)
     }
 
     // At most one wall clock is wrong at a time, so the cluster time must be close to the true time. A follower may be
-    // further behind, after a delayed message and until the next one arrives.
+    // further behind, after a delayed message and until the next one arrives. The cluster time advances with the
+    // leader's monotonic clock, so it inherits that clock's drift.
     private void CheckClock(Machine machine)
     {
         var errorMs = machine.Replica!.NowMs - world.Time.NowMs;
-        var isWrong = errorMs > MaxClockErrorMs || (machine.IsLeader && errorMs < -MaxClockErrorMs);
+        if (Math.Abs(errorMs) <= MaxClockErrorMs)
+        {
+            return;
+        }
+
+        var maxErrorMs = MaxClockErrorMs + world.Machines.Sum(other => other.TotalDriftError.TotalMilliseconds);
+        var isWrong = errorMs > maxErrorMs || (machine.IsLeader && errorMs < -maxErrorMs);
         if (isWrong && machine.Replica.Raft.Clock.IsSynchronized && _restoredIndex == 0)
         {
             Fail($"Expiration Accuracy: the cluster time on {machine.Name} is off by {errorMs} ms.");

@@ -210,6 +210,38 @@ internal sealed class Scenario
         Wait(1);
     }
 
+    /// <summary>Reads from a node as a Redis client does, and waits for the given time.</summary>
+    /// <returns>The outcome; null if the read is still waiting.</returns>
+    public ReadOutcome? ReadWithLease(string from, double waitSeconds = 0)
+    {
+        ReadOutcome? result = null;
+        World.GetMachine(from).ReadWithLease(DefaultKey, outcome => result = outcome);
+        if (waitSeconds > 0)
+        {
+            Wait(waitSeconds);
+        }
+
+        return result;
+    }
+
+    /// <summary>
+    /// Makes a follower campaign at once, as a delayed <see cref="TimeoutNow"/> from an abandoned transfer does.
+    /// </summary>
+    public void ForceCampaign(string follower) => World.GetMachine(follower).Post(replica => replica.Receive(
+        replica.Raft.LeaderId!, new TimeoutNow { ClusterId = replica.Raft.ClusterId, Term = replica.Raft.Term }));
+
+    /// <summary>Runs until the leader has just renewed its lease.</summary>
+    public void WaitForLeaseRenewal()
+    {
+        var leader = GetRaft(Leader);
+        var previous = leader.LeaseExpiresAt;
+        for (var i = 0; leader.LeaseExpiresAt == previous; i++)
+        {
+            Assert.True(i < 2_000, "The lease was not renewed.");
+            Wait(0.001);
+        }
+    }
+
     private SimulatedCommand CreateCommand(string key, KeyOperation operation)
     {
         _lastCommandId++;

@@ -32,13 +32,16 @@ internal sealed class SimulatedClient(World world, int clientId)
             return;
         }
 
-        switch (world.Random.Next(6))
+        switch (world.Random.Next(8))
         {
             case 0:
                 Read(PickKey(), isLinearizable: true);
                 break;
             case 1:
                 Read(world.OneIn(3) ? SortedSetKey : PickKey(), isLinearizable: false);
+                break;
+            case 2 or 3:
+                ReadWithLease(PickKey());
                 break;
             default:
                 Write(CreateRandomCommand(), attempt: 1);
@@ -203,6 +206,24 @@ internal sealed class SimulatedClient(World world, int clientId)
             if (!isFinished)
             {
                 isFinished = true;
+                ScheduleNextRequest();
+            }
+        }
+    }
+
+    // A Redis client has no session, and stays with a leader for as long as it gets answers.
+    private void ReadWithLease(string key)
+    {
+        var isFinished = false;
+        world.Time.Schedule(RequestTimeout, () => Finish(ReadOutcome.TimedOut));
+        PickLeader().ReadWithLease(key, outcome => world.Time.Schedule(ResponseLatency, () => Finish(outcome)));
+
+        void Finish(ReadOutcome outcome)
+        {
+            if (!isFinished)
+            {
+                isFinished = true;
+                _leaderId = outcome == ReadOutcome.Ready ? _leaderId : null;
                 ScheduleNextRequest();
             }
         }

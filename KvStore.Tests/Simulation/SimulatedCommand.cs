@@ -54,6 +54,7 @@ internal sealed record SimulatedCommand(
             IdempotencyKey = IsIdempotent ? $"{Id}" : null,
             Fingerprint = Id,
             RequiresCommit = RequiresCommit,
+            AllowsLeaseRead = RequiresCommit, // Like a Redis command.
         };
 
     private static string? GetText(ReadResult read) =>

@@ -106,7 +106,7 @@ internal class DataCommand : ExecutableCommand
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request)
     {
         connection.TrackKeys(this, request);
-        if (IsWrite || (Keys.HasFixedKeys && connection.Replies.HasPending))
+        if (IsWrite || (Keys.HasFixedKeys && connection.Replies.HasSubmitted))
         {
             var copy = request.Copy();
             var key = Keys.First < copy.Count ? copy[Keys.First] : default;
@@ -115,19 +115,15 @@ internal class DataCommand : ExecutableCommand
         }
 
         var isSingleKey = !CanAccessMultipleKeys || request.Count <= 2;
-        if (!isSingleKey && connection.Replies.HasPending)
+        if (!isSingleKey && connection.Replies.HasSubmitted)
         {
             // The keys have no fixed positions, as in XREAD. The read must still see the client's in-flight writes.
             return connection.ExecuteInOrderAsync(ReadAsync, request);
         }
 
-        if (connection.TryReadInline(Handler, request, isSingleKey, out var reply))
-        {
-            connection.Replies.Add(reply);
-            return ValueTask.CompletedTask;
-        }
-
-        return connection.ExecuteInOrderAsync(ReadOnWorkerAsync, request);
+        return connection.TryReadInline(Handler, request, isSingleKey)
+            ? ValueTask.CompletedTask
+            : connection.ExecuteInOrderAsync(ReadOnWorkerAsync, request);
     }
 
     /// <summary>Estimates the memory that a request and its reply occupy while the request is in flight.</summary>

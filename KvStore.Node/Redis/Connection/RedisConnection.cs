@@ -3,7 +3,6 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
 using KvStore.Resp;
-using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using Microsoft.AspNetCore.Connections;
 
@@ -139,63 +138,6 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
         txn.Caller = this;
         txn.Select(database);
         return DataCommand.RunWithinLimits(handler, txn, request);
-    }
-
-    /// <summary>Tries to serve a read from the visible state, on the current thread.</summary>
-    /// <param name="isSingleKey">Whether the request names at most one key.</param>
-    /// <returns>
-    /// False if the read exceeds its step budget, needs the disk on a thread that must not block, or conflicts with a
-    /// concurrent write.
-    /// </returns>
-    public bool TryReadInline(DataHandler handler, Arguments request, bool isSingleKey, out Reply reply)
-    {
-        // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
-        // right there, without a thread switch and a separate packet for each.
-        using var diskPermit = listener.Loop.TryAcquireDiskReadPermit();
-        var txn = listener.InlineReads.Get(isSingleKey);
-        txn.IsCacheOnly = !diskPermit.IsAcquired;
-        try
-        {
-            txn.Begin(listener.Loop.ClusterTimeMs);
-            reply = RunHandler(handler, txn, request, Database);
-            var isValid = txn.Validate(txn.NowMs);
-            Calls.RecordLookups(isValid ? txn.Lookups : default);
-            return isValid;
-        }
-        catch (OffloadRequiredException)
-        {
-            reply = default;
-            return false;
-        }
-        finally
-        {
-            txn.CloseTrees();
-        }
-    }
-
-    /// <summary>Serves a read from the visible state, so that all keys are seen as of one point in time.</summary>
-    /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
-    /// <param name="database">The database of a command that was submitted earlier; null for the selected one.</param>
-    public async Task<Reply> ReadConsistentAsync(
-        DataHandler handler, Arguments request, bool tryInline = true, int? database = null)
-    {
-        database ??= Database;
-        try
-        {
-            var read = await listener.Loop.ReadAsync(Read, tryInline: tryInline);
-            return read.Result;
-        }
-        catch (OffloadRequiredException)
-        {
-            return Reply.Error("TRYAGAIN The keys are being modified faster than the command can read them.");
-        }
-
-        Reply Read(Transaction txn)
-        {
-            var reply = RunHandler(handler, txn, request, database.Value);
-            listener.Statistics.RecordLookups(txn.Lookups);
-            return reply;
-        }
     }
 
     /// <summary>

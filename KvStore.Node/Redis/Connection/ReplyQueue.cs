@@ -30,6 +30,7 @@ internal sealed class ReplyQueue(
     private Task? _awaitedCompletion;
     private SubmittedCommand? _lastSubmitted;
     private long _pendingBytes;
+    private int _submittedCount;
     private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
 
     public bool IsResp3 { get; set; }
@@ -39,6 +40,9 @@ internal sealed class ReplyQueue(
 
     /// <summary>Whether a command is in flight, or a reply is queued behind one.</summary>
     public bool HasPending => _pending.Count > 0;
+
+    /// <summary>Whether a command is in flight that a read of the visible state could overtake.</summary>
+    public bool HasSubmitted => _submittedCount > 0;
 
     /// <summary>
     /// Whether the connection must stop executing requests. That bounds its memory, and keeps later
@@ -110,12 +114,17 @@ internal sealed class ReplyQueue(
         }
     }
 
+    /// <summary>Reserves the position of a reply that is not ready.</summary>
+    public void Add(IPendingReply pending) =>
+        Enqueue(new PendingReply(pending, Reply: default, IsSuppressed: _suppressedCommands > 0, pending.Bytes));
+
     /// <summary>Submits a command to the replication loop, and reserves the position of its reply.</summary>
     /// <returns>A task that completes when the client's next command may start.</returns>
     public ValueTask SubmitAsync(SubmittedCommand command)
     {
         _lastSubmitted = command;
-        Enqueue(new PendingReply(command, Reply: default, IsSuppressed: _suppressedCommands > 0, command.Bytes));
+        _submittedCount++;
+        Add(command);
         return new ValueTask(command.SubmitAsync());
     }
 
@@ -125,6 +134,7 @@ internal sealed class ReplyQueue(
     {
         var (command, reply, isSuppressed, bytes) = _pending.Dequeue();
         _pendingBytes -= bytes;
+        _submittedCount -= command is SubmittedCommand ? 1 : 0;
         try
         {
             reply = command is null ? reply : await command.GetReplyAsync();
@@ -184,5 +194,5 @@ internal sealed class ReplyQueue(
     }
 
     // Holds either an in-flight command or a reply that is ready.
-    private readonly record struct PendingReply(SubmittedCommand? Command, Reply Reply, bool IsSuppressed, long Bytes);
+    private readonly record struct PendingReply(IPendingReply? Command, Reply Reply, bool IsSuppressed, long Bytes);
 }

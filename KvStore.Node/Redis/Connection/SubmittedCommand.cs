@@ -11,13 +11,14 @@ namespace KvStore.Node.Redis.Connection;
 /// A Redis command on its way through the replication loop. Wraps the request as a <see cref="PendingCommand"/>, and
 /// translates the resulting <see cref="WriteResult"/> into a reply.
 /// </summary>
-internal sealed class SubmittedCommand
+internal sealed class SubmittedCommand : IPendingReply
 {
     private readonly RedisConnection _connection;
     private readonly DataHandler _handler;
     private readonly Arguments _request;
     private readonly int _database;
     private readonly bool _isWrite;
+    private readonly bool _isReadOnLeader;
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
@@ -42,6 +43,7 @@ internal sealed class SubmittedCommand
         _request = request;
         _database = connection.Database;
         _isWrite = isWrite;
+        _isReadOnLeader = !isWrite && connection.Listener.Loop.BeginRead().IsLeader;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
         _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
         {
@@ -50,16 +52,15 @@ internal sealed class SubmittedCommand
             Pipeline = connection.Replies.Pipeline,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.
+            AllowsLeaseRead = true,
             Writer = connection.Tracking is { IsNoLoop: true } tracking ? tracking : null,
             BlockingKeys = wait?.Keys.Select(blockingKey => new DatabaseKey(_database, blockingKey.ToArray())).ToList(),
             BlockingType = wait?.Type,
         };
     }
 
-    /// <summary>A task that completes when the replication loop has produced a result.</summary>
     public Task Completion => _pending.Completion;
 
-    /// <summary>The memory that the command counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     public long Bytes
     {
         get => _pending.RequestBytes;
@@ -105,12 +106,10 @@ internal sealed class SubmittedCommand
         _connection.Listener.Loop.Post(replica =>
         {
             _unblockReply = reply;
-            replica.Commands.CancelBlocking(_pending);
+            replica.CancelBlocking(_pending);
         });
     }
 
-    /// <summary>Waits for the result, and returns the reply for the client.</summary>
-    /// <exception cref="LeadershipLostException">The client requires the leader, which this node is not.</exception>
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
@@ -126,10 +125,15 @@ internal sealed class SubmittedCommand
 
         if (!_isWrite)
         {
-            // If this node is not the leader, or no longer is, it serves the read from its visible state.
-            return result is WriteResult.Unchanged
-                ? _reply
-                : await _connection.ReadConsistentAsync(_handler, _request, database: _database);
+            return result switch
+            {
+                WriteResult.Unchanged => _reply,
+                WriteResult.Rejected { IsUnconfirmed: true } => _connection.RefuseRead(ReadOutcome.TimedOut),
+
+                // A follower, or a leader that accepts no commands at present, can still read its visible state.
+                _ => await _connection.ReadConsistentAsync(
+                    _handler, _request, database: _database, requiresLeader: _isReadOnLeader),
+            };
         }
 
         return result switch

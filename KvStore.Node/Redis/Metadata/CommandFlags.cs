@@ -33,7 +33,7 @@ internal enum CommandFlags
     /// <summary>Redis allows the command while it loads its data. KvStore only reports the flag.</summary>
     Loading = 1 << 7,
 
-    /// <summary>Redis allows the command on a replica with stale data. KvStore only reports the flag.</summary>
+    /// <summary>The command is allowed on a node with stale data, such as a leader without a quorum.</summary>
     Stale = 1 << 8,
 
     /// <summary>The command is in @fast rather than @slow.</summary>

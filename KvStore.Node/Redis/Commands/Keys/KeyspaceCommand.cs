@@ -16,8 +16,7 @@ internal sealed class KeyspaceCommand(
     : DataCommand(name, arity, flags, categories, KeySpec.None, handler)
 {
     public override ValueTask ExecuteAsync(RedisConnection connection, Arguments request) =>
-        connection.ExecuteInOrderAsync(
-            (connection, request) => connection.ReadConsistentAsync(ExecuteUnvalidated, request), request);
+        connection.ExecuteInOrderAsync(ReadAsync, request);
 
     /// <summary>Executes a request and empties the read set, so that no concurrent write causes a retry.</summary>
     public Reply ExecuteUnvalidated(Transaction txn, Arguments request)
@@ -26,4 +25,7 @@ internal sealed class KeyspaceCommand(
         txn.DiscardReadSet();
         return reply;
     }
+
+    private Task<Reply> ReadAsync(RedisConnection connection, Arguments request) =>
+        connection.ReadConsistentAsync(ExecuteUnvalidated, request, allowsStale: Has(CommandFlags.Stale));
 }

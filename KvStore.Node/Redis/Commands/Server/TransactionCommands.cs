@@ -43,8 +43,9 @@ internal static class TransactionCommands
             "ERR too many keys to watch", connection.WatchedKeys.Count + request.Count - 1, MaxWatchedKeys, "keys");
 
         // The handler can run several times, and the command can still fail afterwards. Only the final result counts.
+        // The reply reveals nothing about the keys, and EXEC fails if the captured writes are lost.
         List<WatchedKey> captured = [];
-        var reply = await connection.ReadConsistentAsync(Capture, request);
+        var reply = await connection.ReadConsistentAsync(Capture, request, allowsStale: true);
         if (reply.Kind != ReplyKind.Error)
         {
             connection.WatchedKeys.AddRange(captured);

@@ -1,0 +1,16 @@
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>A reply that waits for the replication loop, while the client's later commands proceed.</summary>
+internal interface IPendingReply
+{
+    /// <summary>A task that completes when the replication loop has produced a result.</summary>
+    Task Completion { get; }
+
+    /// <summary>The memory that the reply counts for in the connection's <see cref="ReplyQueue"/>.</summary>
+    long Bytes { get; }
+
+    /// <summary>Waits for the result, and returns the reply for the client.</summary>
+    ValueTask<Reply> GetReplyAsync();
+}

@@ -1,0 +1,111 @@
+using KvStore.Node.Replication;
+using KvStore.Resp;
+using KvStore.Storage;
+using KvStore.Storage.Transactions;
+
+namespace KvStore.Node.Redis.Connection;
+
+// Reads of the visible state. They are local on a follower, and linearizable on the leader.
+internal sealed partial class RedisConnection
+{
+    /// <summary>Tries to execute a read on the current thread, and adds its reply to the reply queue.</summary>
+    /// <param name="isSingleKey">Whether the request names at most one key.</param>
+    /// <returns>
+    /// False if the read exceeds its step budget, needs the disk on a thread that must not block, or conflicts with a
+    /// concurrent write.
+    /// </returns>
+    public bool TryReadInline(DataHandler handler, Arguments request, bool isSingleKey)
+    {
+        // After one disk read, a pipeline continues on the thread pool. A permit lets its later reads use the disk
+        // right there, without a thread switch and a separate packet for each.
+        using var diskPermit = listener.Loop.TryAcquireDiskReadPermit();
+        var txn = listener.InlineReads.Get(isSingleKey);
+        txn.IsCacheOnly = !diskPermit.IsAcquired;
+        var ticket = listener.Loop.BeginRead();
+        Reply reply;
+        try
+        {
+            txn.Begin(ticket.NowMs);
+            reply = RunHandler(handler, txn, request, Database);
+            if (!txn.Validate(txn.NowMs))
+            {
+                return false;
+            }
+        }
+        catch (OffloadRequiredException)
+        {
+            return false;
+        }
+        finally
+        {
+            txn.CloseTrees();
+        }
+
+        Calls.RecordLookups(txn.Lookups);
+        if (txn.HasRead && Confirm(ticket, txn.ReadPosition, requiresLeader: false) is { } confirmation)
+        {
+            Replies.Add(new UnconfirmedRead(this, reply.DetachFrom(request.Raw.Span), confirmation));
+        }
+        else
+        {
+            Replies.Add(reply);
+        }
+
+        return true;
+    }
+
+    /// <summary>Serves a read on whichever thread it needs, so that all keys are seen as of one point in time.</summary>
+    /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
+    /// <param name="database">The database of a command that was submitted earlier; null for the selected one.</param>
+    /// <param name="allowsStale">Whether the read is local even on the leader, and so works without a quorum.</param>
+    /// <param name="requiresLeader">Whether the read fails on a follower, instead of being local.</param>
+    public async Task<Reply> ReadConsistentAsync(
+        DataHandler handler,
+        Arguments request,
+        bool tryInline = true,
+        int? database = null,
+        bool allowsStale = false,
+        bool requiresLeader = false)
+    {
+        database ??= Database;
+        var ticket = listener.Loop.BeginRead();
+        LogPosition? position = null;
+        Reply reply;
+        try
+        {
+            reply = (await listener.Loop.ReadAsync(Read, tryInline: tryInline)).Result;
+        }
+        catch (OffloadRequiredException)
+        {
+            return Reply.Error("TRYAGAIN The keys are being modified faster than the command can read them.");
+        }
+
+        var confirmation = allowsStale || position is null ? null : Confirm(ticket, position.Value, requiresLeader);
+        return confirmation is null ? reply : await new UnconfirmedRead(this, reply, confirmation).GetReplyAsync();
+
+        Reply Read(Transaction txn)
+        {
+            var result = RunHandler(handler, txn, request, database.Value);
+            listener.Statistics.RecordLookups(txn.Lookups);
+            position = txn.HasRead ? txn.ReadPosition : null;
+            return result;
+        }
+    }
+
+    /// <summary>Returns the error for a read that could not be confirmed.</summary>
+    public Reply RefuseRead(ReadOutcome outcome) => Reply.Error(outcome == ReadOutcome.NotLeader
+        ? "TRYAGAIN This node is no longer the leader, and cannot confirm the read. Send it to the new leader."
+        : "TRYAGAIN Too few followers respond to this leader to confirm the read, so another node may have been "
+            + "elected. Try again, or read a possibly stale value from a follower.");
+
+    // Returns null if the reply can be sent at once.
+    private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position, bool requiresLeader)
+    {
+        if (!ticket.IsLeader && requiresLeader)
+        {
+            return Task.FromResult(ReadOutcome.NotLeader);
+        }
+
+        return ticket.IsConfirmed(position) ? null : ticket.ConfirmAsync(position);
+    }
+}

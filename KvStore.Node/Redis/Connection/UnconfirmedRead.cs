@@ -1,0 +1,23 @@
+using KvStore.Node.Replication;
+using KvStore.Resp;
+
+namespace KvStore.Node.Redis.Connection;
+
+/// <summary>
+/// The reply to a read, held back until it is known to be linearizable. The read is not executed again, so writes to
+/// its keys cannot keep it from completing.
+/// </summary>
+/// <param name="reply">The reply, which must not refer to the connection's receive buffer.</param>
+internal sealed class UnconfirmedRead(RedisConnection connection, Reply reply, Task<ReadOutcome> confirmation)
+    : IPendingReply
+{
+    public Task Completion => confirmation;
+
+    public long Bytes { get; } = reply.CountTextBytes();
+
+    public async ValueTask<Reply> GetReplyAsync()
+    {
+        var outcome = await confirmation;
+        return outcome == ReadOutcome.Ready ? reply : connection.RefuseRead(outcome);
+    }
+}

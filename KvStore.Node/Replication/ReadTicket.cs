@@ -1,0 +1,52 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// This node's leadership at the start of a read of the visible state. It determines when the result may be returned:
+/// at once on a follower, where the read is local, and once it is linearizable on the leader.
+/// </summary>
+/// <remarks>
+/// The lease need only be valid at the start. The visible state then has every committed write, and whatever it gains
+/// during the read is either committed or delays the result until it is.
+/// </remarks>
+internal readonly struct ReadTicket
+{
+    private readonly LeaderReads? _reads;
+
+    /// <param name="reads">The node's current or most recent term as leader; null on any other follower.</param>
+    public ReadTicket(LeaderReads? reads, ClusterTime clock)
+    {
+        var now = clock.Elapsed;
+        _reads = reads;
+        NowMs = clock.ToClusterTimeMs(now);
+        IsLeader = reads is { IsDeposed: false };
+        HasLease = IsLeader && reads!.HasLease(now);
+    }
+
+    /// <summary>The cluster time at the start, in milliseconds since the Unix epoch.</summary>
+    public long NowMs { get; }
+
+    /// <summary>Whether the node was the leader, as far as it knew.</summary>
+    public bool IsLeader { get; }
+
+    /// <summary>Whether the node held a lease, so that no other leader had committed anything newer.</summary>
+    public bool HasLease { get; }
+
+    /// <summary>Returns whether the result can be returned without <see cref="ConfirmAsync"/>.</summary>
+    /// <param name="position">The latest log position that the read has observed.</param>
+    public bool IsConfirmed(LogPosition position)
+    {
+        if (_reads is null)
+        {
+            return true;
+        }
+
+        var isCommitted = position.Index <= _reads.CommitIndex || BugInjection.IsActive(InjectedBug.LeaseReadSkipsCommit);
+
+        // A deposed leader serves local reads like any follower. Its clients may not know of the change yet, however,
+        // so it withholds the writes that it failed to commit.
+        return IsLeader ? HasLease && isCommitted : isCommitted || position.Term > _reads.Term;
+    }
+
+    /// <summary>Waits until a result that is not <see cref="IsConfirmed"/> can be returned, or the wait fails.</summary>
+    public Task<ReadOutcome> ConfirmAsync(LogPosition position) => _reads!.ConfirmAsync(position.Index);
+}

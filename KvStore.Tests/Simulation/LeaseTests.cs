@@ -1,0 +1,179 @@
+using KvStore.Node.Replication;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests the leader's lease (Rule 17) in the simulation, whose oracle checks every read.</summary>
+public sealed class LeaseTests
+{
+    private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
+
+    [Fact]
+    public void An_idle_leader_answers_every_read_without_waiting()
+    {
+        var cluster = new Scenario();
+        cluster.Write("leader");
+
+        for (var i = 0; i < 100; i++)
+        {
+            cluster.Wait(0.13);
+            Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader"));
+        }
+    }
+
+    [Fact]
+    public void A_cluster_in_an_older_format_confirms_reads_with_a_round()
+    {
+        var cluster = new Scenario(format: 2);
+        cluster.Write("leader");
+
+        Assert.Null(cluster.ReadWithLease("leader"));
+        Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader", waitSeconds: 0.01));
+    }
+
+    [Fact]
+    public void Reads_after_the_lease_has_lapsed_share_one_round_which_renews_it()
+    {
+        var cluster = new Scenario();
+        cluster.Wait(5);
+        cluster.WaitForLeaseRenewal();
+        cluster.World.Network.Filter = (_, _, _) => false;
+        cluster.Wait(1.5);
+        var heartbeats = 0;
+        cluster.World.Network.Filter = (from, to, _) =>
+        {
+            heartbeats += (from, to) is ("leader", "follower1") ? 1 : 0;
+            return true;
+        };
+
+        Assert.All(Enumerable.Range(0, 20), _ => Assert.Null(cluster.ReadWithLease("leader")));
+        Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader", waitSeconds: 0.01));
+
+        Assert.Equal(1, heartbeats);
+        Assert.Equal(ReadOutcome.Ready, cluster.ReadWithLease("leader"));
+    }
+
+    [Fact]
+    public void An_isolated_leader_fails_reads_once_its_lease_has_lapsed()
+    {
+        var cluster = new Scenario();
+        cluster.Partition(LeaderIsolated);
+        cluster.Wait(LeaderLease.Duration.TotalSeconds);
+
+        Assert.Equal(ReadOutcome.TimedOut, cluster.ReadWithLease("leader", waitSeconds: 1));
+    }
+
+    [Fact]
+    public void A_paused_leader_has_no_lease_when_another_is_elected()
+    {
+        var cluster = new Scenario();
+        cluster.World.GetMachine("leader").Pause(TimeSpan.FromSeconds(15));
+        cluster.Wait(10);
+        cluster.Write(cluster.Leader);
+
+        Assert.Equal(ReadOutcome.NotLeader, cluster.ReadWithLease("leader", waitSeconds: 6));
+    }
+
+    [Fact]
+    public void A_deposed_leader_withholds_its_uncommitted_writes_until_they_are_truncated()
+    {
+        var cluster = new Scenario();
+        var deposed = cluster.World.GetMachine("leader").Replica!;
+        var committed = deposed.Raft.Log.LastPosition;
+        cluster.Partition(LeaderIsolated);
+        cluster.Write("leader");
+        var uncommitted = deposed.Raft.Log.LastPosition;
+        cluster.Wait(10);
+
+        cluster.Heal();
+        cluster.World.Network.Filter = (_, to, message) => to != "leader" || message is Rejected;
+        cluster.Wait(2);
+
+        Assert.False(deposed.BeginRead().IsLeader);
+        Assert.True(deposed.BeginRead().IsConfirmed(committed));
+        Assert.False(deposed.BeginRead().IsConfirmed(uncommitted));
+    }
+
+    [Fact]
+    public void A_new_leader_reads_the_committed_entries_that_were_still_lagging()
+    {
+        var cluster = new Scenario(writeQuorum: 1, lagMs: 30_000);
+        cluster.Write("leader");
+        var readsOnElection = new List<bool>();
+        cluster.World.Network.Filter = (from, _, message) =>
+        {
+            // The probes leave before the fsync of the step in which their sender is elected.
+            var sender = cluster.World.GetMachine(from);
+            if (message is Probe && from != "leader" && sender.Replica!.BeginRead().IsLeader)
+            {
+                readsOnElection.Add(sender.Store!.Visible.Read("key"u8).Value is not null);
+            }
+
+            return true;
+        };
+
+        cluster.Crash("leader");
+        cluster.Wait(5);
+
+        Assert.NotEmpty(readsOnElection);
+        Assert.DoesNotContain(false, readsOnElection);
+    }
+
+    [Fact]
+    public void A_leadership_transfer_does_not_wait_for_the_lease_to_expire()
+    {
+        var cluster = new Scenario();
+        cluster.Crash("follower5");
+        cluster.WaitForLeaseRenewal();
+
+        cluster.World.GetMachine("leader").Post(replica => replica.Raft.TransferLeadership());
+        cluster.Wait(0.05);
+
+        Assert.NotEqual("leader", cluster.Leader);
+        Assert.Equal(cluster.LastIndexOf(cluster.Leader), cluster.GetRaft(cluster.Leader).CommitIndex);
+    }
+
+    [Fact]
+    public void The_lease_of_a_crashed_leader_expires_before_the_election()
+    {
+        var cluster = new Scenario();
+        cluster.WaitForLeaseRenewal();
+        cluster.Crash("leader");
+        for (var i = 0; i < 1_000 && cluster.World.Leader is null; i++)
+        {
+            cluster.Wait(0.01);
+        }
+
+        cluster.Wait(0.02);
+
+        Assert.Equal(cluster.LastIndexOf(cluster.Leader), cluster.GetRaft(cluster.Leader).CommitIndex);
+    }
+
+    [Fact]
+    public void Clocks_that_drift_beyond_the_bound_break_the_lease()
+    {
+        var failure = Simulation.CaptureFailure(
+            InjectedBug.None, () => ElectAnotherLeaderDuringLease(new Scenario(), 2 * LeaderLease.MaxClockDrift));
+
+        Assert.StartsWith("Linearizability:", failure, StringComparison.Ordinal);
+    }
+
+    internal static void ElectAnotherLeaderDuringLease(Scenario cluster) =>
+        ElectAnotherLeaderDuringLease(cluster, drift: 0);
+
+    /// <param name="drift">How much the old leader's clock runs slow, and all others run fast.</param>
+    internal static void ElectAnotherLeaderDuringLease(Scenario cluster, double drift)
+    {
+        cluster.World.Machines.ForEach(machine => machine.ClockDrift = machine.Name == "leader" ? -drift : drift);
+        cluster.WaitForLeaseRenewal();
+        cluster.Partition(LeaderIsolated);
+        cluster.ForceCampaign("follower1");
+        for (var i = 0; i < 20; i++)
+        {
+            cluster.Write("follower1");
+            cluster.ReadWithLease("leader");
+        }
+
+        Assert.Equal("follower1", cluster.Leader);
+        cluster.World.Machines.ForEach(machine => machine.ClockDrift = 0);
+    }
+}

@@ -46,7 +46,7 @@ internal sealed class LeaderState(
 
     public LeaderLease Lease => field ??= new(state, _followers, _termStartIndex, previousLeases);
 
-    /// <summary>When the next heartbeat, batch of entries, transfer deadline or end of a previous lease is due.</summary>
+    /// <summary>When the next heartbeat, batch of entries, transfer deadline or lease expiry is due.</summary>
     public TimeSpan NextTimer => TimeSpans.Min(
         TimeSpans.Min(_nextHeartbeatAt, _nextBatchAt), TimeSpans.Min(Transfer.NextTimer, Lease.NextTimer));
 

@@ -23,10 +23,10 @@ internal sealed class LeaderReads(long term, IReplicaOutput output)
     /// <summary>Whether the term has ended.</summary>
     public bool IsDeposed => _isDeposed;
 
-    /// <summary>Returns whether the lease is valid at a time on the scale of <see cref="ClusterTime.Elapsed"/>.</summary>
+    /// <summary>Returns whether the lease is valid at a value of <see cref="ClusterTime.Elapsed"/>.</summary>
     public bool HasLease(TimeSpan now) => now.Ticks < Volatile.Read(ref _leaseExpiresAtTicks);
 
-    /// <summary>Waits until an index is committed, and this node is known to have been the leader at the call.</summary>
+    /// <summary>Waits until an index is committed, and it is certain that this node led at the call.</summary>
     /// <returns>A task whose continuation runs on a socket thread, or on the thread pool if there are none.</returns>
     public Task<ReadOutcome> ConfirmAsync(long index)
     {

@@ -92,8 +92,10 @@ internal sealed class Proposer(
         {
             // That the keys are empty is the result of a read, which may have seen an uncommitted write.
             var position = command.Transaction!.ReadPosition;
-            var unchanged = new Verdict.Respond(new WriteResult.Unchanged(position), position.Index);
-            Respond(command, raft.Role == Role.Leader ? unchanged : new(new WriteResult.NotLeader(raft.ActiveLeaderId)));
+            var response = raft.Role == Role.Leader
+                ? new Verdict.Respond(new WriteResult.Unchanged(position), position.Index)
+                : new Verdict.Respond(new WriteResult.NotLeader(raft.ActiveLeaderId));
+            Respond(command, response);
         }
 
         command.BlockingKeys = null; // The command might still be queued, and must not block when it is dequeued.

@@ -40,13 +40,14 @@ internal readonly struct ReadTicket
             return true;
         }
 
-        var isCommitted = position.Index <= _reads.CommitIndex || BugInjection.IsActive(InjectedBug.LeaseReadSkipsCommit);
+        var isCommitted = position.Index <= _reads.CommitIndex
+            || BugInjection.IsActive(InjectedBug.LeaseReadSkipsCommit);
 
-        // A deposed leader serves local reads like any follower. Its clients may not know of the change yet, however,
-        // so it withholds the writes that it failed to commit.
+        // A deposed leader serves local reads like any follower. A client that reconnects may not know of the change,
+        // however, so it withholds the writes that it failed to commit.
         return IsLeader ? HasLease && isCommitted : isCommitted || position.Term > _reads.Term;
     }
 
-    /// <summary>Waits until a result that is not <see cref="IsConfirmed"/> can be returned, or the wait fails.</summary>
+    /// <summary>Waits for the confirmation of a result for which <see cref="IsConfirmed"/> is false.</summary>
     public Task<ReadOutcome> ConfirmAsync(LogPosition position) => _reads!.ConfirmAsync(position.Index);
 }

@@ -56,6 +56,7 @@ internal sealed partial class Replica
                 return;
             }
 
+            RefreshStatus(); // No client may be told that this node leads, and then get a local read.
             reads.Depose();
         }
 

@@ -8,12 +8,15 @@ using KvStore.Tests.Integration;
 namespace KvStore.SystemTests.Crash;
 
 /// <summary>
-/// Clients that issue linearizable reads, writes, compare-and-sets and increments on a few keys, and record the history
-/// for the <see cref="LinearizabilityChecker"/>. Each client also checks that its session reads are monotonic.
+/// HTTP and Redis clients that issue linearizable reads, writes, compare-and-sets and increments on the same few keys,
+/// and record the history for the <see cref="LinearizabilityChecker"/>. Each HTTP client also checks that its session
+/// reads are monotonic.
 /// </summary>
-internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string keyPrefix, int seed) : IAsyncDisposable
+internal sealed partial class LinearizabilityWorkload(IClusterEndpoints cluster, string keyPrefix, int seed)
+    : IAsyncDisposable
 {
-    private const int ClientCount = 8;
+    private const int ClientCount = 10;
+    private const int HttpClientCount = 5;
     private const int KeyCount = 4;
     private const int MaxThinkTimeMs = 40;
 
@@ -38,13 +41,17 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
     /// <summary>The number of operations with a known and with an unknown outcome.</summary>
     public string Summary =>
         $"{_history.Count(operation => operation.CompletedAt is not null)} completed operations, "
-        + $"{_history.Count(operation => operation.CompletedAt is null)} with an unknown outcome";
+        + $"{_history.Count(operation => operation.CompletedAt is null)} with an unknown outcome, "
+        + $"{_redisReadCount} Redis reads";
 
     // This key is only read and incremented.
     private string CounterKey => $"{keyPrefix}0";
 
-    public void Start() => _clients = Task.WhenAll(Enumerable.Range(0, ClientCount)
-        .Select(client => RunClientAsync(client, new Random((seed * ClientCount) + client))));
+    public void Start() => _clients = Task.WhenAll(Enumerable.Range(0, ClientCount).Select(client =>
+    {
+        var random = new Random((seed * ClientCount) + client);
+        return client < HttpClientCount ? RunHttpClientAsync(client, random) : RunRedisClientAsync(client, random);
+    }));
 
     /// <summary>Returns a description of every violation of linearizability or of monotonic reads.</summary>
     public IEnumerable<string> FindViolations() => _sessionViolations.Concat(
@@ -59,7 +66,7 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
 
     private static string PickNode(Random random) => Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
 
-    private async Task RunClientAsync(int client, Random random)
+    private async Task RunHttpClientAsync(int client, Random random)
     {
         var node = Cluster.Nodes[0];
         var lastSeen = new Dictionary<string, (string ETag, string Value)>();
@@ -67,16 +74,15 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
         for (var sequence = 0; !_isStopping; sequence++)
         {
             var key = $"{keyPrefix}{random.Next(KeyCount)}";
-            var kind = PickKind(random, key, canCompare: lastSeen.ContainsKey(key));
+            var kind = key == CounterKey // Only Redis has an increment.
+                ? OperationKind.Read
+                : PickKind(random, key, canCompare: lastSeen.ContainsKey(key));
             var value = kind == OperationKind.Read ? null : $"{client} {sequence}";
             var expected = kind == OperationKind.CompareAndSet ? lastSeen[key] : default;
             var operation = new Operation(key, kind, value, expected.Value, Tick(), CompletedAt: null);
-            var response = kind switch
-            {
-                OperationKind.Read => await SendAsync(node, HttpMethod.Get, $"/keys/{key}?latest=true"),
-                OperationKind.Increment => await IncrementAsync(node, key),
-                _ => await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.ETag),
-            };
+            var response = kind == OperationKind.Read
+                ? await SendAsync(node, HttpMethod.Get, $"/keys/{key}?latest=true")
+                : await SendAsync(node, HttpMethod.Post, "/keys", new { key, value }, expected.ETag);
             if (!Record(operation, response))
             {
                 node = PickNode(random);
@@ -185,30 +191,6 @@ internal sealed class LinearizabilityWorkload(IClusterEndpoints cluster, string 
             return new Response(Status.Rejected);
         }
         catch (Exception e) when (NetworkFailure.Matches(e) || e is JsonException)
-        {
-            return new Response(Status.Unknown);
-        }
-    }
-
-    private async Task<Response> IncrementAsync(string node, string key)
-    {
-        try
-        {
-            using var redis = await cluster.ConnectRedisAsync(node).WaitAsync(RequestTimeout);
-            var reply = await redis.ExecuteAsync($"INCR {key}").WaitAsync(RequestTimeout);
-            if (reply[0] == ':')
-            {
-                return new Response(Status.Succeeded, reply[1..]);
-            }
-
-            var isRejected = reply[0] == '-' && !reply.StartsWith("-UNKNOWN", StringComparison.Ordinal);
-            return new Response(isRejected ? Status.Rejected : Status.Unknown);
-        }
-        catch (SocketException)
-        {
-            return new Response(Status.Rejected); // The connection could not be established.
-        }
-        catch (Exception e) when (NetworkFailure.Matches(e))
         {
             return new Response(Status.Unknown);
         }

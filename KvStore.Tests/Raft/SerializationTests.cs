@@ -9,8 +9,8 @@ namespace KvStore.Tests.Raft;
 
 /// <summary>
 /// Pins the wire format of every Raft message and the disk format of the hard state. Earlier releases read and write
-/// these bytes, and skip the fields that they do not know. Any other change breaks rolling upgrades unless it comes with
-/// a new format version.
+/// these bytes, and skip the fields that they do not know. Any other change breaks rolling upgrades unless it comes
+/// with a new format version.
 /// </summary>
 /// <remarks>
 /// Some JSON names, such as <c>Founding</c> and <c>IsOldCopy</c>, differ from their C# properties, which have been

@@ -124,6 +124,26 @@ public sealed class LinearizableReadTests
         }
     }
 
+    [Fact]
+    public async Task A_former_leader_serves_local_reads_only_to_clients_that_know_its_new_role()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = Quorum(2) });
+        using var unaware = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        using var informed = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        foreach (var subscriber in (RedisClient[])[unaware, informed]) // A failover does not close these connections.
+        {
+            await subscriber.ExecuteAsync("HELLO 3");
+            await subscriber.ExecuteAsync("SUBSCRIBE news");
+        }
+
+        (await cluster.Client.PostAdminAsync("/admin/handover/follower1")).AssertJson(HttpStatusCode.OK);
+
+        Assert.StartsWith("-TRYAGAIN", await unaware.ExecuteAsync("GET a"), StringComparison.Ordinal);
+        Assert.Null(await unaware.ReadReplyAsync());
+        Assert.Contains("slave", await informed.ExecuteAsync("ROLE"), StringComparison.Ordinal);
+        Assert.Equal("_", await informed.ExecuteAsync("GET a"));
+    }
+
     private static Dictionary<string, string> Quorum(int followers) => new() { ["WRITE_QUORUM"] = $"{followers}" };
 
     // The followers keep answering heartbeats, so the leader keeps its lease.

@@ -49,7 +49,7 @@ internal sealed partial class Oracle
             }
         });
 
-    /// <summary>Checks that a read is linearizable, which a leader with a lease has answered between two steps.</summary>
+    /// <summary>Checks the linearizability of a read that a leader has answered between two steps.</summary>
     /// <inheritdoc cref="OnLinearizableRead"/>
     public void OnImmediateRead(ClientKnowledge knowledge, string key, long readAtMs, ReadResult read)
     {

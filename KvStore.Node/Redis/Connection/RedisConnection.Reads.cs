@@ -42,7 +42,7 @@ internal sealed partial class RedisConnection
         }
 
         Calls.RecordLookups(txn.Lookups);
-        if (txn.HasRead && Confirm(ticket, txn.ReadPosition, requiresLeader: false) is { } confirmation)
+        if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
             Replies.Add(new UnconfirmedRead(this, reply.DetachFrom(request.Raw.Span), confirmation));
         }
@@ -54,18 +54,12 @@ internal sealed partial class RedisConnection
         return true;
     }
 
-    /// <summary>Serves a read on whichever thread it needs, so that all keys are seen as of one point in time.</summary>
+    /// <summary>Serves a read on whichever thread it needs. It sees all keys as of one point in time.</summary>
     /// <param name="tryInline">False if an attempt on the current thread has already failed.</param>
     /// <param name="database">The database of a command that was submitted earlier; null for the selected one.</param>
     /// <param name="allowsStale">Whether the read is local even on the leader, and so works without a quorum.</param>
-    /// <param name="requiresLeader">Whether the read fails on a follower, instead of being local.</param>
     public async Task<Reply> ReadConsistentAsync(
-        DataHandler handler,
-        Arguments request,
-        bool tryInline = true,
-        int? database = null,
-        bool allowsStale = false,
-        bool requiresLeader = false)
+        DataHandler handler, Arguments request, bool tryInline = true, int? database = null, bool allowsStale = false)
     {
         database ??= Database;
         var ticket = listener.Loop.BeginRead();
@@ -80,7 +74,7 @@ internal sealed partial class RedisConnection
             return Reply.Error("TRYAGAIN The keys are being modified faster than the command can read them.");
         }
 
-        var confirmation = allowsStale || position is null ? null : Confirm(ticket, position.Value, requiresLeader);
+        var confirmation = allowsStale || position is null ? null : Confirm(ticket, position.Value);
         return confirmation is null ? reply : await new UnconfirmedRead(this, reply, confirmation).GetReplyAsync();
 
         Reply Read(Transaction txn)
@@ -99,10 +93,12 @@ internal sealed partial class RedisConnection
             + "elected. Try again, or read a possibly stale value from a follower.");
 
     // Returns null if the reply can be sent at once.
-    private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position, bool requiresLeader)
+    private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position)
     {
-        if (!ticket.IsLeader && requiresLeader)
+        if (!ticket.IsLeader && KnowsNodeIsLeader)
         {
+            // The client would take a local read for a linearizable one. Reconnecting makes it look for the leader.
+            RequestClose();
             return Task.FromResult(ReadOutcome.NotLeader);
         }
 

@@ -90,9 +90,10 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public (long Index, int ReplicatedTo) LastWrite { get; set; }
 
     /// <summary>
-    /// Whether the most recent <c>INFO</c> or <c>ROLE</c> told the client that this node is the leader.
+    /// Whether the most recent <c>INFO</c> or <c>ROLE</c> told the client that this node is the leader or, before
+    /// either, whether it was the leader when the client connected.
     /// </summary>
-    public bool KnowsNodeIsLeader { get; set; }
+    public bool KnowsNodeIsLeader { get; set; } = listener.Loop.Status.IsLeader;
 
     /// <summary>The blocking command that is in progress, or null. Any thread may read it.</summary>
     public SubmittedCommand? BlockedCommand

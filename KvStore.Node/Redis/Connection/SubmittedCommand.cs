@@ -18,7 +18,6 @@ internal sealed class SubmittedCommand : IPendingReply
     private readonly Arguments _request;
     private readonly int _database;
     private readonly bool _isWrite;
-    private readonly bool _isReadOnLeader;
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
@@ -43,7 +42,6 @@ internal sealed class SubmittedCommand : IPendingReply
         _request = request;
         _database = connection.Database;
         _isWrite = isWrite;
-        _isReadOnLeader = !isWrite && connection.Listener.Loop.BeginRead().IsLeader;
         _span = isWrite ? NodeTracing.StartRequest(name) : null;
         _pending = new PendingCommand(key.ToArray(), connection.Listener.Loop.Timestamp)
         {
@@ -131,8 +129,7 @@ internal sealed class SubmittedCommand : IPendingReply
                 WriteResult.Rejected { IsUnconfirmed: true } => _connection.RefuseRead(ReadOutcome.TimedOut),
 
                 // A follower, or a leader that accepts no commands at present, can still read its visible state.
-                _ => await _connection.ReadConsistentAsync(
-                    _handler, _request, database: _database, requiresLeader: _isReadOnLeader),
+                _ => await _connection.ReadConsistentAsync(_handler, _request, database: _database),
             };
         }
 

@@ -285,8 +285,11 @@ internal sealed class Proposer(
             {
                 ReadOutcome.Ready => response.Result,
                 ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
-                _ => new WriteResult.Rejected(
-                    "Too few followers confirmed that this node is still the leader.", IsUnconfirmed: true),
+                _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader.")
+                {
+                    IsUnconfirmed = true,
+                    IsLeadershipInDoubt = raft.HasLostQuorum,
+                },
             };
             commands.Complete(command, result);
         }

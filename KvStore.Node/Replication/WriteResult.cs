@@ -33,14 +33,16 @@ internal abstract record WriteResult
         : Logged(Index, Term, ReplicatedTo, WriteQuorum);
 
     /// <summary>The command was refused, and can safely be retried.</summary>
-    /// <param name="IsUnconfirmed">Whether the command ran, but what it read could not be confirmed.</param>
-    internal sealed record Rejected(string Reason, bool IsUnconfirmed = false) : WriteResult
+    internal sealed record Rejected(string Reason) : WriteResult
     {
         /// <summary>The node is shutting down, so a retry has to go to its successor.</summary>
         public static Rejected Stopping { get; } = new("The node is stopping.") { IsLeadershipInDoubt = true };
 
         /// <summary>Whether the cause is that this node is losing its leadership.</summary>
         public bool IsLeadershipInDoubt { get; init; }
+
+        /// <summary>Whether the command ran, but what it read could not be confirmed.</summary>
+        public bool IsUnconfirmed { get; init; }
     }
 
     /// <summary>This node is not the leader.</summary>

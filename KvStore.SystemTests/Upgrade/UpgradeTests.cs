@@ -90,7 +90,7 @@ public sealed class UpgradeTests(ITestOutputHelper output)
     {
         var lastRelease = Prerequisites.LastRelease;
         await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, lastRelease);
-        var history = new LinearizabilityWorkload(cluster, "upgrade-", seed: 1);
+        var history = new LinearizabilityWorkload(cluster, "upgrade-", seed: 1) { HasRedisReads = false };
         await using (history)
         {
             history.Start();

@@ -12,5 +12,6 @@ internal interface IPendingReply
     long Bytes { get; }
 
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
+    /// <exception cref="LeadershipLostException">The client requires the leader, which this node is not.</exception>
     ValueTask<Reply> GetReplyAsync();
 }

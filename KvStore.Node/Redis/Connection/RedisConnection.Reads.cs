@@ -87,15 +87,24 @@ internal sealed partial class RedisConnection
     }
 
     /// <summary>Returns the error for a read that could not be confirmed.</summary>
-    public Reply RefuseRead(ReadOutcome outcome) => Reply.Error(outcome == ReadOutcome.NotLeader
-        ? "TRYAGAIN This node is no longer the leader, and cannot confirm the read. Send it to the new leader."
-        : "TRYAGAIN Too few followers respond to this leader to confirm the read, so another node may have been "
-            + "elected. Try again, or read a possibly stale value from a follower.");
+    /// <exception cref="LeadershipLostException">The client's proxy can repeat the read on the next leader.</exception>
+    public Reply RefuseRead(ReadOutcome outcome)
+    {
+        if (outcome == ReadOutcome.NotLeader || !listener.Loop.Status.IsWritableLeader)
+        {
+            ThrowIfLeaderRequired();
+        }
+
+        return Reply.Error(outcome == ReadOutcome.NotLeader
+            ? "TRYAGAIN This node is no longer the leader, and cannot confirm the read. Send it to the new leader."
+            : "TRYAGAIN Too few followers respond to this leader to confirm the read, so another node may have been "
+                + "elected. Try again, or read a possibly stale value from a follower.");
+    }
 
     // Returns null if the reply can be sent at once.
     private Task<ReadOutcome>? Confirm(in ReadTicket ticket, LogPosition position)
     {
-        if (!ticket.IsLeader && KnowsNodeIsLeader)
+        if (!ticket.IsLeader && (KnowsNodeIsLeader || RequiresLeader))
         {
             // The client would take a local read for a linearizable one. Reconnecting makes it look for the leader.
             RequestClose();

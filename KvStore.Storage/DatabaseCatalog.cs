@@ -8,6 +8,7 @@ namespace KvStore.Storage;
 /// The catalog is one row of the state machine, so snapshots and backups include it. Until that row is written,
 /// database n is in space n. A flushed database gets a space that has never been used, and the keys of its abandoned
 /// space are deleted in the background by <see cref="Transactions.ActiveExpiration"/>.
+/// The catalog also holds <see cref="KeyspaceEvents"/>, because every transaction has it at hand and validates it.
 /// </remarks>
 internal sealed class DatabaseCatalog
 {
@@ -38,6 +39,7 @@ internal sealed class DatabaseCatalog
     {
         _stored = stored;
         Index = index;
+        KeyspaceEvents = stored.HasKeyspaceEvents ? (KeyspaceEventFlags)stored.KeyspaceEvents : null;
     }
 
     /// <summary>The log index of the entry that wrote the catalog, or 0 if no entry has.</summary>
@@ -45,6 +47,12 @@ internal sealed class DatabaseCatalog
 
     /// <summary>The term of that entry, or 0 if the catalog was read from the state machine.</summary>
     public long Term { get; private init; }
+
+    /// <summary>The cluster's <c>notify-keyspace-events</c>, or null if no client has set it.</summary>
+    public KeyspaceEventFlags? KeyspaceEvents { get; }
+
+    /// <summary>Whether the entry that wrote the catalog gave any database another space.</summary>
+    public bool HasNewAssignments => _stored.Databases.Any(database => database.AssignedIndex == Index);
 
     /// <summary>Decodes the catalog's row.</summary>
     public static DatabaseCatalog Decode(in StateRow row, long term = 0)
@@ -114,6 +122,10 @@ internal sealed class DatabaseCatalog
         stored.NextSpace = checked(stored.NextSpace + 1);
         return new DatabaseCatalog(stored, Index);
     }
+
+    /// <summary>Returns a catalog with another <see cref="KeyspaceEvents"/>.</summary>
+    public DatabaseCatalog WithKeyspaceEvents(KeyspaceEventFlags flags) =>
+        new(new StoredCatalog(_stored) { KeyspaceEvents = (int)flags }, Index);
 
     private static StoredDatabase Assign(int space) => new() { Space = space, AssignedIndex = OwnIndex };
 }

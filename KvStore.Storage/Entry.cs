@@ -26,8 +26,9 @@ internal sealed partial class Entry
     /// <summary>The number of those rows that are top-level keys.</summary>
     public int KeyCount => Block?.KeyCount ?? (IsSingleWrite ? 1 : 0);
 
-    /// <summary>The approximate size of the entry's keys and values.</summary>
-    public int DataBytes => Mutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length : CalculateSize();
+    /// <summary>The approximate size of the entry's keys, values and events.</summary>
+    public int DataBytes =>
+        Mutations.Count == 0 ? Key.Length + Value.Length + PackedRows.Length + Events.Length : CalculateSize();
 
     /// <summary>
     /// The entry's writes, each as a single-row <see cref="Entry"/>. Enumerating packed writes allocates an object per
@@ -64,7 +65,7 @@ internal sealed partial class Entry
     }
 
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
-    public bool AffectsUnlistedKeys => DeletesAll || CatalogPosition is not null;
+    public bool AffectsUnlistedKeys => DeletesAll || DatabaseCatalog.FindIn(this) is { HasNewAssignments: true };
 
     private bool IsSingleWrite => !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
 

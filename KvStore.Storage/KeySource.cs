@@ -22,6 +22,9 @@ internal sealed class KeySource(NodeStore store, bool includesHidden, Random ran
     /// <summary>The latest catalog in the view.</summary>
     public DatabaseCatalog Catalog => Cache.GetCatalog(includesHidden);
 
+    /// <inheritdoc cref="NodeStore.DefaultKeyspaceEvents"/>
+    public KeyspaceEventFlags DefaultKeyspaceEvents => store.DefaultKeyspaceEvents;
+
     /// <summary>Reads one <see cref="StoredKey"/>, even if it has expired.</summary>
     /// <param name="cacheOnly">
     /// True to return <see cref="ReadResult.NotCached"/> instead of blocking on a disk read.

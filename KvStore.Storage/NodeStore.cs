@@ -75,6 +75,9 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>A random ID generated with the store, by which the cluster detects a replaced or wiped disk.</summary>
     public string StoreId { get; private set; }
 
+    /// <summary>What applies while <see cref="DatabaseCatalog.KeyspaceEvents"/> is null. Set at startup.</summary>
+    public KeyspaceEventFlags DefaultKeyspaceEvents { get; set; }
+
     /// <summary>The most recently saved Raft hard state.</summary>
     public HardState HardState
     {

@@ -12,6 +12,9 @@ internal sealed partial class StateCache
     private readonly List<CacheItem> _addedItems = []; // A buffer for the items of the entry that is being added.
     private DatabaseCatalog _appliedCatalog;
 
+    /// <summary>The index of the last added entry that has keyspace events, or 0. Read it on the loop.</summary>
+    public long LastEventIndex { get; private set; }
+
     /// <summary>The counts at the applied index.</summary>
     public SpaceCounts AppliedCounts { get; private set; }
 
@@ -36,6 +39,11 @@ internal sealed partial class StateCache
         if (entry.Replaced.IsEmpty && entry.KeyCount > 0)
         {
             entry.Replaced = ReadReplaced(entry);
+        }
+
+        if (!entry.Events.IsEmpty)
+        {
+            LastEventIndex = entry.Index;
         }
 
         var catalog = DatabaseCatalog.FindIn(entry) ?? _tail.Catalog;

@@ -44,6 +44,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary><c>ALLOW_FLUSH</c>: whether Redis clients are allowed to delete all keys at once.</summary>
     public bool AllowFlush { get; init; }
 
+    /// <summary><c>NOTIFY_KEYSPACE_EVENTS</c>: the keyspace notifications to send until a client sets others.</summary>
+    public KeyspaceEventFlags KeyspaceEvents { get; init; }
+
     /// <summary>
     /// <c>SOCKETS=runtime</c>: whether the .NET runtime's sockets replace the epoll transport. They always do on
     /// systems other than Linux.
@@ -94,6 +97,7 @@ internal sealed record NodeOptions : ReplicaOptions
             RedisPassword = settings.GetString("REDIS_PASSWORD"),
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") == "true",
+            KeyspaceEvents = GetKeyspaceEvents(settings),
         };
         options.ValidateCombinations(settings);
         ValidateSyntax(settings);
@@ -123,6 +127,18 @@ internal sealed record NodeOptions : ReplicaOptions
 
     /// <summary>Returns the address that <c>NODES</c> lists for a node.</summary>
     public Uri GetAddress(string nodeId) => Addresses.First(node => node.Id == nodeId).Address;
+
+    private static KeyspaceEventFlags GetKeyspaceEvents(SettingsReader settings)
+    {
+        const string Name = "NOTIFY_KEYSPACE_EVENTS";
+        var flags = KeyspaceEventSetting.Parse(settings.GetString(Name) ?? "");
+        if (flags is null)
+        {
+            settings.AddError(Name, $"letters from {KeyspaceEventSetting.ValidLetters}, such as KEA");
+        }
+
+        return flags.GetValueOrDefault();
+    }
 
     private static void ValidateSyntax(SettingsReader settings)
     {

@@ -101,7 +101,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
             else
             {
                 var expiresAtMs = write.TtlMs == 0 ? 0 : txn.NowMs + write.TtlMs;
-                txn.Put(write.Key, write.Value, expiresAtMs);
+                txn.SetString(write.Key, write.Value, expiresAtMs);
             }
         }
 

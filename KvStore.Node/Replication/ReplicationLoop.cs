@@ -36,6 +36,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         _time = time;
         _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
         _store = NodeStore.Open(options.DataDirectory, options.NodeId, options.CacheBytes);
+        _store.DefaultKeyspaceEvents = options.KeyspaceEvents;
         try
         {
             _replica = new Replica(options, _store, _output, time, Random.Shared, logger);

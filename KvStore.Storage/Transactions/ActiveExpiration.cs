@@ -148,6 +148,12 @@ internal static class ActiveExpiration
 
         hash.Count -= expired.Count;
         txn.PutRow(key, hash.ToByteArray(), DataType.Hash, row.ExpiresAtMs, row.Position.Index);
+        if (expired.Count > 0)
+        {
+            txn.Notify(
+                KeyspaceEventFlags.Hash, "hexpired", key, expired.Select(item => FieldExpiryRow.GetField(item.Key)));
+        }
+
         return expired.Count;
     }
 }

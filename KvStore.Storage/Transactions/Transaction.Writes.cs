@@ -58,6 +58,30 @@ internal sealed partial class Transaction
         }
     }
 
+    /// <summary>Sets a key to a string like <see cref="Put"/>, with the keyspace events of <c>SET</c>.</summary>
+    /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL. A past one deletes the key.</param>
+    /// <param name="isTtlKept">Whether that expiry is the one that the key had before.</param>
+    public void SetString(
+        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, long expiresAtMs = 0, bool isTtlKept = false)
+    {
+        if (IsPast(expiresAtMs))
+        {
+            Delete(key);
+            return;
+        }
+
+        NotifyOverwriting(key, DataType.String);
+        Put(key, value, expiresAtMs);
+        Notify(KeyspaceEventFlags.String, "set", key);
+        if (expiresAtMs != 0 && !isTtlKept)
+        {
+            Notify(KeyspaceEventFlags.Generic, "expire", key);
+        }
+    }
+
+    /// <summary>Returns whether an expiry in cluster time has passed. 0 stands for no TTL and never has.</summary>
+    public bool IsPast(long expiresAtMs) => expiresAtMs != 0 && expiresAtMs <= StartTimeMs;
+
     /// <summary>
     /// Sets a key to a value read from another key, with its type and TTL. A collection's elements now belong to
     /// <paramref name="key"/>, so the caller must remove the source with <see cref="DeleteRow"/> or pass a copy.
@@ -65,16 +89,19 @@ internal sealed partial class Transaction
     public void PutExisting(ReadOnlyMemory<byte> key, in ReadResult value)
     {
         DeleteElements(key.Span);
-        SetExpiry(key, value, value.ExpiresAtMs);
+        PutRow(key, value.Value!.Value, value.Type, value.ExpiresAtMs, value.Position.Index);
     }
 
-    /// <summary>Changes the expiry of an existing key.</summary>
+    /// <summary>Changes the expiry of an existing key, and records <c>expire</c> or <c>persist</c>.</summary>
     /// <param name="value">The key's current row, from <see cref="Read(ReadOnlySpan{byte})"/>.</param>
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 to remove the TTL.</param>
-    public void SetExpiry(ReadOnlyMemory<byte> key, in ReadResult value, long expiresAtMs) =>
+    public void SetExpiry(ReadOnlyMemory<byte> key, in ReadResult value, long expiresAtMs)
+    {
         PutRow(key, value.Value!.Value, value.Type, expiresAtMs, value.Position.Index);
+        Notify(KeyspaceEventFlags.Generic, expiresAtMs == 0 ? "persist" : "expire", key);
+    }
 
-    /// <summary>Deletes a key and, if it holds a collection, its elements.</summary>
+    /// <summary>Deletes a key and, if it holds a collection, its elements. Records the event <c>del</c>.</summary>
     /// <returns>False if the key was missing or expired, in which case nothing is written.</returns>
     public bool Delete(ReadOnlyMemory<byte> key)
     {
@@ -85,6 +112,7 @@ internal sealed partial class Transaction
 
         DeleteElements(key.Span);
         DeleteRow(key);
+        Notify(KeyspaceEventFlags.Generic, "del", key);
         return true;
     }
 
@@ -123,11 +151,16 @@ internal sealed partial class Transaction
 
     /// <summary>
     /// Deletes the elements of the collection under a key, if any, even if the key has expired. The caller must then
-    /// replace or delete the key's own row.
+    /// replace or delete the key's own row. If the key has expired, this records the event.
     /// </summary>
     public void DeleteElements(ReadOnlySpan<byte> key)
     {
         var current = ReadRow(key);
+        if (RecordsEvents)
+        {
+            NotifyIfExpired(key, current);
+        }
+
         if (current.Type == DataType.String || current.Value is not { } value)
         {
             return;
@@ -174,8 +207,15 @@ internal sealed partial class Transaction
     /// <param name="expiresAtMs">The expiry in cluster time, or 0 for no TTL.</param>
     /// <param name="version">For a collection, the version with which its rows were or would be opened.</param>
     public void PutRow(
-        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0, long version = 0) =>
+        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, DataType type, long expiresAtMs = 0, long version = 0)
+    {
+        if (Records(KeyspaceEventFlags.New) && ReadRow(key.Span).Value is null)
+        {
+            Notify(KeyspaceEventFlags.New, "new", key);
+        }
+
         AddWrite(new StateRow(ToWrittenKey(key), version, value, expiresAtMs, type));
+    }
 
     /// <summary>Deletes a key's own row, without touching any elements.</summary>
     /// <param name="isExpiration">Whether the row is deleted because it has expired.</param>
@@ -187,13 +227,7 @@ internal sealed partial class Transaction
     public bool TryChargeWrite(int bytes)
     {
         WriteCount++;
-        WrittenBytes += bytes;
-        RequireDedicatedThreadIfLarge(WrittenBytes);
-        if (WrittenBytes > MaxLegacyWrittenBytes)
-        {
-            RequireFormat(MinFormatForLargeValues);
-        }
-
+        ChargeWrittenBytes(bytes);
         return !IsTooLarge;
     }
 
@@ -238,6 +272,11 @@ internal sealed partial class Transaction
             Entry!.FlushedDatabase = database;
         }
 
+        if (_events is not null)
+        {
+            Entry?.Events = _events.ToByteString();
+        }
+
         if (_droppedCollectionIds is not null)
         {
             Entry!.DroppedCollectionIds.AddRange(_droppedCollectionIds);
@@ -258,6 +297,16 @@ internal sealed partial class Transaction
         }
 
         return ByteString.CopyFrom(replaced.WrittenSpan);
+    }
+
+    private void ChargeWrittenBytes(int bytes)
+    {
+        WrittenBytes += bytes;
+        RequireDedicatedThreadIfLarge(WrittenBytes);
+        if (WrittenBytes > MaxLegacyWrittenBytes)
+        {
+            RequireFormat(MinFormatForLargeValues);
+        }
     }
 
     private HashSet<ReadOnlyMemory<byte>>? FindNewCollections()
@@ -385,6 +434,7 @@ internal sealed partial class Transaction
         _keyWrites = null;
         _droppedCollectionIds = null;
         _deletesAll = false;
+        _events = null;
         WriteCount = 0;
         WrittenBytes = 0;
         Entry = null;

@@ -89,7 +89,7 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// <summary>How many more bytes may be read before the transaction <see cref="IsTooLarge"/>.</summary>
     public long RemainingReadBytes { get; set; }
 
-    /// <summary>The size of all written keys and values, including writes that later ones replaced.</summary>
+    /// <summary>The size of all written keys, values and events, including writes that later ones replaced.</summary>
     public long WrittenBytes { get; private set; }
 
     /// <summary>

@@ -79,7 +79,7 @@ internal sealed class ConsumerGroup
 
     public bool HasConsumer(ReadOnlyMemory<byte> consumer) => Collection.Get(GetConsumerKey(consumer)) is not null;
 
-    /// <summary>Updates a consumer's seen time, creating the consumer if necessary.</summary>
+    /// <summary>Updates a consumer's seen time, and creates the consumer with a keyspace event if necessary.</summary>
     /// <param name="isActive">Whether entries were delivered, which also updates the active time.</param>
     /// <returns>True if the consumer was created.</returns>
     public bool TouchConsumer(ReadOnlyMemory<byte> consumer, long nowMs, bool isActive)
@@ -89,6 +89,11 @@ internal sealed class ConsumerGroup
             : null;
         var activeTimeMs = isActive ? nowMs : previous?.ActiveTimeMs ?? 0;
         PutConsumer(consumer, new ConsumerState { SeenTimeMs = nowMs, ActiveTimeMs = activeTimeMs });
+        if (previous is null)
+        {
+            _stream.Transaction.Notify(KeyspaceEventFlags.Stream, "xgroup-createconsumer", Collection.Key);
+        }
+
         return previous is null;
     }
 

@@ -118,6 +118,7 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 
         UpdateExpiryIndex(name.Span, field.ExpiresAtMs, newMs: 0);
         collection.RemoveRow(name);
+        collection.TrackField(name);
         Metadata.Count--;
         if (collection.Count > 0 && Count == 0)
         {
@@ -191,6 +192,7 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 
         UpdateExpiryIndex(name.Span, previous?.ExpiresAtMs ?? 0, expiresAtMs);
         collection.PutRow(name, value, expiresAtMs);
+        collection.TrackField(name);
     }
 
     // The value of an expired field does not count toward the read limit, just as if the field had been deleted.

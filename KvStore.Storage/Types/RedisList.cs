@@ -16,6 +16,8 @@ internal sealed class RedisList(StoredCollection collection)
     // At a million pushes per second on one side, the positions last for four years.
     private const long Spacing = 1 << 16;
 
+    public StoredCollection Collection => collection;
+
     public long Count => collection.Count;
 
     private CollectionMetadata Metadata => collection.Metadata;

@@ -23,6 +23,9 @@ internal sealed class StoredCollection(
 {
     private OrderedRows? _rows;
     private bool _isModified;
+    private List<ReadOnlyMemory<byte>>? _changedFields;
+
+    public ReadOnlyMemory<byte> Key => key;
 
     /// <summary>The metadata. Changes to it are saved only if the collection is marked as modified.</summary>
     public CollectionMetadata Metadata => metadata;
@@ -65,6 +68,29 @@ internal sealed class StoredCollection(
         {
             ReplacesKey = true,
         };
+
+    /// <summary>
+    /// Replaces a key's value with a new collection, as the commands that store a result do. An empty result deletes
+    /// the key.
+    /// </summary>
+    /// <param name="eventName">The keyspace event for a result that is not empty.</param>
+    /// <param name="fill">Adds the elements. It must not read the key.</param>
+    /// <returns>The number of elements.</returns>
+    public static long Store(
+        Transaction txn, ReadOnlyMemory<byte> key, DataType type, string eventName, Action<StoredCollection> fill)
+    {
+        var collection = Create(txn, key, type);
+        fill(collection);
+        if (collection.Count == 0)
+        {
+            txn.Delete(key);
+            return 0;
+        }
+
+        txn.NotifyOverwriting(key, type);
+        collection.Notify(eventName);
+        return collection.Count;
+    }
 
     /// <summary>Copies a value's element rows to a new ID. An inline string is returned unchanged.</summary>
     /// <param name="value">The current value of <paramref name="key"/>.</param>
@@ -159,6 +185,50 @@ internal sealed class StoredCollection(
         {
             _isModified = true;
             txn.TrackModified(this);
+        }
+    }
+
+    /// <summary>Remembers a hash field for the next <see cref="Notify"/>, if events name fields.</summary>
+    public void TrackField(ReadOnlyMemory<byte> name)
+    {
+        if (txn.RecordsFields)
+        {
+            _changedFields ??= [];
+            _changedFields.Add(name);
+        }
+    }
+
+    /// <summary>
+    /// Records keyspace events for the changes since the last flush, and does nothing if there are none. The events
+    /// follow <c>new</c> if the changes create the key, and precede <c>del</c> if they delete it.
+    /// </summary>
+    /// <remarks>This may flush the collection, so call it after the changes that it describes.</remarks>
+    /// <param name="names">Redis's names for the events, which have the class of the collection's type.</param>
+    public void Notify(params ReadOnlySpan<string> names)
+    {
+        if (!_isModified || !txn.RecordsEvents)
+        {
+            return;
+        }
+
+        Flush();
+        var eventClass = type switch
+        {
+            DataType.Hash => KeyspaceEventFlags.Hash,
+            DataType.List => KeyspaceEventFlags.List,
+            DataType.Set => KeyspaceEventFlags.Set,
+            DataType.SortedSet => KeyspaceEventFlags.SortedSet,
+            _ => KeyspaceEventFlags.Stream,
+        };
+        foreach (var name in names)
+        {
+            txn.Notify(eventClass, name, key, _changedFields);
+        }
+
+        _changedFields = null;
+        if (Count == 0 && type != DataType.Stream)
+        {
+            txn.Notify(KeyspaceEventFlags.Generic, "del", key);
         }
     }
 

@@ -47,6 +47,9 @@ internal sealed class StoredString
     /// <summary>The length in bytes, including unsaved changes.</summary>
     public int Length { get; private set; }
 
+    /// <summary>Whether <see cref="Save"/> has anything to write.</summary>
+    public bool IsModified => _changedPages is not null;
+
     /// <summary>The summary that the string was last saved with, if any.</summary>
     public HyperLogLogSummary? HyperLogLogSummary => _chunked?.Metadata.HyperLogLog;
 

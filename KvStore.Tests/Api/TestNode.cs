@@ -34,6 +34,7 @@ public sealed class TestNode : IAsyncDisposable
         ["REDIS_PUBLIC_PORT"] = "",
         ["REDIS_PASSWORD"] = "",
         ["ALLOW_FLUSH"] = "",
+        ["NOTIFY_KEYSPACE_EVENTS"] = "",
         ["CACHE_SIZE_MB"] = "",
         ["SOCKETS"] = "",
         ["OTEL_EXPORTER_OTLP_ENDPOINT"] = "",

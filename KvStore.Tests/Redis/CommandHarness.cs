@@ -1,6 +1,7 @@
 using System.Buffers;
 using Google.Protobuf;
 using KvStore.Node.Redis.Connection;
+using KvStore.Node.Redis.PubSub;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -22,6 +23,7 @@ internal sealed class CommandHarness : IDisposable
 
     private readonly MemoryDisk _disk = new();
     private readonly Random _random;
+    private readonly List<Publication> _notifications = [];
     private NodeStore _store;
     private long _cacheBytes;
 
@@ -158,6 +160,24 @@ internal sealed class CommandHarness : IDisposable
         return hasMoreFields || hasMoreKeys;
     }
 
+    /// <summary>Sets <c>notify-keyspace-events</c>.</summary>
+    public void SetKeyspaceEvents(string letters) => RunAndLog(
+        (txn, _) =>
+        {
+            txn.SetKeyspaceEvents(KeyspaceEventSetting.Parse(letters)!.Value);
+            return Reply.Ok;
+        },
+        request: default);
+
+    /// <summary>Returns the keyspace events since the last call, as in <see cref="KeyspaceEventTables"/>.</summary>
+    public string DequeueEvents()
+    {
+        var events = _notifications.ConvertAll(message => KeyspaceEventTables.Describe(
+            Encoding.UTF8.GetString(message.Channel.Span), Encoding.UTF8.GetString(message.Body.Span)));
+        _notifications.Clear();
+        return string.Join(", ", events);
+    }
+
     /// <summary>Applies all writes and restarts the store, which leaves its cache empty.</summary>
     /// <param name="cacheBytes">The new size of the cache, or null to keep it.</param>
     public void Reopen(long? cacheBytes = null)
@@ -235,6 +255,7 @@ internal sealed class CommandHarness : IDisposable
         _store.AppendRow(new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString()));
         _store.Commit(null);
         _store.MakeVisible(entry.Index);
+        _notifications.AddRange(KeyspaceNotifications.GetPublications(entry));
         if (_random.Next(10) == 0)
         {
             ApplyAll();

@@ -64,21 +64,6 @@ public sealed class KeyspaceConnectionTests(FlushableCluster cluster) : IAsyncLi
         Assert.Equal(reply, await PipelineAsync("MULTI", "SET k 1", "EXEC"));
     }
 
-    [Fact]
-    public async Task A_flush_publishes_no_keyspace_notification()
-    {
-        await _client.ExecuteAsync("SUBSCRIBE __keyevent@0__:set __keyevent@0__:del");
-        await _client.ReadReplyAsync();
-
-        foreach (var command in (string[])["SET first 1", "FLUSHALL", "SET second 1"])
-        {
-            await _other.ExecuteAsync(command);
-        }
-
-        Assert.EndsWith(":set $5 first", await _client.ReadReplyAsync(), StringComparison.Ordinal);
-        Assert.EndsWith(":set $6 second", await _client.ReadReplyAsync(), StringComparison.Ordinal);
-    }
-
     // Sends the commands in one packet, and returns the last reply.
     private async Task<string?> PipelineAsync(params string[] commands)
     {

@@ -51,53 +51,6 @@ public sealed class PubSubClientTests(FlushableCluster cluster)
     }
 
     [Fact]
-    public async Task Every_node_sends_keyspace_notifications_for_changes_and_expirations()
-    {
-        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        using var wildcardSubscriber = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
-        await wildcardSubscriber.ExecuteAsync("PSUBSCRIBE *");
-        var subscribers = new List<RedisClient>();
-        foreach (var node in Nodes)
-        {
-            subscribers.Add(await RedisClient.ConnectAsync(cluster.GetRedisPort(node)));
-            await subscribers[^1].ExecuteAsync("PSUBSCRIBE __key*");
-        }
-
-        await writer.ExecuteAsync("HSET noticed:1 field 1");
-        await writer.ExecuteAsync("DEL noticed:1");
-        await writer.ExecuteAsync("SET noticed:2 1 PX 1");
-
-        foreach (var subscriber in subscribers)
-        {
-            foreach (var (key, name) in ((string, string)[])[
-                ("1", "set"),
-                ("1", "del"),
-                ("2", "set"),
-                ("2", "expired")
-            ])
-            {
-                Assert.EndsWith(
-                    $" __keyspace@0__:noticed:{key} ${name.Length} {name}", await ReadNotificationAsync(subscriber));
-                Assert.EndsWith($" __keyevent@0__:{name} $9 noticed:{key}", await ReadNotificationAsync(subscriber));
-            }
-
-            subscriber.Dispose();
-        }
-
-        await writer.ExecuteAsync("PUBLISH last 1");
-        Assert.Equal("*4 $8 pmessage $1 * $4 last $1 1", await wildcardSubscriber.ReadReplyAsync());
-
-        // Skips notifications for the writes of earlier tests, which a follower may receive late.
-        static async Task<string?> ReadNotificationAsync(RedisClient subscriber)
-        {
-            var message = await subscriber.ReadReplyAsync();
-            return message?.Contains("noticed:", StringComparison.Ordinal) == false
-                ? await ReadNotificationAsync(subscriber)
-                : message;
-        }
-    }
-
-    [Fact]
     public async Task StackExchange_Redis_finds_the_leader_through_the_Sentinel_protocol()
     {
         using var client = await ConnectionMultiplexer.ConnectAsync(

@@ -14,11 +14,10 @@ public sealed class ServerTests(FlushableCluster cluster)
     [InlineData(
         "CONFIG SET hz x",
         "-ERR CONFIG SET failed (possibly related to argument 'hz') - argument couldn't be parsed into an integer")]
-    [InlineData("CONFIG GET notify*", "*2 $22 notify-keyspace-events $3 AKE")]
-    [InlineData("CONFIG SET notify-keyspace-events AKE", "+OK")]
+    [InlineData("CONFIG GET notify*", "*2 $22 notify-keyspace-events $0")]
     [InlineData("CONFIG SET notify-keyspace-events q",
         "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - "
-        + "Invalid event class character")]
+        + "Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.")]
     [InlineData("CONFIG SET foo 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'foo'")]
     [InlineData("CONFIG RESETSTAT", "+OK")]
     [InlineData("CONFIG REWRITE", "-ERR The server is running without a config file")]

@@ -29,8 +29,8 @@ internal sealed class PubSubBroker(PubSubRelay relay)
     private int _patternSubscriptionCount;
     private int _monitorCount;
 
-    /// <summary>Whether any client of this node has subscribed to keyspace notifications.</summary>
-    public bool HasKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
+    /// <summary>Whether any client of this node has subscribed to a keyspace channel or to a pattern.</summary>
+    public bool MayHaveKeyspaceSubscribers => Volatile.Read(ref _keyspaceSubscriptionCount) > 0;
 
     /// <summary>Whether any client of this node is running <c>MONITOR</c>.</summary>
     public bool HasMonitors => Volatile.Read(ref _monitorCount) > 0;
@@ -115,7 +115,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         }
 
         return Find(ChannelKind.Plain, channel.Span, out _).Length + _subscribers[(int)ChannelKind.Pattern]
-            .Sum(pattern => MatchesPattern(pattern.Key.Span, channel.Span) ? pattern.Value.Length : 0);
+            .Sum(pattern => Glob.IsMatch(pattern.Key.Span, channel.Span) ? pattern.Value.Length : 0);
     }
 
     /// <summary>Delivers a message to the subscribers on this node only.</summary>
@@ -133,7 +133,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
 
         foreach (var (pattern, patternSubscribers) in _subscribers[(int)ChannelKind.Pattern])
         {
-            if (MatchesPattern(pattern.Span, channel.Span))
+            if (Glob.IsMatch(pattern.Span, channel.Span))
             {
                 receiverCount += Deliver(
                     ChannelKind.Pattern, pattern, patternSubscribers, pattern.Memory, channel, publication.Body);
@@ -206,10 +206,6 @@ internal sealed class PubSubBroker(PubSubRelay relay)
         return counts;
     }
 
-    private static bool MatchesPattern(ReadOnlySpan<byte> pattern, ReadOnlySpan<byte> channel) =>
-        Glob.IsMatch(pattern, channel)
-        && (KeyspaceChannel.HasKeyspacePrefix(pattern) || !KeyspaceChannel.HasKeyspacePrefix(channel));
-
     // The message is serialized once and shared by all subscribers.
     private static int Deliver(
         ChannelKind kind, ByteString name, Subscriber[] subscribers, params ReadOnlySpan<ReadOnlyMemory<byte>> elements)
@@ -252,7 +248,7 @@ internal sealed class PubSubBroker(PubSubRelay relay)
             Interlocked.Add(ref _patternSubscriptionCount, delta);
         }
 
-        if (KeyspaceChannel.HasKeyspacePrefix(name.Span))
+        if (kind == ChannelKind.Pattern || KeyspaceNotifications.IsKeyspaceChannel(name.Span))
         {
             Interlocked.Add(ref _keyspaceSubscriptionCount, delta);
         }

@@ -77,7 +77,9 @@ internal static class FieldExpiryCommands
     private static Reply HPersist(Transaction txn, Arguments request)
     {
         var hash = RedisHash.Find(txn, request[1]);
-        return Reply.Array(ParseFields(request).Select(Persist));
+        var reply = Reply.Array(ParseFields(request).Select(Persist));
+        hash?.Collection.Notify("hpersist");
+        return reply;
 
         Reply Persist(ReadOnlyMemory<byte> name)
         {
@@ -112,12 +114,21 @@ internal static class FieldExpiryCommands
             return 0;
         }
 
+        // As in Redis, an expiry in the past sets the fields and then deletes them.
+        var isPast = txn.IsPast(expiry.ExpiresAtMs);
         foreach (var index in fieldIndexes)
         {
             var expiresAtMs = expiry.HasKeyword
                 ? hash.FindField(request[index].Span)?.ExpiresAtMs ?? 0
                 : expiry.ExpiresAtMs;
-            PutUnlessExpired(txn, hash, request[index], request[index + 1], expiresAtMs);
+            hash.Put(request[index], request[index + 1], isPast ? 0 : expiresAtMs);
+        }
+
+        hash.Collection.Notify(expiry.ExpiresAtMs == 0 || isPast ? ["hset"] : ["hset", "hexpire"]);
+        if (isPast)
+        {
+            Array.ForEach(fieldIndexes, index => hash.Remove(request[index]));
+            hash.Collection.Notify("hdel");
         }
 
         return 1;
@@ -147,7 +158,9 @@ internal static class FieldExpiryCommands
         var expiry = new ExpiryOption(txn, request, keyword: "PERSIST");
         var fieldIndexes = ParseFieldsAndOptions(
             request, start: 2, argumentsPerField: 1, InvalidFieldCount, expiry.Parse);
-        return GetAndUpdate(hash, [.. fieldIndexes.Select(index => request[index])], UpdateExpiry);
+        var reply = GetAndUpdate(hash, [.. fieldIndexes.Select(index => request[index])], UpdateExpiry);
+        hash?.Collection.Notify(GetEventName(txn, expiry.ExpiresAtMs));
+        return reply;
 
         void UpdateExpiry(Row field)
         {
@@ -162,7 +175,9 @@ internal static class FieldExpiryCommands
     private static Reply HGetDel(Transaction txn, Arguments request)
     {
         var hash = RedisHash.Find(txn, request[1]);
-        return GetAndUpdate(hash, ParseFields(request), field => hash!.Remove(field.Key));
+        var reply = GetAndUpdate(hash, ParseFields(request), field => hash!.Remove(field.Key));
+        hash?.Collection.Notify("hdel");
+        return reply;
     }
 
     private static Reply GetExpiries(Transaction txn, Arguments request, ExpiryFormat format)
@@ -191,7 +206,9 @@ internal static class FieldExpiryCommands
         string? condition = null;
         var fieldIndexes = ParseFieldsAndOptions(
             request, start: 3, argumentsPerField: 1, "ERR Parameter `numFields` should be greater than 0", ParseOption);
-        return Reply.Array(fieldIndexes.Select(index => SetExpiry(request[index])));
+        var reply = Reply.Array(fieldIndexes.Select(index => SetExpiry(request[index])));
+        hash?.Collection.Notify(GetEventName(txn, expiresAtMs));
+        return reply;
 
         int ParseOption(int index)
         {
@@ -246,6 +263,14 @@ internal static class FieldExpiryCommands
 
         return reply;
     }
+
+    // The keyspace event for giving fields a new expiry.
+    private static string GetEventName(Transaction txn, long expiresAtMs) => expiresAtMs switch
+    {
+        0 => "hpersist",
+        _ when txn.IsPast(expiresAtMs) => "hdel",
+        _ => "hexpire",
+    };
 
     // An expiry in the past deletes the field, and then the result is false.
     private static bool PutUnlessExpired(

@@ -102,11 +102,12 @@ internal static class GeoSearchCommands
         CommandException.ThrowIf(
             radiusIndex == 0 && boxIndex == 0, $"ERR exactly one of BYRADIUS and BYBOX can be specified for {command}");
         var shape = boxIndex > 0 ? ParseBox(request, boxIndex) : ParseCircle(request, radiusIndex);
-        return Execute(txn, set, new Query(point, member, shape, options, destination));
+        return Execute(txn, set, new Query(point, member, shape, options, destination), "geosearchstore");
     }
 
     private static Reply SearchRadius(Transaction txn, Arguments request, int radiusIndex, bool allowsStore)
     {
+        const string EventName = "georadiusstore";
         var set = RedisSortedSet.Find(txn, request[1]);
         var options = request.ParseOptions(radiusIndex + 2, RadiusOptions);
         var destination = options["STORE"] ?? options["STOREDIST"];
@@ -116,12 +117,12 @@ internal static class GeoSearchCommands
         {
             var point = GeoCommands.ParsePoint(request, 2);
             var circle = ParseCircle(request, radiusIndex);
-            return Execute(txn, set, new Query(point, CenterMember: null, circle, options, destination));
+            return Execute(txn, set, new Query(point, CenterMember: null, circle, options, destination), EventName);
         }
 
         // For a missing key, GEORADIUSBYMEMBER does not validate the radius.
         var shape = set is null ? default : ParseCircle(request, radiusIndex);
-        return Execute(txn, set, new Query(CenterPoint: null, request[2], shape, options, destination));
+        return Execute(txn, set, new Query(CenterPoint: null, request[2], shape, options, destination), EventName);
     }
 
     // The subject parameter is the command or option that the error message names.
@@ -160,7 +161,7 @@ internal static class GeoSearchCommands
         return length;
     }
 
-    private static Reply Execute(Transaction txn, RedisSortedSet? set, Query query)
+    private static Reply Execute(Transaction txn, RedisSortedSet? set, Query query, string storeEventName)
     {
         var options = query.Options;
         var count = options.GetInteger("COUNT") ?? int.MaxValue;
@@ -177,7 +178,7 @@ internal static class GeoSearchCommands
         var members = options.Has("STOREDIST")
             ? matches.Select(match => match.Member with { Score = match.DistanceMeters / query.Shape.MetersPerUnit })
             : matches.Select(match => match.Member);
-        return SortedSetCommands.Store(txn, destination, [.. members]);
+        return SortedSetCommands.Store(txn, destination, [.. members], storeEventName);
     }
 
     // Scans the geohash ranges that cover the area, and filters out the members that lie outside it.

@@ -105,6 +105,7 @@ internal static class HashCommands
             }
         }
 
+        hash.Collection.Notify("hset");
         return added;
     }
 
@@ -120,8 +121,17 @@ internal static class HashCommands
         FindField(txn, request) is null ? HSet(txn, request) : 0;
 
     /// <summary><c>HDEL key field [field ...]</c></summary>
-    private static Reply HDel(Transaction txn, Arguments request) =>
-        RedisHash.Find(txn, request[1]) is { } hash ? request.Rest.Skip(1).Count(hash.Remove) : 0;
+    private static Reply HDel(Transaction txn, Arguments request)
+    {
+        if (RedisHash.Find(txn, request[1]) is not { } hash)
+        {
+            return 0;
+        }
+
+        var removed = request.Rest.Skip(1).Count(hash.Remove);
+        hash.Collection.Notify("hdel");
+        return removed;
+    }
 
     /// <summary><c>HINCRBY key field increment</c>. The field keeps its TTL.</summary>
     private static Reply HIncrBy(Transaction txn, Arguments request)
@@ -134,6 +144,7 @@ internal static class HashCommands
             sum = NumericString.AddInteger(current, increment, "ERR hash value is not an integer");
             return Encoding.ASCII.GetBytes($"{sum}");
         });
+        hash.Collection.Notify("hincrby");
         return sum;
     }
 
@@ -141,8 +152,10 @@ internal static class HashCommands
     private static Reply HIncrByFloat(Transaction txn, Arguments request)
     {
         var hash = RedisHash.FindOrCreate(txn, request[1]);
-        return hash.Update(request[2], current => NumericString.AddFloat(
+        var sum = hash.Update(request[2], current => NumericString.AddFloat(
             current, request[3], "ERR hash value is not a float", "ERR value is NaN or Infinity"));
+        hash.Collection.Notify("hincrbyfloat");
+        return sum;
     }
 
     private static Row? FindField(Transaction txn, Arguments request) =>

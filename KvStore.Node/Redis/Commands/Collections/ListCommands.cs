@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
@@ -108,6 +109,7 @@ internal static class ListCommands
         var list = RedisList.Find(txn, request[1]) ?? throw new CommandException("ERR no such key");
         var index = ResolveIndex(list, request.GetInteger(2)) ?? throw new CommandException("ERR index out of range");
         list.Set(index, request[3]);
+        list.Collection.Notify("lset");
         return Reply.Ok;
     }
 
@@ -121,14 +123,19 @@ internal static class ListCommands
             return 0;
         }
 
-        return list.Insert(request[3].Span, request[4], isBefore) ? list.Count : -1;
+        var isInserted = list.Insert(request[3].Span, request[4], isBefore);
+        list.Collection.Notify("linsert");
+        return isInserted ? list.Count : -1;
     }
 
     /// <summary><c>LREM key count element</c></summary>
     private static Reply LRem(Transaction txn, Arguments request)
     {
         var count = request.GetInteger(2, min: -long.MaxValue);
-        return RedisList.Find(txn, request[1])?.Remove(request[3], count) ?? 0;
+        var list = RedisList.Find(txn, request[1]);
+        var removed = list?.Remove(request[3], count) ?? 0;
+        list?.Collection.Notify("lrem");
+        return removed;
     }
 
     /// <summary><c>LTRIM key start stop</c></summary>
@@ -140,6 +147,12 @@ internal static class ListCommands
             var (first, last) = range.Resolve(list.Count);
             var isEmpty = first > last;
             list.Trim(isEmpty ? 0 : first, count: isEmpty ? 0 : last - first + 1);
+            if (txn.Records(KeyspaceEventFlags.List))
+            {
+                list.Collection.MarkModified(); // Redis has the event even if nothing is removed, and it needs a write.
+            }
+
+            list.Collection.Notify("ltrim");
         }
 
         return Reply.Ok;
@@ -152,6 +165,7 @@ internal static class ListCommands
             list.Push(request[i], isLeft);
         }
 
+        list.Collection.Notify(isLeft ? "lpush" : "rpush");
         return list.Count;
     }
 

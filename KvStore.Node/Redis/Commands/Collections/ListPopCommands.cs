@@ -81,13 +81,13 @@ internal static class ListPopCommands
             return hasCount ? Reply.NullArray : Reply.Null;
         }
 
-        return hasCount ? PopElements(list, count, isLeft) : list.Pop(isLeft);
+        return hasCount ? PopElements(list, count, isLeft) : PopElement(list, isLeft);
     }
 
     private static Reply PopFromAnyKey(Transaction txn, Arguments request, bool isLeft) => KeyWait.PopFromFirst(
         request.Rest.SkipLast(1),
         key => RedisList.Find(txn, key),
-        (key, list) => new Reply[] { key, list.Pop(isLeft) });
+        (key, list) => new Reply[] { key, PopElement(list, isLeft) });
 
     private static Reply MultiPop(Transaction txn, Arguments request, int numKeysIndex)
     {
@@ -107,6 +107,15 @@ internal static class ListPopCommands
         }
     }
 
+    private static ReadOnlyMemory<byte> PopElement(RedisList list, bool isLeft)
+    {
+        var element = list.Pop(isLeft);
+        NotifyPop(list, isLeft);
+        return element;
+    }
+
+    private static void NotifyPop(RedisList list, bool isLeft) => list.Collection.Notify(isLeft ? "lpop" : "rpop");
+
     // Returns the popped elements as an array. If that reply would be too large, returns an error and pops nothing.
     private static Reply PopElements(RedisList list, long count, bool isLeft)
     {
@@ -115,6 +124,7 @@ internal static class ListPopCommands
         if (reply.Kind != ReplyKind.Error && count > 0)
         {
             list.Trim(isLeft ? count : 0, list.Count - count);
+            NotifyPop(list, isLeft);
         }
 
         return reply;
@@ -132,6 +142,9 @@ internal static class ListPopCommands
         var destination = isRotation ? source : RedisList.FindOrCreate(txn, request[2]);
         var element = source.Pop(fromLeft);
         destination.Push(element, toLeft);
+        destination.Collection.Notify(toLeft ? "lpush" : "rpush");
+        source.Collection.MarkModified(); // In a rotation, the first event has flushed both changes.
+        NotifyPop(source, fromLeft);
         return element;
     }
 }

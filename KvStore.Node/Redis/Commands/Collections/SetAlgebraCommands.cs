@@ -140,15 +140,19 @@ internal static class SetAlgebraCommands
         Transaction txn, IEnumerable<ReadOnlyMemory<byte>> keys, Operation operation) =>
         Combine(operation, FindSets(txn, keys), Math.Max);
 
-    private static int StoreSet(Transaction txn, Arguments request, Operation operation)
+    private static long StoreSet(Transaction txn, Arguments request, Operation operation)
     {
         // The result is read in full before the destination is replaced, because it can be one of the sources.
         var members = CombineSets(txn, request.Rest.Skip(1), operation).ToList();
-        txn.Delete(request[1]);
-        var destination = RedisSet.FindOrCreate(txn, request[1]);
-        members.ForEach(member => destination.AddNew(member.Member));
-        return members.Count;
+        return StoredCollection.Store(txn, request[1], DataType.Set, GetEventName(request), collection =>
+        {
+            var destination = new RedisSet(txn, collection);
+            members.ForEach(member => destination.AddNew(member.Member));
+        });
     }
+
+    // The keyspace event of each command that stores its result has the command's name.
+    private static string GetEventName(Arguments request) => request.GetString(0).ToLowerInvariant();
 
     private static Reply GetSortedSet(Transaction txn, Arguments request, Operation operation)
     {
@@ -159,7 +163,7 @@ internal static class SetAlgebraCommands
     private static Reply StoreSortedSet(Transaction txn, Arguments request, Operation operation)
     {
         var (members, _) = CombineSortedSets(txn, request, operation, isStore: true);
-        return SortedSetCommands.Store(txn, request[1], members);
+        return SortedSetCommands.Store(txn, request[1], members, GetEventName(request));
     }
 
     private static (List<ScoredMember> Members, bool WithScores) CombineSortedSets(

@@ -2,6 +2,7 @@ using KvStore.Node.Redis.Commands.Keys;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
@@ -37,12 +38,22 @@ internal static class SetCommands
             set.Add(request[i]);
         }
 
+        set.Collection.Notify("sadd");
         return set.Count - oldCount;
     }
 
     /// <summary><c>SREM key member [member ...]</c></summary>
-    private static Reply SRem(Transaction txn, Arguments request) =>
-        RedisSet.Find(txn, request[1]) is { } set ? request.Rest.Skip(1).Count(member => set.Remove(member.Span)) : 0;
+    private static Reply SRem(Transaction txn, Arguments request)
+    {
+        if (RedisSet.Find(txn, request[1]) is not { } set)
+        {
+            return 0;
+        }
+
+        var removed = request.Rest.Skip(1).Count(member => set.Remove(member.Span));
+        set.Collection.Notify("srem");
+        return removed;
+    }
 
     /// <summary><c>SMEMBERS key</c></summary>
     private static Reply SMembers(Transaction txn, Arguments request)
@@ -95,6 +106,7 @@ internal static class SetCommands
 
         if (members.Count == set.Count)
         {
+            txn.Notify(KeyspaceEventFlags.Set, "spop", request[1]);
             txn.Delete(request[1]); // Deleting the key logs one range deletion for a large set, not every member.
         }
         else
@@ -103,6 +115,8 @@ internal static class SetCommands
             {
                 set.Remove(member.Span);
             }
+
+            set.Collection.Notify("spop");
         }
 
         return hasCount ? reply.As(ReplyKind.Set) : reply.Items!.FirstOrDefault(Reply.Null);
@@ -147,8 +161,10 @@ internal static class SetCommands
         if (!request[1].Span.SequenceEqual(request[2].Span))
         {
             source.Remove(member.Span);
+            source.Collection.Notify("srem");
             destination ??= RedisSet.FindOrCreate(txn, request[2]);
             destination.Add(member);
+            destination.Collection.Notify("sadd");
         }
 
         return 1;

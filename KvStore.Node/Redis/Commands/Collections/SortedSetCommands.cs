@@ -78,21 +78,18 @@ internal static class SortedSetCommands
             }
         }
 
+        set.Collection.Notify("zadd");
         return options.Has("CH") ? changed : set.Count - oldCount;
     }
 
     /// <summary>Replaces a key's value with a sorted set of distinct members, and returns their number.</summary>
-    public static int Store(Transaction txn, ReadOnlyMemory<byte> key, List<ScoredMember> members)
-    {
-        txn.Delete(key);
-        var set = RedisSortedSet.FindOrCreate(txn, key);
-        foreach (var (member, score) in members)
+    /// <param name="eventName">The keyspace event, unless there are no members and the key is deleted.</param>
+    public static long Store(Transaction txn, ReadOnlyMemory<byte> key, List<ScoredMember> members, string eventName) =>
+        StoredCollection.Store(txn, key, DataType.SortedSet, eventName, collection =>
         {
-            set.Put(member.Span, score, oldScore: null);
-        }
-
-        return members.Count;
-    }
+            var set = new RedisSortedSet(collection);
+            members.ForEach(member => set.Put(member.Member.Span, member.Score, oldScore: null));
+        });
 
     /// <summary><c>ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]</c></summary>
     private static Reply ZAdd(Transaction txn, Arguments request)
@@ -146,6 +143,7 @@ internal static class SortedSetCommands
         }
 
         set.Remove(members);
+        set.Collection.Notify("zrem");
         return members.Count;
     }
 
@@ -209,7 +207,9 @@ internal static class SortedSetCommands
         var set = RedisSortedSet.FindOrCreate(txn, request[1]);
         var oldScore = set.GetScore(member);
         var newScore = increment + (oldScore ?? 0);
-        return TrySetScore(set, member, oldScore, newScore, options) ? ToReply(newScore) : Reply.Null;
+        var isAllowed = TrySetScore(set, member, oldScore, newScore, options);
+        set.Collection.Notify("zincr");
+        return isAllowed ? ToReply(newScore) : Reply.Null;
     }
 
     // Returns false if NX, XX, GT or LT prevents the update. The old score is null for a new member.

@@ -51,6 +51,12 @@ internal static class SortedSetPopCommands
 
     private static KeyWait WaitForCountedKeys(Arguments request) => KeyWait.ForCountedKeys(DataType.SortedSet, request);
 
+    private static void Remove(RedisSortedSet set, List<ScoredMember> members, bool isMax)
+    {
+        set.Remove(members);
+        set.Collection.Notify(isMax ? "zpopmax" : "zpopmin");
+    }
+
     private static Reply Pop(Transaction txn, Arguments request, bool isMax)
     {
         CommandException.ThrowIf(request.Count > 3);
@@ -61,7 +67,7 @@ internal static class SortedSetPopCommands
         var reply = SortedSetCommands.ToReply(members, withScores: true);
         if (set is not null && reply.Kind != ReplyKind.Error)
         {
-            set.Remove(members);
+            Remove(set, members, isMax);
         }
 
         // Without a count, the reply is a flat array even in RESP3.
@@ -75,7 +81,7 @@ internal static class SortedSetPopCommands
         Reply PopFrom(ReadOnlyMemory<byte> key, RedisSortedSet set)
         {
             var members = set.ScanByRank(limit: 1, isReverse: isMax).ToList();
-            set.Remove(members);
+            Remove(set, members, isMax);
             var (member, score) = members.FirstOrDefault();
             return new[] { key, member, SortedSetCommands.ToReply(score) };
         }
@@ -103,7 +109,7 @@ internal static class SortedSetPopCommands
                 return pairs;
             }
 
-            set.Remove(members);
+            Remove(set, members, isMax);
             return new[] { key, pairs };
         }
     }

@@ -65,19 +65,21 @@ internal static class SortedSetRangeCommands
     {
         var range = RangeRequest.Parse(request, boundsIndex: 3);
         CommandException.ThrowIf(range.WithScores);
-        return SortedSetCommands.Store(txn, request[1], [.. range.Select(RedisSortedSet.Find(txn, request[2]))]);
+        var members = range.Select(RedisSortedSet.Find(txn, request[2])).ToList();
+        return SortedSetCommands.Store(txn, request[1], members, "zrangestore");
     }
 
     /// <summary><c>ZREMRANGEBYRANK key start stop</c></summary>
     private static Reply ZRemRangeByRank(Transaction txn, Arguments request) =>
-        RemoveRange(txn, request, RangeKind.Rank);
+        RemoveRange(txn, request, RangeKind.Rank, "zremrangebyrank");
 
     /// <summary><c>ZREMRANGEBYSCORE key min max</c></summary>
     private static Reply ZRemRangeByScore(Transaction txn, Arguments request) =>
-        RemoveRange(txn, request, RangeKind.Score);
+        RemoveRange(txn, request, RangeKind.Score, "zremrangebyscore");
 
     /// <summary><c>ZREMRANGEBYLEX key min max</c></summary>
-    private static Reply ZRemRangeByLex(Transaction txn, Arguments request) => RemoveRange(txn, request, RangeKind.Lex);
+    private static Reply ZRemRangeByLex(Transaction txn, Arguments request) =>
+        RemoveRange(txn, request, RangeKind.Lex, "zremrangebylex");
 
     private static long CountRange(Transaction txn, Arguments request, RangeKind kind)
     {
@@ -98,7 +100,7 @@ internal static class SortedSetRangeCommands
         return reply.Build();
     }
 
-    private static int RemoveRange(Transaction txn, Arguments request, RangeKind kind)
+    private static int RemoveRange(Transaction txn, Arguments request, RangeKind kind, string eventName)
     {
         var range = RangeRequest.Parse(request, boundsIndex: 2, kind);
         if (RedisSortedSet.Find(txn, request[1]) is not { } set)
@@ -108,6 +110,7 @@ internal static class SortedSetRangeCommands
 
         var members = range.Select(set).ToList();
         set.Remove(members);
+        set.Collection.Notify(eventName);
         return members.Count;
     }
 }

@@ -71,11 +71,14 @@ internal static class DumpCommands
             txn.Steps += value.Elements.Count + (value.Stream?.Entries.Count ?? 0);
         }
 
-        if (expiresAtMs > 0 && expiresAtMs <= txn.StartTimeMs)
+        if (txn.IsPast(expiresAtMs))
         {
             txn.Delete(key);
+            return Reply.Ok;
         }
-        else if (value is null)
+
+        var old = txn.Read(key.Span);
+        if (value is null)
         {
             LegacyDumpPayload.Restore(txn, key, payload.Span, expiresAtMs);
         }
@@ -84,6 +87,9 @@ internal static class DumpCommands
             RdbConverter.Restore(txn, key, value, expiresAtMs);
         }
 
+        KeyCommands.NotifyIfRecreated(txn, key, old);
+        txn.Notify(KeyspaceEventFlags.Generic, "restore", key);
+        txn.NotifyOverwritten(key, old, txn.ReadRow(key.Span).Type);
         return Reply.Ok;
     }
 

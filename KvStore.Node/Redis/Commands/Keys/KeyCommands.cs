@@ -38,6 +38,19 @@ internal static class KeyCommands
         _ => type.ToString().ToLowerInvariant(),
     };
 
+    /// <summary>
+    /// Records <c>new</c> for an existing key that <c>RENAME</c>, <c>COPY</c> or <c>RESTORE</c> has replaced, as Redis
+    /// does. The transaction itself records that event only for a key that was missing.
+    /// </summary>
+    /// <param name="old">What the key held before.</param>
+    public static void NotifyIfRecreated(Transaction txn, ReadOnlyMemory<byte> key, in ReadResult old)
+    {
+        if (old.Value is not null)
+        {
+            txn.Notify(KeyspaceEventFlags.New, "new", key);
+        }
+    }
+
     /// <summary><c>EXISTS key [key ...]</c>. <c>TOUCH</c> is an alias, because access times are not tracked.</summary>
     private static Reply Exists(Transaction txn, Arguments request) =>
         request.Rest.Count(key => txn.Read(key.Span).Value is not null);
@@ -80,10 +93,14 @@ internal static class KeyCommands
         }
 
         txn.Select(target);
-        var isCopied = options.Has("REPLACE") || txn.Read(destination.Span).Value is null;
+        var old = txn.Read(destination.Span);
+        var isCopied = options.Has("REPLACE") || old.Value is null;
         if (isCopied)
         {
             txn.PutExisting(destination, StoredCollection.Copy(txn, source, stored));
+            NotifyIfRecreated(txn, destination, old);
+            txn.Notify(KeyspaceEventFlags.Generic, "copy_to", destination);
+            txn.NotifyOverwritten(destination, old, stored.Type);
         }
 
         txn.Select(selected);
@@ -115,6 +132,10 @@ internal static class KeyCommands
         if (isFree)
         {
             txn.DeleteRow(key);
+            txn.Notify(KeyspaceEventFlags.Generic, "move_from", key);
+            txn.Select(target);
+            txn.Notify(KeyspaceEventFlags.Generic, "move_to", key);
+            txn.Select(selected);
         }
 
         return isFree ? 1 : 0;
@@ -125,15 +146,19 @@ internal static class KeyCommands
     {
         var stored = txn.Read(source.Span);
         CommandException.ThrowIf(stored.Value is null, "ERR no such key");
-        if (!replace && txn.Read(destination.Span).Value is not null)
+        var old = txn.Read(destination.Span);
+        if (source.Span.SequenceEqual(destination.Span) || (!replace && old.Value is not null))
         {
             return false;
         }
 
-        // The source is deleted first because the two keys can be equal. Only the key's own row moves: a collection's
-        // elements are stored under its ID, not its name.
+        // Only the key's own row moves: a collection's elements are stored under its ID, not its name.
         txn.DeleteRow(source);
         txn.PutExisting(destination, stored);
+        NotifyIfRecreated(txn, destination, old);
+        txn.Notify(KeyspaceEventFlags.Generic, "rename_from", source);
+        txn.Notify(KeyspaceEventFlags.Generic, "rename_to", destination);
+        txn.NotifyOverwritten(destination, old, stored.Type);
         return true;
     }
 }

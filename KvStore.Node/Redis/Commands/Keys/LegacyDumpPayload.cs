@@ -49,5 +49,7 @@ internal static class LegacyDumpPayload
         {
             collection.PutRow(row.Key.Memory, row.Value.Memory);
         }
+
+        collection.Flush();
     }
 }

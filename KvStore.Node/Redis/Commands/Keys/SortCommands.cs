@@ -43,14 +43,11 @@ internal static class SortCommands
 
         // All values are read before the destination is replaced, because it can be one of the source keys.
         var values = GetSortedValues(txn, request, options).ToList();
-        txn.Delete(destination);
-        var list = RedisList.FindOrCreate(txn, destination);
-        foreach (var value in values)
+        return StoredCollection.Store(txn, destination, DataType.List, "sortstore", collection =>
         {
-            list.Push(value.GetValueOrDefault(), isLeft: false);
-        }
-
-        return values.Count;
+            var list = new RedisList(collection);
+            values.ForEach(value => list.Push(value.GetValueOrDefault(), isLeft: false));
+        });
     }
 
     /// <summary><c>SORT_RO key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]</c></summary>

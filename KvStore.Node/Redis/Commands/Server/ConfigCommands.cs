@@ -4,6 +4,8 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Resp;
 using KvStore.Storage;
+using KvStore.Storage.Transactions;
+using static KvStore.Node.Redis.Connection.AsyncCommand;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
 
 namespace KvStore.Node.Redis.Commands.Server;
@@ -12,7 +14,6 @@ namespace KvStore.Node.Redis.Commands.Server;
 internal static class ConfigCommands
 {
     private const string KeyspaceEventsParameter = "notify-keyspace-events";
-    private const string KeyspaceEventClasses = "Ag$lshzxeKEtmdn";
 
     // These parameters describe how the store behaves, and can be set only to the value that they have.
     private static readonly Dictionary<string, string> ImmutableParameters = new()
@@ -31,7 +32,7 @@ internal static class ConfigCommands
         ["timeout"] = "0",
     };
 
-    // The defaults of the parameters that clients may set. Only the slow log threshold has any effect.
+    // The defaults of the parameters that clients may set per node. Only the slow log threshold has any effect.
     private static readonly Dictionary<string, string> MutableParameters = new()
     {
         ["active-expire-effort"] = "1",
@@ -51,7 +52,6 @@ internal static class ConfigCommands
         ["list-max-listpack-size"] = "-2",
         ["list-max-ziplist-size"] = "-2",
         ["maxmemory-samples"] = "5",
-        [KeyspaceEventsParameter] = "AKE",
         ["set-max-intset-entries"] = "512",
         ["set-max-listpack-entries"] = "128",
         ["set-max-listpack-value"] = "64",
@@ -64,14 +64,14 @@ internal static class ConfigCommands
         ["zset-max-ziplist-value"] = "64",
     };
 
-    public static ConnectionCommand[] All { get; } =
+    public static AsyncCommand[] All { get; } =
     [
         new("config", arity: -2, NoScript | Loading | Stale | SkipMonitor, AclCategories.None,
         [
-            new("get", arity: -3, AclCategories.Admin, "GET <pattern> ...", Get),
-            new("resetstat", arity: 2, AclCategories.Admin, "RESETSTAT", ResetStatistics),
-            new("rewrite", arity: 2, AclCategories.Admin, usage: null, Rewrite),
-            new("set", arity: -4, AclCategories.Admin, "SET <name> <value> ...", Set),
+            new("get", arity: -3, AclCategories.Admin, "GET <pattern> ...", Sync(Get)),
+            new("resetstat", arity: 2, AclCategories.Admin, "RESETSTAT", Sync(ResetStatistics)),
+            new("rewrite", arity: 2, AclCategories.Admin, usage: null, Sync(Rewrite)),
+            new("set", arity: -4, AclCategories.Admin, "SET <name> <value> ...", SetAsync),
         ])
         {
             ReportsSubcommandArity = true,
@@ -84,7 +84,10 @@ internal static class ConfigCommands
             .Select(i => Encoding.UTF8.GetBytes(request.GetString(i).ToLowerInvariant()))
             .ToList();
         var fields = new List<Reply>();
-        foreach (var (name, defaultValue) in ImmutableParameters.Concat(MutableParameters))
+        var parameters = ImmutableParameters
+            .Concat(MutableParameters)
+            .Append(new(KeyspaceEventsParameter, KeyspaceEventSetting.Format(GetKeyspaceEvents(connection))));
+        foreach (var (name, defaultValue) in parameters)
         {
             if (patterns.Exists(pattern => Glob.IsMatch(pattern, Encoding.ASCII.GetBytes(name))))
             {
@@ -97,7 +100,7 @@ internal static class ConfigCommands
     }
 
     // Validates all parameters before it sets any.
-    private static Reply Set(RedisConnection connection, Arguments request)
+    private static async Task<Reply> SetAsync(RedisConnection connection, Arguments request)
     {
         if (request.Count % 2 != 0)
         {
@@ -117,6 +120,15 @@ internal static class ConfigCommands
             parameters[name] = value;
         }
 
+        if (parameters.Remove(KeyspaceEventsParameter, out var letters))
+        {
+            var reply = await SetKeyspaceEventsAsync(connection, KeyspaceEventSetting.Parse(letters)!.Value);
+            if (reply.Kind == ReplyKind.Error)
+            {
+                return reply;
+            }
+        }
+
         foreach (var (name, value) in parameters)
         {
             connection.Listener.ConfigOverrides[name] = value;
@@ -130,12 +142,39 @@ internal static class ConfigCommands
         return Reply.Ok;
     }
 
+    private static KeyspaceEventFlags GetKeyspaceEvents(RedisConnection connection) =>
+        connection.Listener.Loop.Visible.Catalog.KeyspaceEvents ?? connection.Listener.Options.KeyspaceEvents;
+
+    // The setting is replicated, because applications set it once and rely on it after a failover.
+    private static async Task<Reply> SetKeyspaceEventsAsync(RedisConnection connection, KeyspaceEventFlags flags)
+    {
+        var write = new SubmittedCommand(connection, "config", isWrite: true, key: default, Set, request: default);
+        var reply = await write.RunAsync();
+
+        // Some clients configure every node that they connect to, so a follower accepts the value that it has.
+        var isFollower = reply.Kind == ReplyKind.Error && reply.Text.Span.StartsWith("READONLY"u8);
+        return isFollower && flags == GetKeyspaceEvents(connection) ? Reply.Ok : reply;
+
+        Reply Set(Transaction txn, Arguments request)
+        {
+            txn.SetKeyspaceEvents(flags);
+            return Reply.Ok;
+        }
+    }
+
     // Returns why the value is invalid, or null if it is valid. Throws if the parameter is unknown.
     private static string? Validate(string name, string value)
     {
         if (ImmutableParameters.TryGetValue(name, out var fixedValue))
         {
             return value == fixedValue ? null : "can't set immutable config";
+        }
+
+        if (name == KeyspaceEventsParameter)
+        {
+            return KeyspaceEventSetting.Parse(value) is null
+                ? $"Invalid event class character. Use '{KeyspaceEventSetting.ValidLetters}'."
+                : null;
         }
 
         if (!MutableParameters.TryGetValue(name, out var defaultValue))
@@ -146,11 +185,6 @@ internal static class ConfigCommands
         if (defaultValue is "yes" or "no")
         {
             return value is "yes" or "no" ? null : "argument must be 'yes' or 'no'";
-        }
-
-        if (name == KeyspaceEventsParameter)
-        {
-            return value.All(KeyspaceEventClasses.Contains) ? null : "Invalid event class character";
         }
 
         var isInteger = int.TryParse(value, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out _);

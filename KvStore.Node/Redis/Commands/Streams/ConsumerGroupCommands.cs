@@ -90,6 +90,7 @@ internal static class ConsumerGroupCommands
             ConsumerGroup.Find(stream, request[3]) is not null, "BUSYGROUP Consumer Group name already exists");
         StreamArguments.ValidateName(request[3]);
         SetPosition(stream, ConsumerGroup.Create(stream, request[3]), lastDeliveredId, entriesRead);
+        stream.Collection.Notify("xgroup-create");
         return Reply.Ok;
     }
 
@@ -107,6 +108,7 @@ internal static class ConsumerGroupCommands
             _ => StreamArguments.ParseId(request[4]),
         };
         SetPosition(stream, group, lastDeliveredId, entriesRead);
+        stream.Collection.Notify("xgroup-setid");
         return Reply.Ok;
     }
 
@@ -119,6 +121,7 @@ internal static class ConsumerGroupCommands
         }
 
         group.Delete();
+        txn.Notify(KeyspaceEventFlags.Stream, "xgroup-destroy", request[2]);
         return 1;
     }
 
@@ -132,8 +135,17 @@ internal static class ConsumerGroupCommands
     }
 
     /// <summary><c>XGROUP DELCONSUMER key group consumer</c></summary>
-    private static Reply DelConsumer(Transaction txn, Arguments request) =>
-        GetSubcommandGroup(GetStream(txn, request[2]), request).DeleteConsumer(request[4]);
+    private static Reply DelConsumer(Transaction txn, Arguments request)
+    {
+        var group = GetSubcommandGroup(GetStream(txn, request[2]), request);
+        if (!group.HasConsumer(request[4]))
+        {
+            return 0;
+        }
+
+        txn.Notify(KeyspaceEventFlags.Stream, "xgroup-delconsumer", request[2]);
+        return group.DeleteConsumer(request[4]);
+    }
 
     /// <summary>
     /// <c>XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key

@@ -32,7 +32,9 @@ internal static class EntryDeletionCommands
         }
 
         var ids = request.Rest.Skip(1).Select(StreamArguments.ParseId).ToList();
-        return ids.Count(stream.Remove);
+        var deleted = ids.Count(stream.Remove);
+        stream.Collection.Notify("xdel");
+        return deleted;
     }
 
     /// <summary><c>XDELEX key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]</c></summary>
@@ -40,7 +42,7 @@ internal static class EntryDeletionCommands
     {
         var stream = RedisStream.Find(txn, request[1]);
         var (ids, policy) = ParseIdsAndPolicy(request, start: 2);
-        return stream is null ? NoneFound(ids) : DeleteEach(ids, new StreamEntryRemover(stream, policy).Remove);
+        return stream is null ? NoneFound(ids) : DeleteEach(stream, ids, new StreamEntryRemover(stream, policy).Remove);
     }
 
     /// <summary><c>XACKDEL key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]</c></summary>
@@ -54,7 +56,7 @@ internal static class EntryDeletionCommands
         }
 
         var remover = new StreamEntryRemover(stream, policy);
-        return DeleteEach(ids, AcknowledgeAndDelete);
+        return DeleteEach(stream, ids, AcknowledgeAndDelete);
 
         long AcknowledgeAndDelete(StreamId id)
         {
@@ -71,8 +73,17 @@ internal static class EntryDeletionCommands
     private static Reply NoneFound(List<ReadOnlyMemory<byte>> ids) =>
         Enumerable.Repeat<Reply>(NotFound, ids.Count).ToArray();
 
-    private static Reply DeleteEach(List<ReadOnlyMemory<byte>> ids, Func<StreamId, long> delete) =>
-        ids.ConvertAll(StreamArguments.ParseId).Select(id => (Reply)delete(id)).ToArray();
+    private static Reply DeleteEach(RedisStream stream, List<ReadOnlyMemory<byte>> ids, Func<StreamId, long> delete)
+    {
+        var oldCount = stream.Count;
+        var replies = ids.ConvertAll(StreamArguments.ParseId).Select(id => (Reply)delete(id)).ToArray();
+        if (stream.Count < oldCount)
+        {
+            stream.Collection.Notify("xdel");
+        }
+
+        return replies;
+    }
 
     // The policy can come before or after the IDS block.
     private static (List<ReadOnlyMemory<byte>> Ids, StreamDeletePolicy Policy) ParseIdsAndPolicy(

@@ -57,7 +57,8 @@ internal static class StreamCommands
         }
 
         stream.Add(id, entry);
-        options.Trim(stream);
+        var trimmed = options.Trim(stream);
+        stream.Collection.Notify(trimmed > 0 ? ["xadd", "xtrim"] : ["xadd"]);
         return StreamReplies.FormatId(id);
     }
 
@@ -74,7 +75,13 @@ internal static class StreamCommands
     private static Reply XTrim(Transaction txn, Arguments request)
     {
         var options = new StreamWriteOptions(request, isXAdd: false);
-        return RedisStream.Find(txn, request[1]) is { } stream ? options.Trim(stream) : 0;
+        var trimmed = RedisStream.Find(txn, request[1]) is { } stream ? options.Trim(stream) : 0;
+        if (trimmed > 0)
+        {
+            txn.Notify(KeyspaceEventFlags.Stream, "xtrim", request[1]);
+        }
+
+        return trimmed;
     }
 
     /// <summary><c>XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]</c></summary>
@@ -104,6 +111,7 @@ internal static class StreamCommands
         stream.MaxDeletedId = maxDeletedId > StreamId.Min ? maxDeletedId.Value : stream.MaxDeletedId;
         metadata.EntriesAdded = entriesAdded ?? metadata.EntriesAdded;
         stream.Collection.MarkModified();
+        stream.Collection.Notify("xsetid");
         return Reply.Ok;
     }
 

@@ -131,7 +131,7 @@ internal static class BitmapCommands
         var result = Array.ConvertAll(accumulators, static bits => (byte)bits);
         if (result.Length > 0)
         {
-            txn.Put(request[2], result);
+            txn.SetString(request[2], result);
         }
         else
         {
@@ -181,7 +181,13 @@ internal static class BitmapCommands
             replies[i] = operation.Apply(bitmap) ?? Reply.Null;
         }
 
+        var isChanged = bitmap.IsModified && replies.Any(static reply => reply.Kind != ReplyKind.Null);
         bitmap.Save();
+        if (isChanged)
+        {
+            txn.Notify(KeyspaceEventFlags.String, "setbit", key);
+        }
+
         return replies;
     }
 

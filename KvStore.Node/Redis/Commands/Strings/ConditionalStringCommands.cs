@@ -71,7 +71,15 @@ internal static class ConditionalStringCommands
 
         for (var i = 0; i < keys.Length; i++)
         {
+            // Unlike SET, Redis's MSETEX records the expiry first, and stores a value whose expiry has passed.
+            txn.NotifyOverwriting(keys[i], DataType.String);
             txn.Put(keys[i], request[3 + (2 * i)], keepsTtl ? txn.Read(keys[i].Span).ExpiresAtMs : expiresAtMs);
+            if (expiry is not null)
+            {
+                txn.Notify(KeyspaceEventFlags.Generic, "expire", keys[i]);
+            }
+
+            txn.Notify(KeyspaceEventFlags.String, "set", keys[i]);
         }
 
         return 1;

@@ -47,6 +47,7 @@ internal static class CounterCommands
         var old = txn.Read(request[1].Span, DataType.String);
         var sum = NumericString.AddFloat(old.Value, request[2]);
         txn.Put(request[1], sum, old.ExpiresAtMs);
+        txn.Notify(KeyspaceEventFlags.String, "incrbyfloat", request[1]);
         return sum;
     }
 
@@ -89,7 +90,20 @@ internal static class CounterCommands
         CommandException.ThrowIf(
             !isFloat && applied is < long.MinValue or > long.MaxValue, "ERR applied increment would overflow");
         var keepsTtl = !persists && (expiry is null || (expiresOnlyIfPersistent && old.ExpiresAtMs > 0));
-        txn.Put(request[1], NumericString.Format(newValue), keepsTtl ? old.ExpiresAtMs : expiresAtMs);
+        if (!keepsTtl && txn.IsPast(expiresAtMs))
+        {
+            txn.Delete(request[1]);
+        }
+        else
+        {
+            txn.Put(request[1], NumericString.Format(newValue), keepsTtl ? old.ExpiresAtMs : expiresAtMs);
+            txn.Notify(KeyspaceEventFlags.String, isFloat ? "incrbyfloat" : "incrby", request[1]);
+            if (!keepsTtl && (expiresAtMs != 0 || old.ExpiresAtMs != 0))
+            {
+                txn.Notify(KeyspaceEventFlags.Generic, persists ? "persist" : "expire", request[1]);
+            }
+        }
+
         return new[] { ToReply(newValue), ToReply(applied) };
 
         Reply ToReply(decimal number) =>
@@ -101,6 +115,7 @@ internal static class CounterCommands
         var old = txn.Read(key.Span, DataType.String);
         var sum = NumericString.AddInteger(old.Value, increment);
         txn.Put(key, NumericString.Format(sum), old.ExpiresAtMs);
+        txn.Notify(KeyspaceEventFlags.String, "incrby", key);
         return sum;
     }
 

@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Types;
 using static KvStore.Node.Redis.Metadata.CommandFlags;
@@ -24,6 +25,18 @@ internal static class HyperLogLogCommands
     /// <summary><c>PFADD key [element ...]</c></summary>
     private static Reply PfAdd(Transaction txn, Arguments request)
     {
+        if (!AddElements(txn, request))
+        {
+            return 0;
+        }
+
+        txn.Notify(KeyspaceEventFlags.String, "pfadd", request[1]);
+        return 1;
+    }
+
+    // Returns whether the key was created or a register has changed.
+    private static bool AddElements(Transaction txn, Arguments request)
+    {
         var stored = StoredString.Open(txn, request[1]);
         var isChanged = !stored.Exists;
         if (stored.HyperLogLogSummary is { } summary)
@@ -34,7 +47,7 @@ internal static class HyperLogLogCommands
             }
 
             stored.Save(summary);
-            return isChanged ? 1 : 0;
+            return isChanged;
         }
 
         var sketch = CreateEmpty(txn);
@@ -49,7 +62,7 @@ internal static class HyperLogLogCommands
             sketch.Save(txn, request[1], stored.ExpiresAtMs);
         }
 
-        return isChanged ? 1 : 0;
+        return isChanged;
     }
 
     /// <summary><c>PFCOUNT key [key ...]</c></summary>
@@ -66,6 +79,7 @@ internal static class HyperLogLogCommands
     {
         var destination = StoredString.Open(txn, request[1]);
         ReadUnion(txn, destination, request).Save(txn, request[1], destination.ExpiresAtMs);
+        txn.Notify(KeyspaceEventFlags.String, "pfadd", request[1]);
         return Reply.Ok;
     }
 

@@ -95,7 +95,8 @@ internal static class StringCommands
         var isAllowed = options.AllowsWrite(old.Value);
         if (isAllowed)
         {
-            txn.Put(request[1], request[2], options.KeepsTtl ? old.ExpiresAtMs : options.ExpiresAtMs);
+            var expiresAtMs = options.KeepsTtl ? old.ExpiresAtMs : options.ExpiresAtMs;
+            txn.SetString(request[1], request[2], expiresAtMs, options.KeepsTtl);
         }
 
         if (options.ReturnsOldValue)
@@ -115,14 +116,14 @@ internal static class StringCommands
     /// <summary><c>SETEX key seconds value</c></summary>
     private static Reply SetEx(Transaction txn, Arguments request)
     {
-        txn.Put(request[1], request[3], ExpiryFormat.Seconds.Parse(txn, request, 2));
+        txn.SetString(request[1], request[3], ExpiryFormat.Seconds.Parse(txn, request, 2));
         return Reply.Ok;
     }
 
     /// <summary><c>PSETEX key milliseconds value</c></summary>
     private static Reply PSetEx(Transaction txn, Arguments request)
     {
-        txn.Put(request[1], request[3], ExpiryFormat.Milliseconds.Parse(txn, request, 2));
+        txn.SetString(request[1], request[3], ExpiryFormat.Milliseconds.Parse(txn, request, 2));
         return Reply.Ok;
     }
 
@@ -154,7 +155,7 @@ internal static class StringCommands
     private static Reply GetSet(Transaction txn, Arguments request)
     {
         var old = txn.Read(request[1].Span, DataType.String);
-        txn.Put(request[1], request[2]);
+        txn.SetString(request[1], request[2]);
         return old.Value;
     }
 
@@ -182,7 +183,11 @@ internal static class StringCommands
         if (hasOption && stored.Value is not null)
         {
             var expiresAtMs = format?.Parse(txn, request, 3) ?? 0;
-            if (expiresAtMs != stored.ExpiresAtMs)
+            if (txn.IsPast(expiresAtMs))
+            {
+                txn.Delete(request[1]);
+            }
+            else if (expiresAtMs != 0 || stored.ExpiresAtMs != 0)
             {
                 txn.SetExpiry(request[1], stored, expiresAtMs);
             }
@@ -195,7 +200,7 @@ internal static class StringCommands
     private static Reply Append(Transaction txn, Arguments request)
     {
         var value = StoredString.Open(txn, request[1]);
-        return Overwrite(txn, request[1], value, offset: value.Length, request[2]);
+        return Overwrite(txn, request[1], value, offset: value.Length, request[2], "append");
     }
 
     /// <summary><c>SETRANGE key offset value</c></summary>
@@ -204,30 +209,38 @@ internal static class StringCommands
         var offset = request.GetInteger(2);
         CommandException.ThrowIf(offset < 0, "ERR offset is out of range");
         var value = StoredString.Open(txn, request[1]);
-        return request[3].IsEmpty ? value.Length : Overwrite(txn, request[1], value, offset, request[3]);
+        return request[3].IsEmpty ? value.Length : Overwrite(txn, request[1], value, offset, request[3], "setrange");
     }
 
     private static void PutPairs(Transaction txn, Arguments request)
     {
         for (var i = 1; i < request.Count; i += 2)
         {
-            txn.Put(request[i], request[i + 1]);
+            txn.SetString(request[i], request[i + 1]);
         }
     }
 
     // Writes bytes into a string at an offset, padding any gap with zeros, and keeps the TTL. Returns the new length.
     private static int Overwrite(
-        Transaction txn, ReadOnlyMemory<byte> key, StoredString value, long offset, ReadOnlyMemory<byte> bytes)
+        Transaction txn,
+        ReadOnlyMemory<byte> key,
+        StoredString value,
+        long offset,
+        ReadOnlyMemory<byte> bytes,
+        string eventName)
     {
         CommandException.ThrowIfValueTooLong(long.CreateSaturating((Int128)offset + bytes.Length));
         if (offset == 0 && bytes.Length >= value.Length)
         {
             txn.Put(key, bytes, value.ExpiresAtMs);
-            return bytes.Length;
+        }
+        else
+        {
+            value.Write((int)offset, bytes.Span);
+            value.Save();
         }
 
-        value.Write((int)offset, bytes.Span);
-        value.Save();
-        return value.Length;
+        txn.Notify(KeyspaceEventFlags.String, eventName, key);
+        return Math.Max(value.Length, bytes.Length);
     }
 }

@@ -97,7 +97,7 @@ internal sealed class LeaderTracker(
         {
             if (_current == leader)
             {
-                _claims.Clear();
+                _claims.Remove(leader.NodeId);
                 SetCurrent(null);
             }
         }
@@ -173,9 +173,16 @@ internal sealed class LeaderTracker(
             }
 
             var best = _claims.Values.MaxBy(leader => leader.Term);
-            SetCurrent(best is null ? null : Confirm(best));
+            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(best));
         }
     }
+
+    // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over
+    // only in a cluster that was wiped, whose previous leader then reports a lower term itself, or retires.
+    private bool IsSuperseded(Leader claim) =>
+        _latest is { Retired.IsCancellationRequested: false } latest
+        && claim.Term < latest.Term
+        && claim.NodeId != latest.NodeId;
 
     private Leader Confirm(Leader claim)
     {

@@ -153,6 +153,15 @@ public sealed class RedisFailoverTests
             "a new leader", () => Task.FromResult(test.Cluster.Followers.Any(node => node.IsLeader)));
 
         Assert.Equal(":101", await client.ExecuteAsync("INCR balance"));
+
+        // The old leader still claims to lead, which must not count while the proxy checks on its successor.
+        var successor = await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default);
+        for (var i = 0; i < 10; i++)
+        {
+            test.Proxy.Tracker.ReportFailure(successor!);
+            Assert.Same(successor, await test.Proxy.Tracker.WaitForLeaderAsync(TimeSpan.FromSeconds(60), default));
+        }
+
         Assert.Equal(":1", await client.ExecuteAsync("LPUSH jobs job"));
         Assert.Equal("*2 $4 jobs $3 job", await worker.ReadReplyAsync());
     }

@@ -270,6 +270,7 @@ internal sealed class Proposer(
             return;
         }
 
+        var term = raft.Term;
         if (command.AllowsLeaseRead)
         {
             reads.AddLeaseRead(index, clock.Elapsed, OnConfirmed);
@@ -284,7 +285,10 @@ internal sealed class Proposer(
             var result = outcome switch
             {
                 ReadOutcome.Ready => response.Result,
-                ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId),
+                ReadOutcome.NotLeader => new WriteResult.NotLeader(raft.ActiveLeaderId)
+                {
+                    UnchangedInTerm = response.Result is WriteResult.Unchanged ? term : null,
+                },
                 _ => new WriteResult.Rejected("Too few followers confirmed that this node is still the leader.")
                 {
                     IsUnconfirmed = true,

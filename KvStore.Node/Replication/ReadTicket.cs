@@ -28,6 +28,9 @@ internal readonly struct ReadTicket
     /// <summary>Whether the node was the leader, as far as it knew.</summary>
     public bool IsLeader { get; }
 
+    /// <summary>The term in which the node was the leader, or null if it was not.</summary>
+    public long? LeaderTerm => IsLeader ? _reads!.Term : null;
+
     /// <summary>Whether the node held a lease, so that no other leader had committed anything newer.</summary>
     public bool HasLease { get; }
 

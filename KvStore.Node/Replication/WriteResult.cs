@@ -47,7 +47,11 @@ internal abstract record WriteResult
 
     /// <summary>This node is not the leader.</summary>
     /// <param name="LeaderId">The current leader; null if none is known.</param>
-    internal sealed record NotLeader(string? LeaderId) : WriteResult;
+    internal sealed record NotLeader(string? LeaderId) : WriteResult
+    {
+        /// <summary>The term in which the command ran as <see cref="Unchanged"/>; null if it did not.</summary>
+        public long? UnchangedInTerm { get; init; }
+    }
 
     /// <summary>The command ran but had nothing to write, for example because its condition was not met.</summary>
     /// <param name="At">The log position that the command's reads depend on.</param>

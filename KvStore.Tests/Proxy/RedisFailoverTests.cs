@@ -1,4 +1,7 @@
+using KvStore.Node.Replication;
+using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
+using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
 namespace KvStore.Tests.Proxy;
@@ -108,6 +111,27 @@ public sealed class RedisFailoverTests
             {
                 Assert.Equal(count, await multiplexer.GetDatabase().StringIncrementAsync("multiplexed"));
             }
+        }
+    }
+
+    [Fact]
+    public async Task A_read_between_two_writes_keeps_its_place_when_only_the_next_leader_commits_them()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 5 });
+        await using var proxy = await TestProxy.StartAsync(cluster);
+        using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
+        Assert.Equal(":1", await client.ExecuteAsync("INCR n"));
+        await Task.WhenAll(cluster.Followers.Skip(1).Select(follower => cluster.PauseReplicationAsync(follower.Id)));
+        var lastIndex = await cluster.GetLastIndexAsync();
+
+        await client.SendAsync("INCR n\r\nGET n\r\nSETNX n 0\r\nINCR n\r\n"u8.ToArray());
+        await Eventually.IsTrueAsync("both writes", async () => await cluster.GetLastIndexAsync() >= lastIndex + 2);
+        await cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
+            .ResignLeadershipAsync(TimeSpan.FromSeconds(60));
+
+        foreach (var expected in new[] { ":2", "$1 2", ":0", ":3" })
+        {
+            Assert.Equal(expected, await client.ReadReplyAsync());
         }
     }
 

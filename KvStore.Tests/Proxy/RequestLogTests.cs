@@ -6,7 +6,7 @@ public sealed class RequestLogTests
 {
     [Theory]
     [InlineData("", "GET a\r\nPING\r\nSUBSCRIBE c\r\n", true)]
-    [InlineData("", "GET a\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n", true)]
+    [InlineData("", "GET a\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n", false)]
     [InlineData("", "GET a\r\nincr a\r\n", false)]
     [InlineData("", "PUBLISH c m\r\n", false)]
     [InlineData("", "EVAL script 0\r\n", false)]
@@ -22,6 +22,15 @@ public sealed class RequestLogTests
         log.Advance(answered.Length, replayPosition: 0);
 
         Assert.Equal(canRepeat, RequestInspector.CanRepeat(log));
+    }
+
+    [Fact]
+    public void A_large_write_is_not_repeated()
+    {
+        using var log = new RequestLog();
+        log.Append(Redis.RedisClient.Encode($"APPEND key {new string('x', 4 << 20)}"));
+
+        Assert.False(RequestInspector.CanRepeat(log));
     }
 
     [Fact]

@@ -17,18 +17,9 @@ internal static class RequestInspector
     /// <summary>Returns whether the unanswered requests can be sent again, even if they have been executed.</summary>
     public static bool CanRepeat(RequestLog log)
     {
-        var hasExec = false;
-        foreach (var request in Parse(log.Unanswered))
-        {
-            hasExec |= request.Is(0, "EXEC"u8);
-            if (!IsRepeatable(request))
-            {
-                return false;
-            }
-        }
-
         // The answered requests are the ones that an open MULTI has queued.
-        return !hasExec || Parse(log.Answered).All(IsRepeatable);
+        var hasExec = Parse(log.Unanswered).Any(request => request.Is(0, "EXEC"u8));
+        return AreRepeatable(log.Unanswered) && (!hasExec || AreRepeatable(log.Answered));
     }
 
     /// <summary>Returns whether a request can block its client, like <c>BRPOP</c>.</summary>
@@ -44,6 +35,22 @@ internal static class RequestInspector
         {
             yield return request;
         }
+    }
+
+    // Whatever the reader stops at counts as a write. It need not be incomplete: it can also be too large to examine.
+    private static bool AreRepeatable(ReadOnlyMemory<byte> bytes)
+    {
+        var reader = new RequestReader();
+        var input = new ReadOnlySequence<byte>(bytes);
+        while (!input.IsEmpty)
+        {
+            if (!reader.TryRead(ref input, out var request) || !IsRepeatable(request))
+            {
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private static bool IsRepeatable(Arguments request) => BuiltInCommands.Table.Find(request[0].Span) switch

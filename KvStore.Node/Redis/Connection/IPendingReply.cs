@@ -11,6 +11,12 @@ internal interface IPendingReply
     /// <summary>The memory that the reply counts for in the connection's <see cref="ReplyQueue"/>.</summary>
     long Bytes { get; }
 
+    /// <summary>
+    /// After <see cref="Completion"/>: the reply that was computed, without writing anything, while this node was the
+    /// leader of a term, and that could not be confirmed before the term ended. Null if there is no such reply.
+    /// </summary>
+    (long Term, Reply Reply)? Unconfirmed { get; }
+
     /// <summary>Waits for the result, and returns the reply for the client.</summary>
     /// <exception cref="LeadershipLostException">The client requires the leader, which this node is not.</exception>
     ValueTask<Reply> GetReplyAsync();

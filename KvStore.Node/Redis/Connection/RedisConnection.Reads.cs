@@ -44,7 +44,7 @@ internal sealed partial class RedisConnection
         Calls.RecordLookups(txn.Lookups);
         if (txn.HasRead && Confirm(ticket, txn.ReadPosition) is { } confirmation)
         {
-            Replies.Add(new UnconfirmedRead(this, reply.DetachFrom(request.Raw.Span), confirmation));
+            Replies.Add(new UnconfirmedRead(this, reply.DetachFrom(request.Raw.Span), confirmation, ticket.LeaderTerm));
         }
         else
         {

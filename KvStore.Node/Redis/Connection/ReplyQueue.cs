@@ -149,7 +149,10 @@ internal sealed class ReplyQueue(
                 throw;
             }
 
-            reply = Reply.Error("TRYAGAIN The leader changed while the command was in progress. Nothing was written.");
+            // A later write that committed in the same term proves what the command read, as a read-index round would.
+            reply = command!.Unconfirmed is var (term, withheld) && later.Exists(write => write.HasCommittedIn(term))
+                ? withheld
+                : Reply.Error("TRYAGAIN The leader changed while the command was in progress. Nothing was written.");
         }
 
         Write(reply, isSuppressed);

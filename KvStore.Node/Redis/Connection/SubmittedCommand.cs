@@ -83,6 +83,12 @@ internal sealed class SubmittedCommand : IPendingReply
     /// <summary>Whether the command has completed with a log entry, so that it may have taken effect.</summary>
     public bool IsLogged => _pending.Result is WriteResult.Logged;
 
+    public (long Term, Reply Reply)? Unconfirmed =>
+        _pending.Result is WriteResult.NotLeader { UnchangedInTerm: { } term } ? (term, _reply) : null;
+
+    /// <summary>Returns whether the command has completed with a committed log entry of a term.</summary>
+    public bool HasCommittedIn(long term) => _pending.Result is WriteResult.Success success && success.Term == term;
+
     /// <summary>Submits the command to the replication loop.</summary>
     /// <returns>A task that completes when the client's next command may execute.</returns>
     public Task SubmitAsync() => _connection.Listener.Loop.SubmitAsync(_pending);

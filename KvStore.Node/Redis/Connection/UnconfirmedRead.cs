@@ -8,12 +8,15 @@ namespace KvStore.Node.Redis.Connection;
 /// its keys cannot keep it from completing.
 /// </summary>
 /// <param name="reply">The reply, which must not refer to the connection's receive buffer.</param>
-internal sealed class UnconfirmedRead(RedisConnection connection, Reply reply, Task<ReadOutcome> confirmation)
-    : IPendingReply
+/// <param name="leaderTerm">The term in which the read began, or null if this node was not the leader.</param>
+internal sealed class UnconfirmedRead(
+    RedisConnection connection, Reply reply, Task<ReadOutcome> confirmation, long? leaderTerm = null) : IPendingReply
 {
     public Task Completion => confirmation;
 
     public long Bytes { get; } = reply.CountTextBytes();
+
+    public (long Term, Reply Reply)? Unconfirmed => leaderTerm is { } term ? (term, reply) : null;
 
     public async ValueTask<Reply> GetReplyAsync()
     {

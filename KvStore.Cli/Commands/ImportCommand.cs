@@ -26,6 +26,12 @@ internal sealed class ImportCommand : CliCommand
         Required = true,
     };
 
+    private readonly Option<int?> _database = new("--database")
+    {
+        Description = "Copy only this database of the source, like /database in its address.",
+        HelpName = "number",
+    };
+
     private readonly Option<bool> _once = new("--once")
     {
         Description = "Verify and exit after the initial copy instead of streaming changes until Ctrl+C.",
@@ -41,9 +47,13 @@ internal sealed class ImportCommand : CliCommand
             to abort. Keys with the same name in the target are replaced, and it is safe
             to run the command again.
 
+            Every database keeps its number. If either side names a database, only one is
+            copied: from the source's (default 0) to the target's (default the same).
+
             Examples:
               kvstore import redis://:PASSWORD@old-redis:6379 --to localhost:6380
               kvstore import dump.rdb --to localhost:6380
+              kvstore import dump.rdb --database 20 --to localhost:6380/5
               kvstore import localhost:6380 --to redis://old-redis:6379 --once
 
             Exit codes:
@@ -54,8 +64,10 @@ internal sealed class ImportCommand : CliCommand
             """;
         _source.Validators.Add(ValidateSource);
         _target.Validators.Add(ValidateTarget);
+        _database.Validators.Add(ValidateDatabase);
         AddPositional(_source);
         Options.Add(_target);
+        Options.Add(_database);
         Options.Add(_once);
         Options.Add(_json);
         SetHandler(ExecuteAsync);
@@ -76,7 +88,7 @@ internal sealed class ImportCommand : CliCommand
         }
         else if (RedisEndpoint.ParseAddress(source) is null)
         {
-            result.AddError("The source must be an existing RDB file or an address such as redis://host:6379.");
+            result.AddError("The source must be an existing RDB file or an address such as redis://host:6379[/0].");
         }
     }
 
@@ -84,7 +96,25 @@ internal sealed class ImportCommand : CliCommand
     {
         if (result.Tokens is [var token] && RedisEndpoint.ParseAddress(token.Value) is null)
         {
-            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379.");
+            result.AddError("--to must be a Redis address such as localhost:6380 or rediss://:password@host:6379[/0].");
+        }
+    }
+
+    // Returns the database that the source's address names, if it is an address and names one.
+    private static int? GetNamedDatabase(string source) =>
+        !File.Exists(source) && RedisEndpoint.ParseAddress(source) is { } address
+            ? new RedisEndpoint(address, Certificates: null).Database
+            : null;
+
+    private void ValidateDatabase(OptionResult result)
+    {
+        if (result.Tokens is [{ Value: ['-', ..] }])
+        {
+            result.AddError("--database must not be negative.");
+        }
+        else if (result.GetResult(_source)?.Tokens is [var source] && GetNamedDatabase(source.Value) is not null)
+        {
+            result.AddError("Name the source's database either in its address or with --database, not both.");
         }
     }
 
@@ -99,7 +129,8 @@ internal sealed class ImportCommand : CliCommand
         {
             var cause = Unwrap(e);
             var reason = cause is EndOfStreamException ? "The source's data ended unexpectedly" : cause.Message;
-            var advice = cause is RdbException
+            var isTruncatedFile = cause is EndOfStreamException && File.Exists(parseResult.GetRequiredValue(_source));
+            var advice = cause is RdbException || isTruncatedFile
                 ? "The source must be intact, and from a Redis or Valkey version that this tool supports."
                 : "It is safe to run the import again.";
             throw new CliException($"{reason.TrimEnd('.')}. {advice}", e);
@@ -129,7 +160,8 @@ internal sealed class ImportCommand : CliCommand
         var stopStreaming = streamsChanges ? interrupt : new CancellationToken(canceled: true);
         using var notice = streamsChanges ? interrupt.Register(AnnounceVerification) : default;
 
-        var importer = new Importer(target, _context, abort);
+        var database = parseResult.GetValue(_database) ?? GetNamedDatabase(source);
+        var importer = new Importer(database, target, _context, abort);
         var import = Task.Run(
             () => isFile ? importer.ImportFile(source) : importer.ImportServer(CreateEndpoint(source), stopStreaming),
             abort);
@@ -153,27 +185,23 @@ internal sealed class ImportCommand : CliCommand
 
     private static void WriteText(TextWriter output, ImportReport report)
     {
-        if (report.ExtraKeys.Count > 0)
-        {
-            output.WriteLine("These keys exist only in the target and were left in place:");
-            WriteList(output, [.. report.ExtraKeys.Select(key => $"'{key}'")]);
-        }
-
+        WriteList(output, "These keys exist only in the target and were left in place:", report.ExtraKeys);
+        WriteList(output, "Skipped:", report.Skipped);
+        WriteList(output, "The target is missing:", report.Missing);
         if (report.Complete)
         {
-            output.WriteLine($"The target has all of the source's data. Keys verified: {report.KeysVerified:N0}.");
-            return;
+            var data = report.Skipped.Count == 0 ? "data" : "other data";
+            output.WriteLine($"The target has all of the source's {data}. Keys verified: {report.KeysVerified:N0}.");
         }
-
-        output.WriteLine("The target is missing:");
-        WriteList(output, [.. report.Missing.Select(Describe)]);
     }
 
-    private static string Describe(MissingData missing) =>
-        missing.Key is null ? missing.Reason : $"'{missing.Key}': {missing.Reason}";
-
-    private static void WriteList(TextWriter output, List<string> items)
+    private static void WriteList(TextWriter output, string heading, IReadOnlyList<ReportItem> items)
     {
+        if (items.Count > 0)
+        {
+            output.WriteLine(heading);
+        }
+
         foreach (var item in items.Take(MaxListedItems))
         {
             output.WriteLine($"  {item}");

@@ -4,11 +4,17 @@ namespace KvStore.Cli.Import;
 /// <param name="KeysCopied">How many keys the initial copy sent to the target.</param>
 /// <param name="KeysVerified">How many keys were compared at the end.</param>
 /// <param name="Missing">The data that the source has and the target does not.</param>
+/// <param name="Skipped">What was left out on purpose: empty collections, and databases that were not chosen.</param>
 /// <param name="ExtraKeys">
-/// Keys that exist only in the target. They are searched for only if the source is a server with fewer keys.
+/// Keys that exist only in the target. They are searched for only if the source is a server, in the databases in which
+/// it has fewer keys.
 /// </param>
 internal sealed record ImportReport(
-    long KeysCopied, long KeysVerified, IReadOnlyList<MissingData> Missing, IReadOnlyList<string> ExtraKeys)
+    long KeysCopied,
+    long KeysVerified,
+    IReadOnlyList<ReportItem> Missing,
+    IReadOnlyList<ReportItem> Skipped,
+    IReadOnlyList<ReportItem> ExtraKeys)
 {
     public bool Complete => Missing.Count == 0;
 }

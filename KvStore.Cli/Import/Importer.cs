@@ -8,76 +8,105 @@ namespace KvStore.Cli.Import;
 /// Runs one import in up to three phases: copy all keys, forward the source's writes, and verify every key. The methods
 /// block, and an import that fails can safely be run again.
 /// </summary>
-/// <param name="context">Receives progress messages on standard error.</param>
-/// <param name="cancellationToken">Aborts the import between two batches.</param>
-internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context, CancellationToken cancellationToken)
+internal sealed class Importer
 {
-    private readonly ImportTarget _target = new(targetEndpoint);
-    private readonly List<MissingData> _missing = [];
+    private readonly ImportTarget _target;
+    private readonly DatabaseMap _databases;
+    private readonly CliContext _context;
+    private readonly CancellationToken _cancellationToken;
+    private readonly List<ReportItem> _missing = [];
+    private readonly List<ReportItem> _skipped = [];
 
-    /// <summary>Imports database 0 and the function libraries of an RDB file.</summary>
+    /// <param name="sourceDatabase">The only database to copy, or null; see <see cref="DatabaseMap"/>.</param>
+    /// <param name="context">Receives progress messages on standard error.</param>
+    /// <param name="cancellationToken">Aborts the import between two batches.</param>
+    public Importer(int? sourceDatabase, RedisEndpoint target, CliContext context, CancellationToken cancellationToken)
+    {
+        _target = new ImportTarget(target);
+        _databases = new DatabaseMap(sourceDatabase, target.Database, _target, cancellationToken);
+        _context = context;
+        _cancellationToken = cancellationToken;
+    }
+
+    /// <summary>Imports the keys and the function libraries of an RDB file.</summary>
     /// <exception cref="IOException">The file is unreadable, or the target is unavailable.</exception>
     /// <exception cref="RdbException">The file is corrupt, or its format is too new.</exception>
     public ImportReport ImportFile(string path)
     {
         _target.CheckConnection();
+        _databases.CheckTarget();
         using var stream = File.OpenRead(path);
-        var firstPass = new RdbFile(new RdbReader(stream), database: 0);
-        var copied = Copy(firstPass.ReadKeys(), () => firstPass.EstimatedKeyCount);
+        var firstPass = new RdbFile(new RdbReader(stream));
+        var sizes = new SortedDictionary<int, long>();
+        var copied = Copy(Count(firstPass.ReadKeys(), sizes), () => firstPass.EstimatedKeyCount);
         CopyFunctionLibraries(firstPass.Functions);
+        ReportOmittedDatabases(sizes);
 
         stream.Position = 0;
-        var secondPass = new RdbFile(new RdbReader(stream), database: 0);
-        var verified = Verify(secondPass.ReadKeys(), static keys => keys, () => secondPass.EstimatedKeyCount);
-        ReportOtherDatabases(secondPass.OtherDatabases);
-        return new ImportReport(copied, verified, _missing, ExtraKeys: []);
+        var secondPass = new RdbFile(new RdbReader(stream));
+        var verified = Verify(secondPass.ReadKeys(), static keys => keys, () => copied);
+        return new ImportReport(copied, verified, _missing, _skipped, ExtraKeys: []);
     }
 
-    /// <summary>Imports one database and the function libraries of a running server.</summary>
+    /// <summary>Imports the keys and the function libraries of a running server.</summary>
     /// <param name="stopStreaming">Stops waiting for more writes and starts verification when canceled.</param>
     /// <exception cref="IOException">The source or the target is unavailable, or denies access.</exception>
     /// <exception cref="RdbException">The source's RDB format is too new.</exception>
     public ImportReport ImportServer(RedisEndpoint source, CancellationToken stopStreaming)
     {
         _target.CheckConnection();
+        _databases.CheckTarget();
 
         // Everything except the keys is read first, so that a missing permission is reported before the long copy.
-        long keyCount;
-        Dictionary<int, long> otherDatabases;
         using (var client = new RespClient(source))
         {
             CopyFunctionLibraries(KeyReader.ReadFunctionLibraries(client));
-            keyCount = client.ExecuteOrThrow("DBSIZE").Number;
-            otherDatabases = ReadDatabaseSizes(client);
-            otherDatabases.Remove(source.Database);
         }
 
+        var sizes = ReadDatabaseSizes(source);
+        foreach (var omitted in DescribeOmittedDatabases(sizes))
+        {
+            _context.Error.WriteLine($"Not importing {omitted}.");
+        }
+
+        var keyCount = sizes.Where(size => IsCopied(size.Key)).Sum(size => size.Value);
         using var replication = TryStartReplication(source);
-        var copied = Copy(replication?.Snapshot.ReadKeys() ?? KeyReader.ReadAll(source), () => keyCount);
+        var copied = Copy(replication?.Snapshot.ReadKeys() ?? Scan(source, sizes), () => keyCount);
         if (replication is not null)
         {
+            replication.StartForwarding(new WriteForwarder(_target, _databases, _cancellationToken));
             StreamWrites(replication, source, stopStreaming);
         }
 
-        var verified = Verify(KeyReader.ReadAll(source), keys => Reread(source, replication, keys), () => keyCount);
-        ReportOtherDatabases(otherDatabases);
-        return new ImportReport(copied, verified, _missing, FindExtraKeys(source));
-    }
-
-    /// <summary>Returns the key count of each database, from lines such as <c>db0:keys=17,expires=0</c>.</summary>
-    private static Dictionary<int, long> ReadDatabaseSizes(RespClient client)
-    {
-        var sizes = new Dictionary<int, long>();
-        foreach (var line in client.ExecuteOrThrow("INFO", "keyspace").ToText().Split("\r\n"))
+        // The source may have started to use other databases meanwhile.
+        var deferredCount = replication?.DeferredCount;
+        sizes = ReadDatabaseSizes(source);
+        ReportOmittedDatabases(sizes);
+        var verified = Verify(Scan(source, sizes), keys => Reread(source, replication, keys), () => keyCount);
+        if (replication?.DeferredCount != deferredCount)
         {
-            if (line.Split(["db", ":keys=", ","], StringSplitOptions.None) is ["", var database, var keys, _, ..])
-            {
-                var number = int.Parse(database, CultureInfo.InvariantCulture);
-                sizes[number] = long.Parse(keys, CultureInfo.InvariantCulture);
-            }
+            var reason = "keys that came from a database that is not imported while the copy was verified; "
+                + "stop writing to the source and run the import again";
+            _missing.Add(new ReportItem(Database: null, reason));
         }
 
-        return sizes;
+        return new ImportReport(copied, verified, _missing, _skipped, FindExtraKeys(source));
+    }
+
+    private static SortedDictionary<int, long> ReadDatabaseSizes(RedisEndpoint source)
+    {
+        using var client = new RespClient(source);
+        return KeyReader.ReadDatabaseSizes(client);
+    }
+
+    // Passes the keys through, and counts those of each database.
+    private static IEnumerable<RdbKey> Count(IEnumerable<RdbKey> keys, SortedDictionary<int, long> sizes)
+    {
+        foreach (var key in keys)
+        {
+            sizes[key.Database] = sizes.GetValueOrDefault(key.Database) + 1;
+            yield return key;
+        }
     }
 
     // Each step opens its own connection to the source, because managed services close idle connections.
@@ -85,8 +114,14 @@ internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context,
     {
         using var client = new RespClient(source);
         replication?.WaitForCatchUp(client);
+        client.Select(keys[0].Database);
         return KeyReader.Read(client, [.. keys.Select(key => key.Name)]);
     }
+
+    private bool IsCopied(int database) => _databases.ToTarget(database) is not null;
+
+    private IEnumerable<RdbKey> Scan(RedisEndpoint source, SortedDictionary<int, long> sizes) =>
+        KeyReader.ReadAll(source, sizes.Keys.Where(IsCopied));
 
     private ReplicationClient? TryStartReplication(RedisEndpoint source)
     {
@@ -96,18 +131,17 @@ internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context,
         }
         catch (ReplicationRefusedException e)
         {
-            context.Error.WriteLine($"{e.Message} Copying keys with SCAN and DUMP; later writes are not streamed.");
+            _context.Error.WriteLine($"{e.Message} Copying keys with SCAN and DUMP; later writes are not streamed.");
             return null;
         }
     }
 
     /// <summary>
-    /// Starts forwarding the source's writes, and returns when asked to stop or when forwarding fails. Forwarding
+    /// Waits while the source's writes are forwarded, until asked to stop or until forwarding fails. Forwarding
     /// continues in the background during verification.
     /// </summary>
     private void StreamWrites(ReplicationClient replication, RedisEndpoint source, CancellationToken stopStreaming)
     {
-        replication.StartForwarding(_target, cancellationToken);
         using (var client = new RespClient(source))
         {
             replication.WaitForCatchUp(client);
@@ -115,79 +149,107 @@ internal sealed class Importer(RedisEndpoint targetEndpoint, CliContext context,
 
         if (!stopStreaming.IsCancellationRequested)
         {
-            context.Error.WriteLine("The target has caught up. Streaming writes; press Ctrl+C to verify and finish.");
-            Task.WaitAny([replication.Forwarding, Task.Delay(Timeout.Infinite, stopStreaming)], cancellationToken);
+            _context.Error.WriteLine("The target has caught up. Streaming writes; press Ctrl+C to verify and finish.");
+            Task.WaitAny([replication.Forwarding, Task.Delay(Timeout.Infinite, stopStreaming)], _cancellationToken);
+        }
+
+        if (!replication.Forwarding.IsCompleted)
+        {
+            // Verification must not start while a swap or a flush of a database is still on its way.
+            using var client = new RespClient(source);
+            replication.WaitForCatchUp(client);
         }
 
         if (replication.Forwarding.Exception is { } failure)
         {
-            context.Error.WriteLine($"Streaming has stopped. {failure.InnerException!.Message}");
+            _context.Error.WriteLine($"Streaming has stopped. {failure.InnerException!.Message}");
         }
     }
 
     /// <returns>The number of keys sent.</returns>
     private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(context, "copied", getTotal);
-        new KeyCopier(_target, progress.Add, cancellationToken).Copy(keys);
+        using var progress = new ProgressReporter(_context, "copied", getTotal);
+        new KeyCopier(_target, _databases, progress.Add, _cancellationToken)
+            .Copy(keys.Where(key => IsCopied(key.Database) && key.Problem is null));
         return progress.KeyCount;
     }
 
     /// <returns>The number of keys compared.</returns>
     private long Verify(IEnumerable<RdbKey> keys, KeyCopier.Reread reread, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(context, "verified", getTotal);
-        _missing.AddRange(new KeyCopier(_target, progress.Add, cancellationToken).Verify(keys, reread));
+        using var progress = new ProgressReporter(_context, "verified", getTotal);
+        var copier = new KeyCopier(_target, _databases, progress.Add, _cancellationToken);
+        _missing.AddRange(copier.Verify(SkipEmpty(keys.Where(key => IsCopied(key.Database))), reread));
         return progress.KeyCount;
+    }
+
+    private IEnumerable<RdbKey> SkipEmpty(IEnumerable<RdbKey> keys)
+    {
+        foreach (var key in keys)
+        {
+            if (key.IsEmpty)
+            {
+                _skipped.Add(ReportItem.ForKey(key, key.Problem!));
+            }
+            else
+            {
+                yield return key;
+            }
+        }
     }
 
     private void CopyFunctionLibraries(IEnumerable<ReadOnlyMemory<byte>> libraries)
     {
-        using var connection = new TargetConnection(_target, cancellationToken);
+        using var connection = new TargetConnection(_target, _cancellationToken);
         foreach (var library in libraries)
         {
             var reply = connection.Send(1, client => client.Enqueue("FUNCTION LOAD REPLACE", library))[0];
             if (reply.Kind == ReplyKind.Error)
             {
-                _missing.Add(new MissingData(Key: null, $"a function library: {reply.ToText()}"));
+                _missing.Add(new ReportItem(Database: null, $"a function library: {reply.ToText()}"));
             }
         }
     }
 
-    private void ReportOtherDatabases(IReadOnlyDictionary<int, long> keyCounts)
-    {
-        foreach (var (database, keyCount) in keyCounts)
-        {
-            var reason = $"database {database} (keys: {keyCount}): a cluster has only one database, "
-                + "so import it into a separate cluster";
-            _missing.Add(new MissingData(Key: null, reason));
-        }
-    }
+    private IEnumerable<ReportItem> DescribeOmittedDatabases(SortedDictionary<int, long> sizes) =>
+        sizes.Where(size => !IsCopied(size.Key)).Select(size => _databases.DescribeOmitted(size.Key, size.Value));
+
+    private void ReportOmittedDatabases(SortedDictionary<int, long> sizes) =>
+        (_databases.IsSourceChosen ? _skipped : _missing).AddRange(DescribeOmittedDatabases(sizes));
 
     /// <summary>Finds keys that only the target has, such as those deleted from the source between two runs.</summary>
-    private List<string> FindExtraKeys(RedisEndpoint sourceEndpoint)
+    private List<ReportItem> FindExtraKeys(RedisEndpoint sourceEndpoint)
     {
         using var source = new RespClient(sourceEndpoint);
         using var target = _target.ConnectToLeader();
-        var extraKeys = new List<string>();
-        if (target.ExecuteOrThrow("DBSIZE").Number <= source.ExecuteOrThrow("DBSIZE").Number)
+        var sourceSizes = KeyReader.ReadDatabaseSizes(source);
+        var extraKeys = new List<ReportItem>();
+        foreach (var (database, keyCount) in KeyReader.ReadDatabaseSizes(target))
         {
-            return extraKeys;
-        }
-
-        foreach (var names in KeyReader.ScanNames(target))
-        {
-            Array.ForEach(names, name => source.Enqueue("EXISTS", name));
-            source.Flush();
-            foreach (var name in names)
+            if (_databases.ToSource(database) is not { } sourceDatabase
+                || keyCount <= sourceSizes.GetValueOrDefault(sourceDatabase))
             {
-                if (source.ReadReply().Number == 0)
-                {
-                    extraKeys.Add(Encoding.UTF8.GetString(name.Span));
-                }
+                continue;
+            }
+
+            target.Select(database);
+            foreach (var names in KeyReader.ScanNames(target))
+            {
+                // If the source has no keys in this database, it may not be able to select it.
+                var absent = sourceSizes.ContainsKey(sourceDatabase) ? FindAbsent(sourceDatabase, names) : names;
+                extraKeys.AddRange(absent.Select(name => ReportItem.ForKey(database, name, "not in the source")));
             }
         }
 
         return extraKeys;
+
+        ReadOnlyMemory<byte>[] FindAbsent(int database, ReadOnlyMemory<byte>[] names)
+        {
+            source.Select(database);
+            Array.ForEach(names, name => source.Enqueue("EXISTS", name));
+            source.Flush();
+            return Array.FindAll(names, _ => source.ReadReply().Number == 0);
+        }
     }
 }

@@ -35,7 +35,7 @@ internal static class KeyComparison
 
         if (key.Value is not { } value)
         {
-            return false; // The store does not support this type.
+            return false; // The value could not be read from the source.
         }
 
         var dump = replies[0];
@@ -48,8 +48,11 @@ internal static class KeyComparison
         // DUMP fails for a value that is too large for one reply. Only the lengths can be compared then.
         if (dump.Kind == ReplyKind.Error)
         {
-            var length = target.Send(1, client => client.Enqueue(GetLengthCommand(value.Type), key.Name))[0].Number;
-            return length == (value.Stream?.Entries.Count ?? value.Elements.Count);
+            var length = target.Send(1, client => client.Enqueue(GetLengthCommand(value.Type), key.Name))[0];
+            var expectedLength = value.Type == DataType.String
+                ? value.Elements[0].Name.Length
+                : value.Stream?.Entries.Count ?? value.Elements.Count;
+            return length.Kind == ReplyKind.Integer && length.Number == expectedLength;
         }
 
         var copy = KeyReader.ParseKey(key.Name, dump, ttl: replies[1], expireTime: replies[2]);

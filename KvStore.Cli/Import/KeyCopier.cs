@@ -4,8 +4,10 @@ using KvStore.Storage;
 namespace KvStore.Cli.Import;
 
 /// <summary>Copies keys to the target and verifies them, in batches over several parallel connections.</summary>
+/// <param name="databases">Must have a target database for every key that is passed in.</param>
 /// <param name="reportProgress">Called from any thread with the size of each finished batch.</param>
-internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress, CancellationToken cancellationToken)
+internal sealed class KeyCopier(
+    ImportTarget target, DatabaseMap databases, Action<int> reportProgress, CancellationToken cancellationToken)
 {
     private const int ConnectionCount = 3; // The leader executes at most three large writes concurrently.
     private const int MaxBatchKeys = 1_500; // With larger batches, the leader spends half its time in the GC.
@@ -13,8 +15,8 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
     private const int MaxRepairAttempts = 10;
 
     /// <summary>
-    /// Reads keys from the source again, after the target has received the source's writes up to now. The result has
-    /// null for each key that no longer exists.
+    /// Reads keys of one database from the source again, after the target has received the source's writes up to now.
+    /// The result has null for each key that no longer exists.
     /// </summary>
     public delegate IReadOnlyList<RdbKey?> Reread(IReadOnlyList<RdbKey> keys);
 
@@ -24,30 +26,19 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
 
     /// <summary>Compares every key with the target and rewrites the keys that differ.</summary>
     /// <returns>The data that the target is still missing.</returns>
-    public List<MissingData> Verify(IEnumerable<RdbKey> keys, Reread reread)
+    public List<ReportItem> Verify(IEnumerable<RdbKey> keys, Reread reread)
     {
-        var missing = new ConcurrentQueue<MissingData>();
-        var unstableCount = 0;
-        ForEachBatch(
-            keys,
-            (connection, batch) => Interlocked.Add(ref unstableCount, VerifyBatch(connection, batch, reread, missing)));
-
-        if (unstableCount > 0)
-        {
-            var reason = $"{unstableCount} keys kept changing and could not be verified; "
-                + "stop writing to the source and run the import again";
-            missing.Enqueue(new MissingData(Key: null, reason));
-        }
-
-        return [.. missing];
+        var missing = new ConcurrentQueue<ReportItem>();
+        ForEachBatch(keys, (connection, batch) => VerifyBatch(connection, batch, reread, missing));
+        return [.. missing.OrderBy(item => item.Database)];
     }
 
-    /// <param name="rejected">Receives the keys that the target refuses to store.</param>
-    /// <returns>The number of other keys that still differ after the last attempt.</returns>
-    private static int VerifyBatch(
-        TargetConnection connection, IReadOnlyList<RdbKey> batch, Reread reread, ConcurrentQueue<MissingData> rejected)
+    /// <param name="missing">Receives the keys that the target rejects, or that differ after the last attempt.</param>
+    private static void VerifyBatch(
+        TargetConnection connection, IReadOnlyList<RdbKey> batch, Reread reread, ConcurrentQueue<ReportItem> missing)
     {
         var different = KeyComparison.FindDifferent(connection, batch);
+        var changedNames = new HashSet<ByteString>(KeyComparer.Instance);
         for (var attempt = 0; different.Count > 0 && attempt < MaxRepairAttempts; attempt++)
         {
             different = [.. different.DistinctBy(GetName, KeyComparer.Instance)];
@@ -56,28 +47,44 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
 
             // A key that changed between the two reads is left alone, because its latest write may still be in the
             // replication stream. A key that is rewritten stays in the list, so that the next attempt checks it.
-            var stable = different.FindAll(key => KeyComparison.IsUnchanged(previous[GetName(key)], key));
+            var byStability = different.ToLookup(key => KeyComparison.IsUnchanged(previous[GetName(key)], key));
+            changedNames.UnionWith(byStability[false].Select(GetName));
+            var stable = byStability[true].ToList();
             foreach (var (key, error) in stable.Zip(KeyWriter.Write(connection, stable)))
             {
                 if (error is not null)
                 {
-                    rejected.Enqueue(new MissingData(Encoding.UTF8.GetString(key.Name.Span), error));
+                    missing.Enqueue(ReportItem.ForKey(key, error));
                     different.Remove(key);
                 }
             }
         }
 
-        return different.Count;
+        foreach (var key in different)
+        {
+            var reason = changedNames.Contains(GetName(key))
+                ? "it kept changing; stop writing to the source and run the import again"
+                : "the target accepts it, but then returns another value or expiry time";
+            missing.Enqueue(ReportItem.ForKey(key, reason));
+        }
     }
 
     private static ByteString GetName(RdbKey key) => UnsafeByteOperations.UnsafeWrap(key.Name);
 
+    // The keys of a batch are all in the same database.
     private static IEnumerable<List<RdbKey>> SplitIntoBatches(IEnumerable<RdbKey> keys)
     {
         var batch = new List<RdbKey>();
         var bytes = 0L;
         foreach (var key in keys)
         {
+            if (batch.Count > 0 && batch[0].Database != key.Database)
+            {
+                yield return batch;
+                batch = [];
+                bytes = 0;
+            }
+
             batch.Add(key);
             bytes += key.Payload?.Length ?? MaxBatchBytes; // The payload is null if the key is very large.
             if (batch.Count == MaxBatchKeys || bytes >= MaxBatchBytes)
@@ -88,7 +95,10 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
             }
         }
 
-        yield return batch;
+        if (batch.Count > 0)
+        {
+            yield return batch;
+        }
     }
 
     private void ForEachBatch(IEnumerable<RdbKey> keys, Action<TargetConnection, IReadOnlyList<RdbKey>> action)
@@ -99,6 +109,7 @@ internal sealed class KeyCopier(ImportTarget target, Action<int> reportProgress,
             localInit: () => new TargetConnection(target, cancellationToken),
             body: (batch, _, connection) =>
             {
+                connection.Database = databases.ToTarget(batch[0].Database)!.Value;
                 action(connection, batch);
                 reportProgress(batch.Count);
                 return connection;

@@ -11,17 +11,43 @@ internal static class KeyReader
 
     private const int ScanCount = 500;
 
-    /// <summary>Lazily reads all keys. As with any <c>SCAN</c>, a key may be returned more than once.</summary>
-    public static IEnumerable<RdbKey> ReadAll(RedisEndpoint server)
+    /// <summary>Lazily reads all keys of some databases. As with any <c>SCAN</c>, a key may come twice.</summary>
+    public static IEnumerable<RdbKey> ReadAll(RedisEndpoint server, IEnumerable<int> databases)
     {
         using var client = new RespClient(server);
-        foreach (var key in ScanNames(client).SelectMany(names => Read(client, names)).OfType<RdbKey>())
+        foreach (var database in databases)
         {
-            yield return key;
+            client.Select(database);
+            foreach (var key in ScanNames(client).SelectMany(names => Read(client, names)).OfType<RdbKey>())
+            {
+                yield return key;
+            }
         }
     }
 
-    /// <summary>Returns the names of all keys, one <c>SCAN</c> page at a time.</summary>
+    /// <summary>Returns the key count of each database that has keys.</summary>
+    public static SortedDictionary<int, long> ReadDatabaseSizes(RespClient client) =>
+        ParseDatabaseSizes(client.ExecuteOrThrow("INFO", "keyspace"));
+
+    /// <summary>Returns the key count of each database in a reply to <c>INFO keyspace</c>.</summary>
+    public static SortedDictionary<int, long> ParseDatabaseSizes(Reply keyspace)
+    {
+        var sizes = new SortedDictionary<int, long>();
+        foreach (var line in keyspace.ToText().Split("\r\n"))
+        {
+            // A line looks like "db0:keys=17,expires=0".
+            if (line.Split(["db", ":keys=", ","], StringSplitOptions.None) is ["", var database, var keys, _, ..]
+                && keys != "0")
+            {
+                var number = int.Parse(database, CultureInfo.InvariantCulture);
+                sizes[number] = long.Parse(keys, CultureInfo.InvariantCulture);
+            }
+        }
+
+        return sizes;
+    }
+
+    /// <summary>Returns the names of all keys in the selected database, one <c>SCAN</c> page at a time.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>[]> ScanNames(RespClient client)
     {
         var cursor = "0";
@@ -47,7 +73,8 @@ internal static class KeyReader
             var dump = ReadAuthorizedReply(client);
             var ttl = client.ReadReply();
             var expireTime = client.ReadReply();
-            keys[i] = ParseKey(names[i], dump, ttl, expireTime);
+            var key = ParseKey(names[i], dump, ttl, expireTime);
+            keys[i] = key is null ? null : key with { Database = client.Database };
         }
 
         return keys;
@@ -79,6 +106,11 @@ internal static class KeyReader
     /// <summary>Builds a key from its three replies. Returns null if the key is missing or about to expire.</summary>
     public static RdbKey? ParseKey(ReadOnlyMemory<byte> name, Reply dump, Reply ttl, Reply expireTime)
     {
+        if (dump.Kind == ReplyKind.Error)
+        {
+            return RdbKey.FromProblem(name, $"the source cannot DUMP it: {dump.ToText()}", expiresAtMs: 0);
+        }
+
         if (dump.Kind != ReplyKind.Bulk || ttl.Number == 0)
         {
             return null;

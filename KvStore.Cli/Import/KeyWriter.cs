@@ -23,13 +23,13 @@ internal static class KeyWriter
         foreach (var key in keys)
         {
             var start = commands.Count;
-            commands.AddRange(RebuildCommands.IsTooLarge(key) ? [] : CreateCommands(key));
+            commands.AddRange(GetReasonNotToSend(key) is null ? CreateCommands(key) : []);
             commandRanges.Add(start..commands.Count);
         }
 
         if (commands.Count == 0)
         {
-            return [.. keys.Select(_ => RebuildCommands.TooLargeReason)];
+            return [.. keys.Select(GetReasonNotToSend)];
         }
 
         // A transaction is a single log entry, which costs a cluster far less than one entry per key. But one rejected
@@ -45,6 +45,9 @@ internal static class KeyWriter
         RebuildUnsupportedPayloads(target, keys, errors);
         return errors;
     }
+
+    private static string? GetReasonNotToSend(RdbKey key) =>
+        key.Problem ?? (RebuildCommands.IsTooLarge(key) ? RebuildCommands.TooLargeReason : null);
 
     private static IEnumerable<ReadOnlyMemory<byte>[]> CreateCommands(RdbKey key)
     {
@@ -80,9 +83,9 @@ internal static class KeyWriter
 
     private static string? GetError(RdbKey key, ReadOnlySpan<Reply> replies)
     {
-        if (RebuildCommands.IsTooLarge(key))
+        if (GetReasonNotToSend(key) is { } reason)
         {
-            return RebuildCommands.TooLargeReason;
+            return reason;
         }
 
         foreach (var reply in replies)

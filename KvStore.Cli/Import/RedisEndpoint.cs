@@ -18,9 +18,8 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
 
     public bool UsesTls => Address.Scheme == TlsScheme;
 
-    /// <summary>The database number in the URL's path, or 0 if there is none.</summary>
-    public int Database =>
-        int.TryParse(Address.AbsolutePath.TrimStart('/'), CultureInfo.InvariantCulture, out var number) ? number : 0;
+    /// <summary>The database number in the URL's path, or null if there is none.</summary>
+    public int? Database => ParseDatabase(Address);
 
     /// <summary>The arguments of <c>AUTH</c>: a user name and a password, only a password, or nothing.</summary>
     public string[] Credentials =>
@@ -31,7 +30,8 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
     {
         var url = text.Contains("://", StringComparison.Ordinal) ? text : $"{PlainScheme}://{text}";
         var isValid = Uri.TryCreate(url, UriKind.Absolute, out var address)
-            && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0 };
+            && address is { Scheme: PlainScheme or TlsScheme, Host.Length: > 0 }
+            && (address.AbsolutePath is "" or "/" || ParseDatabase(address) is not null);
         return isValid ? address : null;
     }
 
@@ -41,4 +41,9 @@ internal sealed record RedisEndpoint(Uri Address, Certificates? Certificates)
 
     /// <summary>Returns the host and port. Messages use this form because it omits the password.</summary>
     public override string ToString() => $"{Host}:{Port}";
+
+    private static int? ParseDatabase(Uri address) =>
+        int.TryParse(address.AbsolutePath.Trim('/'), NumberStyles.None, CultureInfo.InvariantCulture, out var number)
+            ? number
+            : null;
 }

@@ -7,9 +7,6 @@ namespace KvStore.Cli.Import;
 /// </summary>
 internal sealed class ReplicationClient : IDisposable
 {
-    private const int MaxBatchCommands = 1_000;
-    private const int MaxBatchBytes = 1 << 20;
-
     // A node rejects larger requests, so they are skipped. Verification then finds the affected key.
     private const int MaxCommandBytes = RdbPayload.MaxBytes;
 
@@ -21,18 +18,17 @@ internal sealed class ReplicationClient : IDisposable
     private static readonly TimeSpan AckInterval = TimeSpan.FromSeconds(1);
 
     private readonly RespClient _client;
-    private readonly int _database;
     private readonly int _eofMarkerLength;
     private readonly long _snapshotOffset; // The source's replication offset at the time of the snapshot.
     private readonly Timer _ackTimer;
     private long _appliedOffset;
+    private WriteForwarder? _forwarder;
 
     /// <summary>Requests a full resynchronization and waits until the snapshot starts to arrive.</summary>
     /// <exception cref="ReplicationRefusedException">The server does not accept this client as a replica.</exception>
     public ReplicationClient(RedisEndpoint source)
     {
         _client = new RespClient(source, spoolInput: true);
-        _database = source.Database;
         try
         {
             _client.Execute("REPLCONF", "capa", "eof", "capa", "psync2");
@@ -58,7 +54,7 @@ internal sealed class ReplicationClient : IDisposable
             throw;
         }
 
-        Snapshot = new RdbFile(_client.Input, _database);
+        Snapshot = new RdbFile(_client.Input);
         _ackTimer = new Timer(_ => SendAck(), null, AckInterval, AckInterval);
     }
 
@@ -68,14 +64,19 @@ internal sealed class ReplicationClient : IDisposable
     /// <summary>The forwarding loop. Once started, it ends only by faulting, when either side is lost.</summary>
     public Task Forwarding { get; private set; } = Task.CompletedTask;
 
+    /// <inheritdoc cref="WriteForwarder.DeferredCount"/>
+    public int DeferredCount => _forwarder?.DeferredCount ?? 0;
+
     /// <summary>The replication offset up to which the source's writes have been sent to the target.</summary>
     private long AppliedOffset => Interlocked.Read(ref _appliedOffset);
 
     /// <summary>Starts forwarding the source's writes on a dedicated thread.</summary>
-    public void StartForwarding(ImportTarget target, CancellationToken cancellationToken)
+    /// <param name="forwarder">Receives the writes. It is disposed when forwarding ends.</param>
+    public void StartForwarding(WriteForwarder forwarder)
     {
+        _forwarder = forwarder;
         Forwarding = Task.Factory.StartNew(
-            () => Forward(target, cancellationToken),
+            () => Forward(forwarder),
             CancellationToken.None,
             TaskCreationOptions.LongRunning,
             TaskScheduler.Default);
@@ -102,45 +103,26 @@ internal sealed class ReplicationClient : IDisposable
         _client.Dispose();
     }
 
-    private void Forward(ImportTarget target, CancellationToken cancellationToken)
+    private void Forward(WriteForwarder forwarder)
     {
-        using var connection = new TargetConnection(target, cancellationToken);
+        using var owned = forwarder;
         var input = _client.Input;
         input.Read(_eofMarkerLength);
 
         var streamStart = input.Position;
-        var selectedDatabase = 0;
-        var batch = new ArrayBufferWriter<byte>();
-        var batchCount = 0;
         while (true)
         {
             input.BeginCapture();
             var arguments = ReadCommand();
-            var encodedCommand = input.EndCapture(MaxCommandBytes);
-            var name = arguments.Length > 0 ? Encoding.ASCII.GetString(arguments[0].Span).ToUpperInvariant() : "";
-            switch (name)
+            if (input.EndCapture(MaxCommandBytes) is { } encoded && arguments.Length > 0)
             {
-                case "SELECT":
-                    selectedDatabase = int.Parse(arguments[1].Span, CultureInfo.InvariantCulture);
-                    break;
-                case "" or "PING" or "REPLCONF" or "MULTI" or "EXEC":
-                    break;
-                default:
-                    if (selectedDatabase == _database && encodedCommand is { } command)
-                    {
-                        batch.Write(command.Span);
-                        batchCount++;
-                    }
-
-                    break;
+                forwarder.Add(arguments, encoded.Span);
             }
 
-            if (!input.HasBufferedData || batchCount >= MaxBatchCommands || batch.WrittenCount > MaxBatchBytes)
+            if (!input.HasBufferedData || forwarder.IsBatchFull)
             {
-                connection.Send(batchCount, client => client.EnqueueRaw(batch.WrittenSpan));
+                forwarder.Flush();
                 Interlocked.Exchange(ref _appliedOffset, _snapshotOffset + input.Position - streamStart);
-                batch.ResetWrittenCount();
-                batchCount = 0;
             }
         }
     }

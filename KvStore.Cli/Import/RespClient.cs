@@ -21,7 +21,7 @@ internal sealed class RespClient : IDisposable
     private readonly SpoolStream? _spool;
     private readonly ArrayBufferWriter<byte> _pipeline = new();
 
-    /// <summary>Connects, authenticates and selects the database, as the endpoint specifies.</summary>
+    /// <summary>Connects and authenticates. The connection starts in database 0.</summary>
     /// <param name="spoolInput">Whether to buffer incoming data on disk; see <see cref="SpoolStream"/>.</param>
     /// <exception cref="IOException">The server is unreachable or rejects the client.</exception>
     public RespClient(RedisEndpoint endpoint, bool spoolInput = false)
@@ -36,11 +36,6 @@ internal sealed class RespClient : IDisposable
             {
                 ExecuteOrThrow(["AUTH", .. credentials]);
             }
-
-            if (endpoint.Database > 0)
-            {
-                ExecuteOrThrow("SELECT", $"{endpoint.Database}");
-            }
         }
         catch
         {
@@ -52,17 +47,34 @@ internal sealed class RespClient : IDisposable
     /// <summary>The bytes received from the server.</summary>
     public RdbReader Input { get; }
 
-    /// <summary>Appends a command to the pipeline that <see cref="Flush"/> sends.</summary>
-    public void Enqueue(params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
+    /// <summary>The database that <see cref="Select"/> last switched to.</summary>
+    public int Database { get; private set; }
+
+    /// <summary>Encodes a command as RESP, for <see cref="EnqueueRaw"/>.</summary>
+    public static void WriteCommand(ArrayBufferWriter<byte> output, params ReadOnlySpan<ReadOnlyMemory<byte>> arguments)
     {
-        WriteHeader('*', arguments.Length);
+        WriteHeader(output, '*', arguments.Length);
         foreach (var argument in arguments)
         {
-            WriteHeader('$', argument.Length);
-            _pipeline.Write(argument.Span);
-            _pipeline.Write("\r\n"u8);
+            WriteHeader(output, '$', argument.Length);
+            output.Write(argument.Span);
+            output.Write("\r\n"u8);
         }
     }
+
+    /// <summary>Switches to a database, unless it is already selected. The pipeline must be empty.</summary>
+    /// <exception cref="IOException">The server has no such database.</exception>
+    public void Select(int database)
+    {
+        if (database != Database)
+        {
+            ExecuteOrThrow("SELECT", $"{database}");
+            Database = database;
+        }
+    }
+
+    /// <summary>Appends a command to the pipeline that <see cref="Flush"/> sends.</summary>
+    public void Enqueue(params ReadOnlySpan<ReadOnlyMemory<byte>> arguments) => WriteCommand(_pipeline, arguments);
 
     /// <summary>Appends a command that consists of space-separated words and one final binary argument.</summary>
     public void Enqueue(string words, ReadOnlyMemory<byte> lastArgument) =>
@@ -211,12 +223,12 @@ internal sealed class RespClient : IDisposable
         return items;
     }
 
-    private void WriteHeader(char prefix, int length)
+    private static void WriteHeader(ArrayBufferWriter<byte> output, char prefix, int length)
     {
         Span<byte> header = stackalloc byte[16];
         header[0] = (byte)prefix;
         length.TryFormat(header[1..], out var digits, provider: CultureInfo.InvariantCulture);
-        _pipeline.Write(header[..(1 + digits)]);
-        _pipeline.Write("\r\n"u8);
+        output.Write(header[..(1 + digits)]);
+        output.Write("\r\n"u8);
     }
 }

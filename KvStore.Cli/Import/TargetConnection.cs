@@ -11,6 +11,10 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
 
     private RespClient? _leader;
 
+    /// <summary>The database in which <see cref="Send"/> starts, also after a reconnection.</summary>
+    /// <remarks>A pipeline that contains <c>SELECT</c> must end by selecting this database again.</remarks>
+    public int Database { get; set; }
+
     /// <summary>Sends a pipeline of commands and returns one reply for each.</summary>
     /// <remarks>
     /// A connection failure or a transient error resends the whole pipeline, so commands may run more than once.
@@ -60,6 +64,7 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
     private Reply[] SendOnce(int commandCount, Action<RespClient> enqueue)
     {
         _leader ??= target.ConnectToLeader();
+        _leader.Select(Database);
         enqueue(_leader);
         _leader.Flush();
 

@@ -4,21 +4,17 @@ namespace KvStore.Resp.Rdb;
 /// Reads an RDB file from disk or from a full replication sync. The properties are filled in as
 /// <see cref="ReadKeys"/> is enumerated.
 /// </summary>
-/// <param name="database">The number of the database whose keys are returned.</param>
-internal sealed class RdbFile(RdbReader input, int database)
+internal sealed class RdbFile(RdbReader input)
 {
     private const int MinVersionWithChecksum = 5;
 
-    /// <summary>The file's hint at the number of keys, available from the first key on, or 0 if it has none.</summary>
+    /// <summary>The file's hint at the number of keys in the databases reached so far, or 0 if it has none.</summary>
     public long EstimatedKeyCount { get; private set; }
-
-    /// <summary>The number of keys that were skipped in each of the other databases.</summary>
-    public SortedDictionary<int, long> OtherDatabases { get; } = [];
 
     /// <summary>The source code of each function library.</summary>
     public List<ReadOnlyMemory<byte>> Functions { get; } = [];
 
-    /// <summary>Lazily reads the keys, and verifies the checksum after the last one.</summary>
+    /// <summary>Lazily reads the keys of all databases, and verifies the checksum after the last one.</summary>
     /// <exception cref="RdbException">The file is corrupt or uses an unknown encoding.</exception>
     public IEnumerable<RdbKey> ReadKeys()
     {
@@ -34,19 +30,14 @@ internal sealed class RdbFile(RdbReader input, int database)
                     currentDatabase = (int)input.ReadLength();
                     break;
                 case RdbOpcode.ExpireTimeSeconds:
-                    expiresAtMs = 1_000 * (long)(uint)input.ReadInteger(sizeof(int));
+                    expiresAtMs = ToExpiry(1_000 * (long)(uint)input.ReadInteger(sizeof(int)));
                     break;
                 case RdbOpcode.ExpireTimeMs:
-                    expiresAtMs = input.ReadInteger(sizeof(long));
+                    expiresAtMs = ToExpiry(input.ReadInteger(sizeof(long)));
                     break;
                 case RdbOpcode.ResizeDb:
-                    var keyCount = (long)input.ReadLength();
+                    EstimatedKeyCount += (long)input.ReadLength();
                     input.ReadLength(); // The number of keys with a TTL.
-                    if (currentDatabase == database)
-                    {
-                        EstimatedKeyCount = keyCount;
-                    }
-
                     break;
                 case RdbOpcode.Aux: // A name and a value, such as the server's version.
                     input.ReadString();
@@ -70,17 +61,8 @@ internal sealed class RdbFile(RdbReader input, int database)
                     input.ReadLength();
                     break;
                 default: // Any other byte is the type of a key.
-                    var key = RdbKey.Read(opcode, input, version, expiresAtMs);
+                    yield return RdbKey.Read(opcode, input, version, expiresAtMs) with { Database = currentDatabase };
                     expiresAtMs = 0;
-                    if (currentDatabase == database)
-                    {
-                        yield return key;
-                    }
-                    else
-                    {
-                        OtherDatabases[currentDatabase] = OtherDatabases.GetValueOrDefault(currentDatabase) + 1;
-                    }
-
                     break;
             }
         }
@@ -91,13 +73,18 @@ internal sealed class RdbFile(RdbReader input, int database)
         }
     }
 
+    // Redis takes -1 for no TTL, and any other time up to 0 for a time that has passed.
+    private static long ToExpiry(long timeMs) => timeMs == -1 ? 0 : Math.Max(1, timeMs);
+
     // The header is nine bytes: "REDIS" and four digits, or "VALKEY" and three.
     private ushort ReadVersion()
     {
         var header = Encoding.ASCII.GetString(input.Read("REDIS0001".Length).Span);
         var magic = header.StartsWith("VALKEY", StringComparison.Ordinal) ? "VALKEY" : "REDIS";
-        RdbException.ThrowIf(!header.StartsWith(magic, StringComparison.Ordinal), "The input is not an RDB file");
-        return ushort.Parse(header.AsSpan(magic.Length), CultureInfo.InvariantCulture);
+        return header.StartsWith(magic, StringComparison.Ordinal)
+            && ushort.TryParse(header.AsSpan(magic.Length), CultureInfo.InvariantCulture, out var version)
+            ? version
+            : throw new RdbException("The input is not an RDB file");
     }
 
     private void VerifyChecksum()

@@ -5,7 +5,7 @@ namespace KvStore.Resp.Rdb;
 /// The <c>DUMP</c> payload. It is omitted if it is too large for a quick <c>RESTORE</c>, and the key must then be
 /// rebuilt from <paramref name="Value"/>.
 /// </param>
-/// <param name="Value">The parsed value, or null if its data type is unsupported.</param>
+/// <param name="Value">The parsed value, or null if there is a <see cref="Problem"/>.</param>
 /// <param name="ExpiresAtMs">The expiry in Unix milliseconds, or 0 if there is no TTL.</param>
 internal sealed record RdbKey(
     ReadOnlyMemory<byte> Name, ReadOnlyMemory<byte>? Payload, RdbValue? Value, long ExpiresAtMs)
@@ -13,39 +13,74 @@ internal sealed record RdbKey(
     // Restoring many small elements takes many times the payload's size in memory, and is one long transaction.
     private const int MaxPayloadBytes = 8 << 20;
 
+    /// <summary>The number of the key's database in the source.</summary>
+    public int Database { get; init; }
+
+    /// <summary>Why the value cannot be imported, or null if it can.</summary>
+    public string? Problem { get; init; }
+
+    /// <summary>Whether the key is a collection without elements. Redis skips such a key when it loads one.</summary>
+    public bool IsEmpty => Problem == InvalidRdbValueException.Empty;
+
+    /// <summary>Creates a key whose value cannot be imported.</summary>
+    public static RdbKey FromProblem(ReadOnlyMemory<byte> name, string problem, long expiresAtMs) =>
+        new(name, Payload: null, Value: null, expiresAtMs) { Problem = problem };
+
     /// <summary>Creates a key from the result of <c>DUMP</c>.</summary>
     public static RdbKey FromPayload(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> payload, long expiresAtMs)
     {
-        var value = ReadIfSupported(() => RdbPayload.Read(payload, long.MaxValue));
-
-        // The cast matters: without it, null converts to an empty ReadOnlyMemory<byte>.
-        var restorable = payload.Length <= MaxPayloadBytes ? (ReadOnlyMemory<byte>?)payload : null;
-        return new RdbKey(name, restorable, value, expiresAtMs);
+        try
+        {
+            // The cast matters: without it, null converts to an empty ReadOnlyMemory<byte>.
+            var restorable = payload.Length <= MaxPayloadBytes ? (ReadOnlyMemory<byte>?)payload : null;
+            return new RdbKey(name, restorable, RdbPayload.Read(payload, long.MaxValue), expiresAtMs);
+        }
+        catch (RdbException e)
+        {
+            return FromProblem(name, Describe(e), expiresAtMs);
+        }
     }
 
     /// <summary>Reads a key's name and value from an RDB file.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <param name="version">The file's RDB version.</param>
+    /// <exception cref="RdbException">The end of the value, and so the next key, cannot be found.</exception>
     public static RdbKey Read(byte type, RdbReader input, ushort version, long expiresAtMs)
     {
         var name = input.ReadString();
         input.BeginCapture();
-        var value = ReadIfSupported(() => RdbValue.Read(type, input));
-        var payload = input.EndCapture(MaxPayloadBytes) is { } captured
-            ? (ReadOnlyMemory<byte>?)RdbPayload.Wrap(type, captured.Span, version)
-            : null;
-        return new RdbKey(name, payload, value, expiresAtMs);
+        try
+        {
+            var value = RdbValue.Read(type, input);
+            var payload = input.EndCapture(MaxPayloadBytes) is { } captured
+                ? (ReadOnlyMemory<byte>?)RdbPayload.Wrap(type, captured.Span, version)
+                : null;
+            return new RdbKey(name, payload, value, expiresAtMs);
+        }
+        catch (RdbException e)
+        {
+            var consumed = input.EndCapture(int.MaxValue);
+            var isConsumed = e is UnsupportedRdbTypeException or InvalidRdbValueException
+                || (RdbType.IsPacked(type) && IsWholeString(consumed.GetValueOrDefault()));
+            return isConsumed
+                ? FromProblem(name, Describe(e), expiresAtMs)
+                : throw new RdbException(
+                    $"Cannot read the key {PrintableText.QuoteKey(name.Span)}, or any key after it: {e.Message}");
+        }
     }
 
-    private static RdbValue? ReadIfSupported(Func<RdbValue> read)
+    private static string Describe(RdbException e) => (e as InvalidRdbValueException)?.Reason ?? e.Message;
+
+    private static bool IsWholeString(ReadOnlyMemory<byte> encoded)
     {
         try
         {
-            return read();
+            new RdbReader(encoded).ReadString();
+            return true;
         }
-        catch (UnsupportedRdbTypeException)
+        catch (RdbException)
         {
-            return null; // The node reports the type when it is asked to restore the payload.
+            return false;
         }
     }
 }

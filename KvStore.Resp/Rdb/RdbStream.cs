@@ -26,9 +26,7 @@ internal sealed record RdbStream(
             ReadNode(input, entries);
         }
 
-        RdbException.ThrowIf(input.ReadLength() != (ulong)entries.Count);
-        RdbException.ThrowIf(entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id));
-
+        var length = input.ReadLength();
         var lastId = ReadId(input);
         var maxDeletedId = StreamId.Min;
         long? entriesAdded = null;
@@ -38,8 +36,6 @@ internal sealed record RdbStream(
             maxDeletedId = ReadId(input);
             entriesAdded = (long)input.ReadLength();
         }
-
-        RdbException.ThrowIf((entries.Count > 0 && entries[^1].Id > lastId) || entriesAdded < entries.Count);
 
         var groups = new List<RdbConsumerGroup>();
         for (var groupCount = input.ReadLength(); groupCount > 0; groupCount--)
@@ -52,6 +48,14 @@ internal sealed record RdbStream(
             SkipIdempotentProducers(input);
         }
 
+        // These checks come last, so that a file can be read on after an inconsistent stream.
+        InvalidRdbValueException.ThrowIfBroken(
+            length != (ulong)entries.Count || entriesAdded < entries.Count,
+            "the stream's counters do not match its entries");
+        InvalidRdbValueException.ThrowIfBroken(
+            entries.Zip(entries.Skip(1)).Any(pair => pair.First.Id >= pair.Second.Id)
+                || (entries.Count > 0 && entries[^1].Id > lastId),
+            "the stream's IDs are out of order");
         return new RdbStream(entries, lastId, maxDeletedId, entriesAdded, groups);
     }
 

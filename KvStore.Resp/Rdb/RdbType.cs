@@ -29,4 +29,8 @@ internal static class RdbType
     public const byte Stream4 = 26;
     public const byte Stream5 = 27;
     public const byte Array = 28;
+
+    /// <summary>Returns whether an encoding packs a whole collection into one string.</summary>
+    public static bool IsPacked(byte type) => type is HashZipMap or ListZipList or SetIntSet or SortedSetZipList
+        or HashZipList or HashListPack or SortedSetListPack or SetListPack;
 }

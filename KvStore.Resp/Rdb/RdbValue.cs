@@ -20,6 +20,7 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
     /// <summary>Parses a value in any encoding of Redis 2.4 or later, or of Valkey.</summary>
     /// <param name="type">The <see cref="RdbType"/>, which has already been read.</param>
     /// <exception cref="UnsupportedRdbTypeException">The value was skipped because its type is unsupported.</exception>
+    /// <exception cref="InvalidRdbValueException">The value was skipped because it is invalid or empty.</exception>
     /// <exception cref="RdbException">The value is malformed, too large, or in an unknown encoding.</exception>
     public static RdbValue Read(byte type, RdbReader input) => type switch
     {
@@ -58,15 +59,18 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
         _ => throw new RdbException($"Unknown RDB type {type}"),
     };
 
-    // Rejects what Redis would never write: empty collections, NaN scores, and duplicate members or fields.
+    // Rejects what no key can hold: empty collections, NaN scores, and duplicate members or fields.
     private static RdbValue Create(DataType type, IEnumerable<RdbElement> elements)
     {
         var list = elements.ToList();
-        RdbException.ThrowIf(list.Count == 0 || list.Exists(element => double.IsNaN(element.Score)));
+        InvalidRdbValueException.ThrowIfBroken(list.Count == 0, InvalidRdbValueException.Empty);
+        InvalidRdbValueException.ThrowIfBroken(
+            list.Exists(element => double.IsNaN(element.Score)), "a score is not a number");
         if (type != DataType.List && list.Count > 1)
         {
             var names = list.Select(element => UnsafeByteOperations.UnsafeWrap(element.Name));
-            RdbException.ThrowIf(names.Distinct(KeyComparer.Instance).Count() < list.Count);
+            InvalidRdbValueException.ThrowIfBroken(
+                names.Distinct(KeyComparer.Instance).Count() < list.Count, "a member or field occurs twice");
         }
 
         return new RdbValue(type, list);
@@ -161,8 +165,9 @@ internal sealed record RdbValue(DataType Type, List<RdbElement> Elements, RdbStr
         return new RdbElement(member, Score: score);
     }
 
+    // Create rejects NaN once the rest of the value has been consumed.
     private static double ParseScore(ReadOnlyMemory<byte> text) =>
-        Score.TryParse(text.Span, out var score) ? score : throw new RdbException();
+        Score.TryParse(text.Span, out var score) ? score : double.NaN;
 
     // Consumes a Redis 8.8 array and returns the exception that reports it.
     private static UnsupportedRdbTypeException SkipArray(RdbReader input)

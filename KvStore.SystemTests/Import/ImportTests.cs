@@ -65,11 +65,11 @@ public sealed class ImportTests(FlushableCluster cluster)
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task An_oversized_value_and_a_second_database_are_reported_as_missing(bool fromFile)
+    public async Task An_oversized_value_and_a_seventeenth_database_are_reported_as_missing(bool fromFile)
     {
         using var folder = new TemporaryFolder();
         await using var server = await RedisServer.StartAsync(
-            Prerequisites.RedisServer, "--dir", folder.Path, "--repl-diskless-sync-delay", "0");
+            Prerequisites.RedisServer, "--dir", folder.Path, "--repl-diskless-sync-delay", "0", "--databases", "32");
         await FlushClusterAsync();
         using var source = await RedisClient.ConnectAsync(server.Port);
         await source.ExecuteAsync("SET a 1");
@@ -78,14 +78,57 @@ public sealed class ImportTests(FlushableCluster cluster)
         string[] command = ["import", from, "--to", Target, "--once"];
         (await KvStoreCli.RunAsync(command)).AssertSuccess();
 
-        await source.ExecuteAsync("EVAL \"redis.call('SET', 'b', string.rep('x', 2000000))\" 0");
-        await source.ExecuteAsync("SELECT 3");
+        await source.ExecuteAsync("SETRANGE b 70000000 x");
+        await source.ExecuteAsync("SELECT 16");
         await source.ExecuteAsync("SET c 1");
         await source.ExecuteAsync("SAVE");
 
         var result = (await KvStoreCli.RunAsync(command)).AssertExitCode(3);
-        Assert.Contains("'b': ERR", result.Output, StringComparison.Ordinal);
-        Assert.Contains("database 3 (keys: 1)", result.Output, StringComparison.Ordinal);
+        Assert.Matches("'b': .*67108864", result.Output);
+        Assert.Contains("database 16: 1 key: the target has no such", result.Output, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("", "", true)]
+    [InlineData("", "", false)]
+    [InlineData("/1", "/5", true)]
+    [InlineData("/1", "/5", false)]
+    public async Task Commands_that_span_databases_are_streamed(string from, string to, bool canFlush)
+    {
+        await using var server = await RedisServer.StartAsync(
+            Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0", "--databases", "32");
+        await FlushClusterAsync();
+        using var source = await RedisClient.ConnectAsync(server.Port);
+        using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await RunAsync(target, $"ACL SETUSER importer reset on >pw ~* +@all {(canFlush ? "" : "-flushall -flushdb")}");
+        await RunAsync(target, "SELECT 7; SET unrelated 1");
+        await RunAsync(source, "SELECT 1; SET flushed 1");
+        using var interrupt = new CancellationTokenSource();
+        var targetAddress = $"redis://importer:pw@127.0.0.1:{cluster.GetRedisPort("leader")}{to}";
+        var import =
+            KvStoreCli.RunAsync(["import", GetAddress(server.Port) + from, "--to", targetAddress], [], interrupt.Token);
+        await Eventually.IsTrueAsync("the snapshot to be sent", () => HasOnlineReplicaAsync(source));
+
+        // Database 20 is not imported, so what comes from it has to wait for verification.
+        await RunAsync(source, """
+            FLUSHALL; SELECT 2; SET flushed 2; FLUSHDB; SELECT 1; SET swapped 1; SWAPDB 1 2
+            SET moved 1; MOVE moved 3; SET gone 1; MOVE gone 20; SET a 1; COPY a b DB 1; COPY a c DB 4; COPY a d DB 20
+            SELECT 6; SET lost 1; SWAPDB 6 21; SELECT 20; SET arrived 1; MOVE arrived 1; FLUSHDB; SELECT 21; FLUSHDB
+            SELECT 1; EVAL "redis.call('SET', '\0\139', 1) redis.call('SET', '', 1)" 0; SET last 1
+            """);
+        await RunAsync(target, to == "" ? "SELECT 1" : "SELECT 5");
+        await Eventually.IsTrueAsync("the last write", async () => await target.ExecuteAsync("EXISTS last") == ":1");
+        Assert.Equal(to == "" ? "0 5 1 1 1 0 0 0" : "0 0 0 0 0 5 0 1", await GetSizesAsync(target));
+        await interrupt.CancelAsync();
+
+        var result = (await import).AssertSuccess();
+        Assert.DoesNotContain("only in the target", result.Output, StringComparison.Ordinal);
+        Assert.Equal(to == "" ? "0 6 1 1 1 0 0 0" : "0 0 0 0 0 6 0 1", await GetSizesAsync(target));
+
+        await RunAsync(source, "FLUSHALL");
+        (await KvStoreCli.RunAsync("import", targetAddress, "--to", GetAddress(server.Port) + from, "--once"))
+            .AssertSuccess();
+        Assert.Equal(to == "" ? "0 6 1 1 1 0 0 0" : "0 6 0 0 0 0 0 0", await GetSizesAsync(source));
     }
 
     [Fact]
@@ -141,6 +184,28 @@ public sealed class ImportTests(FlushableCluster cluster)
     }
 
     private static string GetAddress(int port) => $"redis://127.0.0.1:{port}";
+
+    // Runs commands that are separated by semicolons or line breaks.
+    private static async Task RunAsync(RedisClient client, string commands)
+    {
+        foreach (var command in commands.Split(';', '\n'))
+        {
+            Assert.DoesNotMatch("^-", await client.ExecuteAsync(command));
+        }
+    }
+
+    // Returns the key counts of databases 0 to 7.
+    private static async Task<string> GetSizesAsync(RedisClient client)
+    {
+        var sizes = new List<string>();
+        for (var database = 0; database < 8; database++)
+        {
+            await client.ExecuteAsync($"SELECT {database}");
+            sizes.Add((await client.ExecuteAsync("DBSIZE")).TrimStart(':'));
+        }
+
+        return string.Join(' ', sizes);
+    }
 
     private static async Task<bool> HasOnlineReplicaAsync(RedisClient source) =>
         (await source.ExecuteAsync("INFO replication")).Contains("state=online", StringComparison.Ordinal);

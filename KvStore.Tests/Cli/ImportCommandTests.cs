@@ -10,10 +10,11 @@ namespace KvStore.Tests.Cli;
 [Collection(FlushableCluster.Name)]
 public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetime, IDisposable
 {
-    // RDB opcodes, and the value type of a string.
+    // RDB opcodes, and the value types of a string and a set.
     private const byte SelectDatabase = 0xFE;
     private const byte EndOfFile = 0xFF;
     private const byte StringType = 0;
+    private const byte SetType = 2;
 
     private static readonly byte[] CityKey = [StringType, 4, .. "city"u8, 6, .. "Soroca"u8];
 
@@ -45,16 +46,86 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
     {
         // 0x80 introduces a 32-bit big-endian length, here 65 MiB.
         byte[] oversizedKey = [StringType, 3, .. "big"u8, 0x80, 4, 0x10, 0, 0, .. new byte[65 << 20]];
-        var file = WriteRdbFile([.. CityKey, .. oversizedKey, SelectDatabase, 3, .. CityKey]);
+        var file = WriteRdbFile([.. CityKey, .. oversizedKey, SelectDatabase, 16, .. CityKey]);
 
         var text = (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertExitCode(3).Output;
         var report = (await KvStoreCli.RunAsync("import", file, "--to", Target, "--json")).AssertExitCode(3).Json;
 
-        Assert.Matches(@"^The target is missing:\s+'big': .*67108864.*\s+database 3 \(keys: 1\)", text);
+        Assert.Matches(@"^The target is missing:\s+database 16: 1 key: .*\s+'big': .*67108864", text);
         Assert.False(report.GetProperty("complete").GetBoolean());
         Assert.Equal(2, report.GetInt64("keys_verified"));
-        Assert.Equal("big", report.GetProperty("missing")[0].GetString("key"));
+        Assert.Equal("big", report.GetProperty("missing")[1].GetString("key"));
         Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
+    }
+
+    [Fact]
+    public async Task Every_database_keeps_its_number_and_keys_can_be_any_bytes()
+    {
+        byte[] binaryKeys = [StringType, 0, 1, .. "e"u8, StringType, 2, 0, 0x8B, 1, .. "b"u8];
+        var file = WriteRdbFile([.. CityKey, SelectDatabase, 15, .. binaryKeys]);
+
+        (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertSuccess();
+
+        Assert.Equal(":1", await ExecuteOnTargetAsync("DBSIZE"));
+        Assert.Equal("$1 e", await ExecuteOnTargetAsync("GET \"\"", database: 15));
+        Assert.Equal("$1 b", await ExecuteOnTargetAsync("EVAL \"return redis.call('GET', '\\0\\139')\" 0", 15));
+    }
+
+    [Theory]
+    [InlineData("20", "/5", 5, "$2 20", 0)]
+    [InlineData("1", "", 1, "$1 1", 0)]
+    [InlineData(null, "/5", 5, "$1 0", 3)] // Nobody chose to leave out the other databases.
+    public async Task Naming_a_database_copies_only_one(string? from, string to, int database, string value, int exit)
+    {
+        var file = WriteRdbFile([.. InDatabase(0), .. InDatabase(1), .. InDatabase(20)]);
+        string[] option = from is null ? [] : ["--database", from];
+
+        var result = (await KvStoreCli.RunAsync(["import", file, "--to", Target + to, .. option])).AssertExitCode(exit);
+
+        Assert.Equal(2, result.Output.Split(": 1 key: ").Length - 1);
+        Assert.Equal(value, await ExecuteOnTargetAsync("GET k", database));
+        Assert.Equal(2, (await ExecuteOnTargetAsync("INFO keyspace")).Split(":keys=").Length);
+
+        static byte[] InDatabase(byte number) =>
+            [SelectDatabase, number, StringType, 1, .. "k"u8, 0xC0, number]; // 0xC0 introduces an 8-bit integer.
+    }
+
+    [Fact]
+    public async Task A_database_that_is_malformed_or_not_in_the_target_is_an_error()
+    {
+        var file = WriteRdbFile(CityKey);
+
+        (await KvStoreCli.RunAsync("import", file, "--to", $"{Target}/16")).AssertError(1, "has no database 16");
+        (await KvStoreCli.RunAsync("import", file, "--to", $"{Target}/one")).AssertExitCode(2);
+        (await KvStoreCli.RunAsync("import", $"{Target}/1", "--database", "2", "--to", Target)).AssertExitCode(2);
+    }
+
+    [Fact]
+    public async Task An_empty_collection_is_named_and_skipped()
+    {
+        var file = WriteRdbFile([.. CityKey, SetType, 1, .. "e"u8, 0, StringType, 1, .. "k"u8, 1, .. "v"u8]);
+
+        var result = (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertSuccess();
+
+        Assert.Matches(@"^Skipped:\s+'e': the collection is empty\s+.* Keys verified: 2\.", result.Output);
+        Assert.Equal(":2", await ExecuteOnTargetAsync("DBSIZE"));
+    }
+
+    [Fact]
+    public async Task A_key_that_cannot_be_imported_is_named_safely_and_does_not_stop_the_others()
+    {
+        byte[] duplicateMembers = [SetType, 4, 0x1B, 0x8B, .. "é"u8, 2, 1, .. "x"u8, 1, .. "x"u8];
+        byte[] longName = [StringType, 0x80, 0, 1, 0, 1, .. Enumerable.Repeat((byte)'k', 65_537), 1, .. "v"u8];
+        var file = WriteRdbFile([SelectDatabase, 2, .. duplicateMembers, .. longName, .. CityKey]);
+
+        var text = (await KvStoreCli.RunAsync("import", file, "--to", Target)).AssertExitCode(3).Output;
+        var report = (await KvStoreCli.RunAsync("import", file, "--to", Target, "--json")).AssertExitCode(3).Json;
+
+        Assert.Contains(@"'\x1b\x8bé' in database 2: a member or field occurs twice", text, StringComparison.Ordinal);
+        Assert.Contains("k...' (65537 bytes) in database 2: ERR", text, StringComparison.Ordinal);
+        Assert.Equal("G4vDqQ==", report.GetProperty("missing")[0].GetString("key_base64"));
+        Assert.Equal(2, report.GetProperty("missing")[0].GetInt64("database"));
+        Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city", database: 2));
     }
 
     [Fact]
@@ -76,7 +147,7 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         var report = (await KvStoreCli.RunAsync(command, environment)).AssertSuccess().Json;
 
         Assert.Equal(1, report.GetInt64("keys_copied"));
-        Assert.Equal(["extra"], report.GetStrings("extra_keys"));
+        Assert.Equal("extra", Assert.Single(report.GetProperty("extra_keys").EnumerateArray()).GetString("key"));
         Assert.Equal("$6 Soroca", await ExecuteOnTargetAsync("GET city"));
 
         (await KvStoreCli.RunAsync(command)).AssertError(1, "TLS_CA_CERT_FILE");
@@ -101,7 +172,9 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
 
     [Theory]
     [InlineData("This is a text file.", "RDB file")]
-    [InlineData("REDIS0011\0\u0004ci", "ended unexpectedly")]
+    [InlineData("REDIS is a server.", "RDB file")]
+    [InlineData("REDIS0011\0\u0004ci", "ended unexpectedly. The source must be intact")]
+    [InlineData("REDIS0011c\u0004city", "Cannot read the key 'city', or any key after it: Unknown RDB type 99")]
     public async Task An_invalid_or_truncated_file_is_an_error(string content, string error)
     {
         var file = Path.Combine(_folder.Path, "dump.rdb");
@@ -131,9 +204,10 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         return path;
     }
 
-    private async Task<string> ExecuteOnTargetAsync(string command)
+    private async Task<string> ExecuteOnTargetAsync(string command, int database = 0)
     {
         using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync($"SELECT {database}");
         return await client.ExecuteAsync(command);
     }
 }

@@ -3,10 +3,13 @@ using KvStore.Resp.Rdb;
 
 namespace KvStore.Tests.Rdb;
 
-/// <summary>Tests which keys an import can send as a single <c>RESTORE</c> request.</summary>
+/// <summary>Tests which keys an import can send as a single <c>RESTORE</c> request, and which not at all.</summary>
 public sealed class RdbKeyTests
 {
     private const ushort RdbVersion = 9;
+    private const string EmptyZipList = "0B0B0000000A0000000000FF";
+    private const string EmptyListPack = "07070000000000FF";
+    private const string EarliestExpiry = "00409452A3030000";
 
     [Theory]
     [InlineData(100, true)]
@@ -22,6 +25,35 @@ public sealed class RdbKeyTests
 
         Assert.Equal(hasPayload, fromDump.Payload.HasValue);
         Assert.Equal(hasPayload, fromFile.Payload.HasValue);
+    }
+
+    // Redis 8.8 skips each of these when it loads a file.
+    [Theory]
+    [InlineData(RdbType.List, "00")]
+    [InlineData(RdbType.Set, "00")]
+    [InlineData(RdbType.SortedSet, "00")]
+    [InlineData(RdbType.SortedSetWithBinaryScores, "00")]
+    [InlineData(RdbType.Hash, "00")]
+    [InlineData(RdbType.ListZipList, EmptyZipList)]
+    [InlineData(RdbType.SortedSetZipList, EmptyZipList)]
+    [InlineData(RdbType.HashZipList, EmptyZipList)]
+    [InlineData(RdbType.ListQuickList, "00")]
+    [InlineData(RdbType.ListQuickList, "01" + EmptyZipList)]
+    [InlineData(RdbType.ListQuickList2, "00")]
+    [InlineData(RdbType.ListQuickList2, "0102" + EmptyListPack)]
+    [InlineData(RdbType.HashListPack, EmptyListPack)]
+    [InlineData(RdbType.SortedSetListPack, EmptyListPack)]
+    [InlineData(RdbType.SetListPack, EmptyListPack)]
+    [InlineData(RdbType.HashWithExpiry, EarliestExpiry + "00")]
+    [InlineData(RdbType.HashListPackWithExpiry, EarliestExpiry + EmptyListPack)]
+    public void An_empty_collection_is_read_to_its_end_and_marked(byte type, string hex)
+    {
+        var value = Convert.FromHexString(hex);
+        var file = new RdbReader((byte[])[.. EncodeString(1), .. value]);
+
+        Assert.True(RdbKey.Read(type, file, RdbVersion, expiresAtMs: 0).IsEmpty);
+        Assert.False(file.HasBufferedData);
+        Assert.True(RdbKey.FromPayload("k"u8.ToArray(), RdbPayload.Wrap(type, value, RdbVersion), 0).IsEmpty);
     }
 
     // Encodes a string of zero bytes, with RDB's 32-bit length prefix.

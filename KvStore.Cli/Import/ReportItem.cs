@@ -1,0 +1,38 @@
+using KvStore.Resp;
+using KvStore.Resp.Rdb;
+using KvStore.Storage;
+
+namespace KvStore.Cli.Import;
+
+/// <summary>A key, a database or a function library that an <see cref="ImportReport"/> lists.</summary>
+/// <param name="Database">The number of the database, or null for something outside the databases.</param>
+/// <param name="Reason">Why the item is listed.</param>
+internal sealed record ReportItem(int? Database, string Reason)
+{
+    /// <summary>The name of a text key, or null for any other item.</summary>
+    public string? Key => Name is { } name && Limits.IsTextKey(name) ? Encoding.UTF8.GetString(name) : null;
+
+    /// <summary>The name of a key that is not text, or null for any other item.</summary>
+    public string? KeyBase64 => Name is { } name && !Limits.IsTextKey(name) ? Convert.ToBase64String(name) : null;
+
+    // A copy, because a name is a slice of a large read buffer.
+    private byte[]? Name { get; init; }
+
+    public static ReportItem ForKey(RdbKey key, string reason) => ForKey(key.Database, key.Name, reason);
+
+    public static ReportItem ForKey(int database, ReadOnlyMemory<byte> name, string reason) =>
+        new(database, reason) { Name = name.ToArray() };
+
+    /// <summary>Returns one line that is safe to print. A server's error can quote a key, so it is escaped.</summary>
+    public override string ToString()
+    {
+        var reason = PrintableText.Escape(Encoding.UTF8.GetBytes(Reason));
+        return (Name, Database) switch
+        {
+            (null, null) => reason,
+            (null, _) => $"database {Database}: {reason}",
+            (_, 0) => $"{PrintableText.QuoteKey(Name)}: {reason}",
+            _ => $"{PrintableText.QuoteKey(Name)} in database {Database}: {reason}",
+        };
+    }
+}

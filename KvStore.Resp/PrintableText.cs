@@ -1,0 +1,40 @@
+namespace KvStore.Resp;
+
+/// <summary>Makes arbitrary bytes safe to print on one line of a terminal.</summary>
+internal static class PrintableText
+{
+    private const int MaxKeyBytes = 200;
+
+    /// <summary>Returns a key in quotes. A long key is cut short, and followed by its size.</summary>
+    public static string QuoteKey(ReadOnlySpan<byte> key) => key.Length <= MaxKeyBytes
+        ? $"'{Escape(key)}'"
+        : $"'{Escape(key[..MaxKeyBytes])}...' ({key.Length} bytes)";
+
+    /// <summary>Keeps visible UTF-8 text, doubles backslashes, and writes any other byte as <c>\xNN</c>.</summary>
+    public static string Escape(ReadOnlySpan<byte> bytes)
+    {
+        var text = new StringBuilder();
+        while (!bytes.IsEmpty)
+        {
+            var isValid = Rune.DecodeFromUtf8(bytes, out var rune, out var length) == OperationStatus.Done;
+            if (isValid && IsVisible(rune))
+            {
+                text.Append(rune.Value == '\\' ? @"\\" : rune.ToString());
+            }
+            else
+            {
+                foreach (var next in bytes[..length])
+                {
+                    text.Append(CultureInfo.InvariantCulture, $@"\x{next:x2}");
+                }
+            }
+
+            bytes = bytes[length..];
+        }
+
+        return text.ToString();
+    }
+
+    private static bool IsVisible(Rune rune) => Rune.GetUnicodeCategory(rune) is not (UnicodeCategory.Control
+        or UnicodeCategory.Format or UnicodeCategory.LineSeparator or UnicodeCategory.ParagraphSeparator);
+}

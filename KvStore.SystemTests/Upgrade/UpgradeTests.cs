@@ -158,6 +158,59 @@ public sealed class UpgradeTests(ITestOutputHelper output)
         }
     }
 
+    [Fact]
+    public async Task Databases_and_binary_keys_are_refused_until_every_node_is_upgraded()
+    {
+        const string Refusal = "-ERR Some nodes run an older version";
+        const string BinaryKey = "nul\0";
+        string[] newWrites =
+        [
+            "SELECT 1; SET one 1 EXAT 33000000000", $"SET {BinaryKey} v",
+            "SET \"\" v", $"SET {new string('k', 1_100)} v",
+            "COPY old-hash old-hash DB 2", "MOVE old-expiring 1", "SWAPDB 0 3",
+            "MULTI; DEL old-text; SELECT 4; SET four 4; EXEC",
+        ];
+        await using var cluster = await NamespaceCluster.StartAsync(output, quorum: 3, Prerequisites.LastRelease);
+        await RunAsync(cluster, Create, "old-");
+        await RunAsync(cluster, Modify, "old-");
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [.. MiddleNodes, PreferredLeader]);
+
+        foreach (var write in newWrites)
+        {
+            Assert.StartsWith(Refusal, await SendToLeaderAsync(cluster, write), StringComparison.Ordinal);
+        }
+
+        // An empty database can be read, and flushing it must not touch database 0.
+        await RunAsync(cluster, """
+            SELECT 1; GET old-text → $-1
+            SELECT 1; FLUSHDB → +OK
+            """, "");
+        await RunAsync(cluster, Verify, "old-");
+        await WaitForKeyCountAsync(cluster, CreatedKeyCount - 1);
+
+        await ReplaceAsync(cluster, NamespaceNode.ThisBuild, [Cluster.Nodes[^1]]);
+        await WaitForLatestFormatAsync(cluster);
+        await RunAsync(cluster, Verify, "old-");
+        foreach (var write in newWrites)
+        {
+            Assert.DoesNotMatch("^-", await SendToLeaderAsync(cluster, write));
+        }
+
+        // Undoing the swap and the move must bring back the old data with its TTLs.
+        await RunAsync(cluster, $"""
+            DBSIZE → :0
+            SELECT 3; DBSIZE → :{CreatedKeyCount + 1}
+            SELECT 3; EXISTS {BinaryKey} "" → :2
+            SELECT 1; EXPIRETIME one → :33000000000
+            SELECT 2; HEXPIRETIME old-hash FIELDS 1 a → *1 :33000000000
+            SELECT 4; GET four → $1 4
+            SWAPDB 0 3 → +OK
+            SELECT 1; MOVE old-expiring 0 → :1
+            """, "");
+        await RunAsync(cluster, Verify, "old-");
+        await cluster.WaitForConvergenceAsync();
+    }
+
     // Restarts nodes from another build, and waits for the preferred leader, so that the leader's release is known.
     private static async Task ReplaceAsync(NamespaceCluster cluster, string build, IEnumerable<string> nodes)
     {
@@ -210,13 +263,20 @@ public sealed class UpgradeTests(ITestOutputHelper output)
         }
     }
 
-    // Retries when leadership changes, which can happen at any moment.
+    // Sends commands separated by semicolons on one connection, and returns the last reply. Retries when leadership
+    // changes, which can happen at any moment.
     private static Task<string> SendToLeaderAsync(NamespaceCluster cluster, string command) => Eventually.WaitForAsync(
         async () =>
         {
             var leader = await cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
             using var redis = await cluster.ConnectRedisAsync(leader);
-            return await redis.ExecuteAsync(command);
+            var reply = "";
+            foreach (var part in command.Split("; ").TakeWhile(_ => !reply.StartsWith('-')))
+            {
+                reply = await redis.ExecuteAsync(part);
+            }
+
+            return reply;
         },
         reply => reply != RedisClient.Closed && reply.Split(' ')[0] is not ("-READONLY" or "-LOADING"),
         reply => reply,

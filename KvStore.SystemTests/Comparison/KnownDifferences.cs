@@ -13,8 +13,6 @@ internal static class KnownDifferences
     [
         // The result is random.
         "RANDOMKEY",
-        // KvStore has only one database.
-        "MOVE",
         // These expose the server's internal representation.
         "OBJECT|ENCODING", "OBJECT|REFCOUNT", "OBJECT|IDLETIME", "MEMORY|USAGE", "DUMP", "RESTORE",
         // Redis uses this command internally.
@@ -23,14 +21,11 @@ internal static class KnownDifferences
         "OBJECT|HELP", "XGROUP|HELP", "XINFO|HELP",
     ];
 
-    /// <summary>Options that are never generated, because KvStore has only one database.</summary>
-    public static readonly HashSet<string> ExcludedOptions = ["DB"];
-
     private const int MaxDigits = 17;
 
     // Fragments of the errors for input that Redis accepts and KvStore does not.
     private static readonly string[] LimitErrors =
-        ["ERR invalid key:", "ERR invalid cursor", "unknown subcommand", "found invalid token", "a string value"];
+        ["ERR invalid cursor", "unknown subcommand", "found invalid token", "a string value"];
 
     private static readonly HashSet<string> UnorderedCommands =
     [

@@ -19,6 +19,10 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
             ScriptingGroup
         ];
 
+    // A command is listed several times to be chosen more often.
+    private static readonly string[] DatabaseCommands =
+        ["SELECT", "SELECT", "SELECT", "MOVE", "MOVE", "MOVE", "COPY", "COPY", "SWAPDB", "SWAPDB", "FLUSHDB"];
+
     private readonly ILookup<string, RequestSyntax> _syntaxes = docs.Items.Chunk(2)
         .Where(static command => BuiltInCommands.Table.Find(Encoding.ASCII.GetBytes(command[0].Text!)) is DataCommand)
         .SelectMany(
@@ -29,30 +33,46 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
         .Where(static syntax => !KnownDifferences.ExcludedCommands.Contains(syntax.Name))
         .ToLookup(static syntax => syntax.Group);
 
-    /// <summary>Generates the steps for one seed. A step with several requests is a transaction.</summary>
+    /// <summary>
+    /// Generates the steps for one seed, followed by reads of the final state. A step with several requests is a
+    /// transaction.
+    /// </summary>
     public List<string[][]> Generate(int seed, int count)
     {
         var random = new Random(seed);
         // Each seed uses only a few data types. With all of them, most commands would fail with WRONGTYPE.
         string[] groups = ["generic", .. random.GetItems(Groups, random.Next(1, 4))];
+        var keyspace = RandomKeyspace.Create(random);
         string[][] setup =
             [["ZADD", RequestSyntax.EqualScoresKey, "0", "", "0", "a", "0", "b", "0", "ba", "0", "c", "0", "é"]];
-        return [setup, .. Enumerable.Range(0, count).Select(_ => GenerateStep(random, groups))];
+        return
+        [
+            setup,
+            .. Enumerable.Range(0, count).Select(_ => GenerateStep(random, groups, keyspace)),
+            .. keyspace.GetFinalReads().Select(read => new[] { read }),
+        ];
     }
 
-    private string[][] GenerateStep(Random random, string[] groups)
+    private string[][] GenerateStep(Random random, string[] groups, RandomKeyspace keyspace)
     {
         var requestCount = random.Next(10) == 0 ? random.Next(2, 5) : 1;
-        return [.. Enumerable.Range(0, requestCount).Select(_ => GenerateRequest(random, groups))];
+        return [.. Enumerable.Range(0, requestCount).Select(_ => GenerateRequest(random, groups, keyspace))];
     }
 
-    private string[] GenerateRequest(Random random, string[] groups)
+    private string[] GenerateRequest(Random random, string[] groups, RandomKeyspace keyspace)
     {
+        var hasDatabases = keyspace.Databases.Length > 1;
+        if (hasDatabases && random.Next(5) == 0)
+        {
+            var name = random.GetItems(DatabaseCommands, 1)[0];
+            return _syntaxes.SelectMany(group => group).First(syntax => syntax.Name == name).Generate(random, keyspace);
+        }
+
         var group = random.GetItems(random.Next(20) == 0 ? Groups : groups, 1)[0];
         if (group != ScriptingGroup)
         {
-            var request = random.GetItems([.. _syntaxes[group]], 1)[0].Generate(random);
-            return KnownDifferences.IsNondeterministic(request) ? GenerateRequest(random, groups) : request;
+            var request = random.GetItems([.. _syntaxes[group]], 1)[0].Generate(random, keyspace);
+            return KnownDifferences.IsNondeterministic(request) ? GenerateRequest(random, groups, keyspace) : request;
         }
 
         if (random.Next(2) == 0)
@@ -61,7 +81,12 @@ internal sealed class RandomRequests(ServerReply docs, string[] functions)
         }
 
         var wrapper = random.GetItems(RandomScripts.CommandWrappers, 1)[0];
+        if (hasDatabases && random.Next(2) == 0)
+        {
+            wrapper = $"redis.call('SELECT', {random.GetItems(keyspace.Databases, 1)[0]}) {wrapper}";
+        }
+
         var nonScriptingGroups = Groups[..^1];
-        return ["EVAL", wrapper, "0", .. GenerateRequest(random, nonScriptingGroups)];
+        return ["EVAL", wrapper, "0", .. GenerateRequest(random, nonScriptingGroups, keyspace)];
     }
 }

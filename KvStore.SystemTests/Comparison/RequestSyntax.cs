@@ -54,7 +54,7 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
     ];
 
     /// <summary>Generates a request. A small fraction of the requests are invalid.</summary>
-    public string[] Generate(Random random)
+    public string[] Generate(Random random, RandomKeyspace keyspace)
     {
         var words = Name.Split('|').ToList();
         var firstArgument = words.Count;
@@ -81,8 +81,7 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
         {
             var flags = argument["flags"]?.Items.Select(static flag => flag.Text).ToHashSet() ?? [];
             var token = argument["token"]?.Text;
-            if (KnownDifferences.ExcludedOptions.Contains(token ?? "")
-                || (flags.Contains("optional") && random.Next(3) > 0))
+            if (flags.Contains("optional") && random.Next(3) > 0)
             {
                 return;
             }
@@ -118,7 +117,9 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
         string GenerateValue(string type, string name) => (type, name) switch
         {
             // HyperLogLogs use separate keys, because their bytes may differ from Redis's.
-            ("key", _) => Group == "hyperloglog" ? Pick("p", "q") : Pick("a", "b", "c", "d"),
+            ("key", _) => Group == "hyperloglog" ? Pick("p", "q") : Pick(keyspace.Keys),
+            (_, "db" or "destination-db" or "index1" or "index2") => PickDatabase(),
+            (_, "index") when Name == "SELECT" => PickDatabase(),
             (_, "numkeys" or "numfields" or "numids") => repeatCount.ToString(CultureInfo.InvariantCulture),
             (_, "timeout") => "0.01",
             // Whole hundreds of seconds, so that elapsed time does not affect the comparison.
@@ -155,6 +156,9 @@ internal sealed record RequestSyntax(string Group, string Name, IReadOnlyList<Se
             ("double", _) => Pick(Floats),
             _ => Pick(Strings),
         };
+
+        string PickDatabase() =>
+            random.Next(20) == 0 ? Pick("16", "-1", "2147483648") : Pick(keyspace.Databases);
 
         string PickRangeBound()
         {

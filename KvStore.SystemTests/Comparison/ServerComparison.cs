@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net.Sockets;
 using KvStore.Node.Redis.Commands;
 using KvStore.Node.Redis.Connection;
+using KvStore.Resp;
 using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
@@ -10,6 +11,7 @@ namespace KvStore.SystemTests.Comparison;
 internal sealed class ServerComparison : IDisposable
 {
     private const int StepsPerSeed = 60;
+    private const int MaxPrintedWordLength = 100;
     private const string EndMarker = "the end of the replies";
 
     // These change a setting, can allocate without bound, depend on the process, or treat invalid input differently.
@@ -27,18 +29,6 @@ internal sealed class ServerComparison : IDisposable
         "cjson.decode_max_depth",
         "cjson.decode_invalid_numbers",
         "cjson.decode_array_with_array_mt",
-    ];
-
-    // Reads that reveal the complete final state of every key.
-    private static readonly string[][] FinalReads =
-    [
-        .. new[] { "a", "b", "c", "d" }.SelectMany(key => new[]
-        {
-            "TYPE {0}", "TTL {0}", "GET {0}", "HGETALL {0}", "LRANGE {0} 0 -1", "SMEMBERS {0}",
-            "ZRANGE {0} 0 -1 WITHSCORES",
-            "XRANGE {0} - +", "XINFO GROUPS {0}", "XPENDING {0} g - + 100", "XPENDING {0} h - + 100",
-            "XINFO CONSUMERS {0} g",
-        }.Select(read => read.Replace("{0}", key, StringComparison.Ordinal).Split(' '))),
     ];
 
     private readonly TcpClient _client;
@@ -66,10 +56,7 @@ internal sealed class ServerComparison : IDisposable
     /// </returns>
     public string? Compare(int seed)
     {
-        var requests = _generator
-            .Generate(seed, StepsPerSeed)
-            .Concat(FinalReads.Select(read => new[] { read }))
-            .ToList();
+        var requests = _generator.Generate(seed, StepsPerSeed);
         var isResp3 = seed % 2 == 1;
         if (FindDifference(requests) is not { } last)
         {
@@ -147,10 +134,17 @@ internal sealed class ServerComparison : IDisposable
             ' ', step.Zip(replies, (request, item) => KnownDifferences.Normalize(request, item, hasListpacks)));
     }
 
-    private static string Quote(string word) =>
-        word.Length > 0 && word.All(static character => character is > ' ' and <= '~' and not '"')
+    private static string Quote(string word)
+    {
+        if (word.Length > MaxPrintedWordLength && word.All(character => character == word[0]))
+        {
+            return $"<{word[0]} × {word.Length}>";
+        }
+
+        return word.Length > 0 && word.All(static character => character is > ' ' and <= '~' and not '"')
             ? word
-            : $"\"{word}\"";
+            : $"\"{PrintableText.Escape(RandomKeyspace.ToBytes([word])[0])}\"";
+    }
 
     private static List<ServerReply> RunOnKvStore(List<string[][]> steps, bool isResp3)
     {
@@ -158,7 +152,8 @@ internal sealed class ServerComparison : IDisposable
         return steps.ConvertAll(step =>
         {
             var output = new ArrayBufferWriter<byte>();
-            (RunsInTransaction(step) ? store.ExecuteTransaction(step) : store.Execute(step[0]))
+            var requests = Array.ConvertAll(step, RandomKeyspace.ToBytes);
+            (RunsInTransaction(step) ? store.ExecuteTransaction(requests) : store.Execute(requests[0]))
                 .WriteTo(output, isResp3);
             return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray()));
         });
@@ -175,11 +170,12 @@ internal sealed class ServerComparison : IDisposable
     private List<ServerReply>? RunOnRedis(List<string[][]> steps, bool isResp3)
     {
         Execute("FLUSHALL");
+        Execute("SELECT", "0");
         Execute("HELLO", isResp3 ? "3" : "2");
         foreach (var step in steps)
         {
             string[][] sent = !RunsInTransaction(step) ? step : [["MULTI"], .. step, ["EXEC"]];
-            Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(request)));
+            Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(RandomKeyspace.ToBytes(request))));
         }
 
         _stream.Write(RequestReaderTests.Encode(["ECHO", EndMarker]));

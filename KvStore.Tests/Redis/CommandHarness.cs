@@ -108,7 +108,11 @@ internal sealed class CommandHarness : IDisposable
         CreateRequest(arguments));
 
     /// <summary>Executes commands as one <c>MULTI</c> transaction and returns the reply to <c>EXEC</c>.</summary>
-    public Reply ExecuteTransaction(IEnumerable<string[]> commands)
+    public Reply ExecuteTransaction(IEnumerable<string[]> commands) =>
+        ExecuteTransaction(commands.Select(arguments => Array.ConvertAll(arguments, Encoding.UTF8.GetBytes)));
+
+    /// <summary>Executes commands with binary arguments as one <c>MULTI</c> transaction.</summary>
+    public Reply ExecuteTransaction(IEnumerable<byte[][]> commands)
     {
         var multi = new MultiState();
         var lastError = "";
@@ -116,8 +120,7 @@ internal sealed class CommandHarness : IDisposable
         {
             try
             {
-                var request = CreateRequest([.. arguments.Select(Encoding.UTF8.GetBytes)]);
-                multi.Enqueue(request, UnrestrictedCaller.Instance);
+                multi.Enqueue(CreateRequest(arguments), UnrestrictedCaller.Instance);
             }
             catch (CommandException e)
             {

@@ -57,7 +57,8 @@ internal sealed class LeaderLease(
             var quorum = state.Quorums.Commit;
             if (quorum == 0)
             {
-                return TimeSpan.MaxValue; // No other node can be elected without this node's vote.
+                // No other node can be elected without this node's vote.
+                return state.CommitIndex >= termStartIndex ? TimeSpan.MaxValue : TimeSpan.MinValue;
             }
 
             Span<long> grantedMs = stackalloc long[followers.Length];

@@ -50,6 +50,10 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     {
         long? round = now < raft.LeaseExpiresAt ? null : StartReadIndexRound();
         var term = raft.Term;
+
+        // A new leader's first commit also settles the writes that it lacks: they can no longer take effect. A client
+        // can therefore read to learn the fate of a write with an unknown outcome.
+        index = raft.Terms.TermAt(raft.CommitIndex) == term ? index : Math.Max(index, raft.LastIndex);
         _linearizable.Add(new Waiter(Check, now + timeout, complete));
 
         ReadOutcome? Check() =>

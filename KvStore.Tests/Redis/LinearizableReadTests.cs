@@ -1,6 +1,7 @@
 using System.Net;
 using KvStore.Node.Replication;
 using KvStore.Tests.Api;
+using KvStore.Tests.Proxy;
 using Microsoft.Extensions.DependencyInjection;
 using StackExchange.Redis;
 
@@ -142,6 +143,25 @@ public sealed class LinearizableReadTests
         Assert.Null(await unaware.ReadReplyAsync());
         Assert.Contains("slave", await informed.ExecuteAsync("ROLE"), StringComparison.Ordinal);
         Assert.Equal("_", await informed.ExecuteAsync("GET a"));
+    }
+
+    [Fact]
+    public async Task The_primary_endpoint_repeats_an_unconfirmed_read_on_the_next_leader()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Settings = Quorum(1) });
+        await using var proxy = await TestProxy.StartAsync(cluster);
+        using var writer = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        string[][] reads = [["GET balance"], ["KEYS *"], ["MULTI", "GET balance", "EXEC"]];
+        var readers = await Task.WhenAll(reads.Select(_ => RedisClient.ConnectAsync(proxy.RedisPort)));
+        await Task.WhenAll(readers.Select(reader => reader.ExecuteAsync("SET balance 100")));
+        await LogUncommittedAsync(cluster, writer, "MSET balance 0 other 0");
+
+        await Task.WhenAll(readers.Select((reader, i) => SendAsync(reader, reads[i])));
+        (await cluster.Client.PostAdminAsync("/admin/cut/60")).AssertJson(HttpStatusCode.OK);
+
+        var replies = await Task.WhenAll(readers.Select((reader, i) => ReadLastReplyAsync(reader, reads[i])));
+        Assert.Equal<string?>(["$3 100", "*1 $7 balance", "*1 $3 100"], replies.AsEnumerable());
+        Array.ForEach(readers, reader => reader.Dispose());
     }
 
     private static Dictionary<string, string> Quorum(int followers) => new() { ["WRITE_QUORUM"] = $"{followers}" };

@@ -118,6 +118,20 @@ public sealed class LeaseTests
         Assert.DoesNotContain(false, readsOnElection);
     }
 
+    // Until then, another leader could still commit a write that this one lacks.
+    [Fact]
+    public void A_new_leader_answers_no_read_before_its_first_commit()
+    {
+        var cluster = new Scenario();
+        cluster.Write("leader");
+        cluster.Wait(2);
+        cluster.DropEntriesAbove(0);
+        cluster.Crash("leader");
+        cluster.Wait(5);
+
+        Assert.Null(cluster.ReadWithLease(cluster.Leader, waitSeconds: 1));
+    }
+
     [Fact]
     public void A_leadership_transfer_does_not_wait_for_the_lease_to_expire()
     {

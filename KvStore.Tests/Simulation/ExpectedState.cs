@@ -12,7 +12,7 @@ internal sealed record ExpectedWrite(long Index, ReadOnlyMemory<byte>? Value, lo
 /// <summary>
 /// A naive model of the state machine at one log position: two immutable maps, with no cache and no disk.
 /// </summary>
-/// <param name="Keys">The last write to every key that was ever written.</param>
+/// <param name="Keys">The last write to every key that was ever written, by stored key.</param>
 /// <param name="Collections">The values of the elements, by collection ID and name, all in hexadecimal.</param>
 internal sealed record ExpectedState(
     ImmutableSortedDictionary<string, ExpectedWrite> Keys,
@@ -25,9 +25,30 @@ internal sealed record ExpectedState(
         ImmutableSortedDictionary.Create<string, ExpectedWrite>(StringComparer.Ordinal),
         ImmutableDictionary<string, ImmutableSortedDictionary<string, string>>.Empty);
 
+    public DatabaseCatalog Catalog { get; private init; } = DatabaseCatalog.Initial;
+
     /// <summary>The keys that have not been deleted, whether or not they have expired.</summary>
     public IEnumerable<KeyValuePair<string, ExpectedWrite>> StoredKeys =>
         Keys.Where(key => key.Value.Value is not null);
+
+    /// <summary>Returns the <see cref="KeyName"/> of a stored key, or null if its space is abandoned.</summary>
+    public string? Resolve(string storedKey) =>
+        Catalog.Resolve(KeyName.ToBytes(storedKey)) is { } key ? KeyName.Create(key) : null;
+
+    /// <summary>Returns the last change of a client's key, which may be a swap or flush of its database.</summary>
+    public ExpectedWrite Find(string name)
+    {
+        var key = KeyName.Parse(name);
+        var write = Keys.GetValueOrDefault(KeyName.ToText(Catalog.ToStoredKey(key).Span)) ?? new(0, Value: null);
+        return write with { Index = Math.Max(write.Index, Catalog.GetAssignedIndex(key.Database)) };
+    }
+
+    /// <summary>Returns the <see cref="StoredKeys"/> of one database, under the keys that clients use.</summary>
+    public IEnumerable<(string Key, ExpectedWrite Write)> GetDatabase(int database) =>
+        from pair in StoredKeys
+        let key = Catalog.Resolve(KeyName.ToBytes(pair.Key))
+        where key?.Database == database
+        select (KeyName.ToText(key.Value.Key.Span), pair.Value);
 
     /// <summary>Returns the elements under a collection ID.</summary>
     public ImmutableSortedDictionary<string, string> GetElements(ReadOnlySpan<byte> id) =>
@@ -41,7 +62,7 @@ internal sealed record ExpectedState(
         {
             var deletion = new ExpectedWrite(entry.Index, Value: null);
             var deletions = StoredKeys.Select(key => KeyValuePair.Create(key.Key, deletion));
-            state = Empty with { Keys = Keys.SetItems(deletions) };
+            state = Empty with { Keys = Keys.SetItems(deletions), Catalog = Catalog };
         }
 
         foreach (var write in entry.Writes)
@@ -59,7 +80,13 @@ internal sealed record ExpectedState(
     {
         if (!ElementRow.IsElementKey(key))
         {
-            return this with { Keys = Keys.SetItem(Encoding.UTF8.GetString(key), write) };
+            return this with { Keys = Keys.SetItem(KeyName.ToText(key), write) };
+        }
+
+        if (key.SequenceEqual(DatabaseCatalog.RowKey))
+        {
+            var row = new StateRow(DatabaseCatalog.RowKey, write.Index, write.Value!.Value);
+            return this with { Catalog = DatabaseCatalog.Decode(row) };
         }
 
         var id = key.Slice(1, ElementRow.IdBytes);

@@ -12,6 +12,15 @@ internal enum KeyOperation
     Pop,
     SetField,
 
+    /// <summary>Moves the key to the next database, unless it exists there. It must be the only operation.</summary>
+    Move,
+
+    /// <summary>Swaps the key's database with the next one. It must be the only operation of its command.</summary>
+    SwapDatabase,
+
+    /// <summary>Deletes all keys of the key's database. It must be the only operation of its command.</summary>
+    FlushDatabase,
+
     /// <summary>Adds a few members to a sorted set, or raises their scores.</summary>
     ChangeScores,
 

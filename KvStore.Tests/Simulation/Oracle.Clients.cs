@@ -89,13 +89,15 @@ internal sealed partial class Oracle
 
     /// <summary>Checks that a scan and a count of the keys reflect exactly the entries visible on a node.</summary>
     /// <param name="readAtMs">The cluster time of the read.</param>
-    public void OnKeyspaceRead(Machine machine, long readAtMs, List<string> keys, KeyCounts counts)
+    public void OnKeyspaceRead(Machine machine, int database, long readAtMs, List<string> keys, KeyCounts counts)
     {
         world.Count("keyspace read");
-        var expected = GetVisibleState(machine).StoredKeys.Where(key => !key.Value.IsExpired(readAtMs)).ToList();
+        var expected = GetVisibleState(machine).GetDatabase(database)
+            .Where(key => !key.Write.IsExpired(readAtMs))
+            .ToList();
         if (!keys.SequenceEqual(expected.Select(key => key.Key))
             || counts.Keys != expected.Count
-            || counts.KeysWithExpiry != expected.Count(key => key.Value.ExpiresAtMs > 0))
+            || counts.KeysWithExpiry != expected.Count(key => key.Write.ExpiresAtMs > 0))
         {
             Fail($"Session Consistency: {machine.Name} has listed the keys [{string.Join(", ", keys)}] and {counts}, "
                 + $"but its visible entries give [{string.Join(", ", expected)}].");
@@ -138,13 +140,16 @@ internal sealed partial class Oracle
             Fail($"Accurate Outcomes: {entry} was rejected, but is in the log of {machine.Name}.");
         }
 
-        // An entry that no client has requested may only delete expired keys.
+        // An entry that no client has requested may only delete keys that have expired or belong to no database.
         if (entry.Fingerprint == 0)
         {
-            foreach (var key in durable.Writes.Keys)
+            foreach (var key in durable.Writes.Keys.Select(durable.State.Resolve))
             {
-                world.Count("expired key deleted");
-                CheckValue(key, durable.Previous, entry.TimeMs, read: default, "Active Expiration");
+                world.Count(key is null ? "abandoned key deleted" : "expired key deleted");
+                if (key is not null)
+                {
+                    CheckValue(key, durable.Previous, entry.TimeMs, read: default, "Active Expiration");
+                }
             }
         }
     }
@@ -245,11 +250,36 @@ internal sealed partial class Oracle
             return;
         }
 
+        if (command.Operations is [(var name, KeyOperation.SwapDatabase or KeyOperation.FlushDatabase) only])
+        {
+            CheckDatabases(durable, KeyName.Parse(name).Database, only.Operation == KeyOperation.SwapDatabase);
+            return;
+        }
+
         var logged = durable.Writes.ToDictionary(
-            write => write.Key, write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
+            write => durable.State.Resolve(write.Key) ?? $"abandoned {write.Key}",
+            write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
         if (!logged.ToHashSet().SetEquals(command.Changes))
         {
             Fail($"Isolation: {command} wrote {string.Join(", ", command.Changes)}, but its entry is {durable.Entry}.");
+        }
+    }
+
+    // Checks that an entry swaps a database with the next one or empties it, and leaves the others as they were.
+    private void CheckDatabases(DurableEntry durable, int target, bool isSwap)
+    {
+        world.Count(isSwap ? "databases swapped" : "database flushed");
+        var before = GetState(durable.Previous);
+        var expected = Enumerable.Range(0, KeyName.DatabaseCount).Select(before.GetDatabase).ToList();
+        var next = KeyName.GetNextDatabase(target);
+        expected[target] = isSwap ? before.GetDatabase(next) : [];
+        expected[next] = before.GetDatabase(isSwap ? target : next);
+        for (var database = 0; database < expected.Count; database++)
+        {
+            if (!expected[database].ToHashSet().SetEquals(durable.State.GetDatabase(database)))
+            {
+                Fail($"Isolation: {durable.Entry} leaves the wrong keys in database {database}.");
+            }
         }
     }
 
@@ -278,9 +308,12 @@ internal sealed partial class Oracle
                 + "had been reported as committed.");
         }
 
-        foreach (var (key, _) in _entries[position].State.Keys.Where(key => key.Value.Index == position.Index))
+        // A swap or flush also changes keys that its entry does not name.
+        var state = _entries[position].State;
+        var names = state.Keys.Keys.Select(state.Resolve).OfType<string>().Union(_highestObservedIndexByKey.Keys);
+        foreach (var name in names.Where(name => state.Find(name).Index == position.Index).ToList())
         {
-            RecordObserved(key, position.Index);
+            RecordObserved(name, position.Index);
         }
     }
 
@@ -306,14 +339,14 @@ internal sealed partial class Oracle
     // Returns the index of that write, or 0 if there is none.
     private long CheckValue(string key, LogPosition position, long readAtMs, ReadResult read, string guarantee)
     {
-        var write = GetState(position).Keys.GetValueOrDefault(key);
-        var isExpired = write?.IsExpired(readAtMs) == true;
+        var write = GetState(position).Find(key);
+        var isExpired = write.IsExpired(readAtMs);
         if (isExpired)
         {
             world.Count("expired key read");
         }
 
-        var isCorrect = write?.Value is not { } written || isExpired
+        var isCorrect = write.Value is not { } written || isExpired
             ? read.Value is null
             : read.Value is { } value
                 && write.Index == read.Position.Index
@@ -323,7 +356,7 @@ internal sealed partial class Oracle
             Fail($"{guarantee}: {key} was read as {read}, but its last write up to {position} is {write}.");
         }
 
-        return write?.Index ?? 0;
+        return write.Index;
     }
 
     private bool IsPrefixOf(LogPosition prefix, LogPosition position)

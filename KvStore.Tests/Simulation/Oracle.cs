@@ -316,10 +316,10 @@ internal sealed partial class Oracle(World world)
     private sealed record DurableEntry(Entry Entry, LogPosition Previous, ExpectedState State)
     {
         /// <summary>
-        /// The entry's writes by key. Collection elements are left out, because their key's metadata changes with them.
+        /// The entry's writes by stored key. Elements are left out, because their key's metadata changes with them.
         /// </summary>
         public Dictionary<string, Entry> Writes { get; } = Entry.Writes
             .Where(write => !ElementRow.IsElementKey(write.Key.Span))
-            .ToDictionary(write => write.Key.ToStringUtf8());
+            .ToDictionary(write => KeyName.ToText(write.Key.Span));
     }
 }

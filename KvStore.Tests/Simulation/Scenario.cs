@@ -146,7 +146,7 @@ internal sealed class Scenario
     public void Submit(string to, SimulatedCommand command, Action<WriteResult>? onResult = null)
     {
         var machine = World.GetMachine(to);
-        var knowledge = World.Oracle.CaptureClientKnowledge(command.Operations.Select(operation => operation.Key));
+        var knowledge = World.Oracle.CaptureClientKnowledge(command.Keys);
         machine.Propose(command.ToPendingCommand(), result =>
         {
             World.Oracle.OnWriteResult(machine, command, knowledge, result);

@@ -1,6 +1,6 @@
+using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Storage.Transactions;
-using KvStore.Storage.Trees;
 
 namespace KvStore.Tests.Simulation;
 
@@ -17,8 +17,14 @@ internal sealed class SimulatedClient(World world, int clientId)
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(6);
     private static readonly TimeSpan ResponseLatency = TimeSpan.FromMilliseconds(1);
+    private static readonly KeyOperation[] DatabaseOperations =
+        [KeyOperation.Move, KeyOperation.SwapDatabase, KeyOperation.FlushDatabase];
+
     private static readonly KeyOperation[] CommonOperations =
-        [.. Enum.GetValues<KeyOperation>().Except([KeyOperation.ChangeScores, KeyOperation.DeleteAll])];
+    [
+        .. Enum.GetValues<KeyOperation>()
+            .Except([KeyOperation.ChangeScores, KeyOperation.DeleteAll, .. DatabaseOperations]),
+    ];
 
     private uint _writeCount;
     private string? _leaderId;
@@ -71,13 +77,18 @@ internal sealed class SimulatedClient(World world, int clientId)
             return [(SortedSetKey, world.OneIn(25) ? rare : KeyOperation.ChangeScores)];
         }
 
+        if (world.UsesDatabases && world.OneIn(8))
+        {
+            return [(PickKey(), world.Pick(DatabaseOperations))];
+        }
+
         var keys = Enumerable.Range(0, world.Pick(1, 1, 1, 2, 4)).Select(_ => PickKey()).Distinct();
         return [.. keys.Select(key => (key, world.Pick(CommonOperations)))];
     }
 
     private void Write(SimulatedCommand command, int attempt)
     {
-        var knowledge = world.Oracle.CaptureClientKnowledge(command.Operations.Select(operation => operation.Key));
+        var knowledge = world.Oracle.CaptureClientKnowledge(command.Keys);
         var machine = PickLeader();
         if (!machine.IsRunning)
         {
@@ -143,7 +154,6 @@ internal sealed class SimulatedClient(World world, int clientId)
     private void Read(string key, bool isLinearizable)
     {
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
-        var keyBytes = Encoding.UTF8.GetBytes(key);
         var token = _sessionToken;
         var machine = isLinearizable ? PickLeader() : world.PickMachine();
         var isFinished = false;
@@ -153,7 +163,7 @@ internal sealed class SimulatedClient(World world, int clientId)
         void ReadLinearizable(Replica replica)
         {
             var readAtMs = replica.NowMs;
-            var read = machine.Store!.LogTail.Read(keyBytes).AsOf(readAtMs);
+            var read = KeyName.Read(machine.Store!.LogTail, key, readAtMs);
             replica.ConfirmLinearizableRead(token, read.Position, outcome =>
             {
                 world.Oracle.OnLinearizableRead(knowledge, key, readAtMs, outcome, read);
@@ -234,23 +244,34 @@ internal sealed class SimulatedClient(World world, int clientId)
     {
         var txn = new Transaction(machine.Store!.Visible);
         txn.Begin(machine.Replica!.NowMs);
-        var read = txn.Read(Encoding.UTF8.GetBytes(key));
+        var row = txn.Read(KeyName.Select(txn, key));
+        var read = Precondition.WithVersion(txn, row);
         var newToken = world.Oracle.OnSessionRead(token, key, txn.NowMs, read);
-        if (ElementRead.Execute(txn, read, world.Random.Next()) is { } elements)
+        if (ElementRead.Execute(txn, row, world.Random.Next()) is { } elements)
         {
             world.Oracle.CheckElements(elements, read.Position, "Session Consistency");
         }
 
         if (world.OneIn(3))
         {
-            var keys = txn.Keyspace.Scan(KeyRange.All).Select(row => Encoding.UTF8.GetString(row.Key.Span));
-            world.Oracle.OnKeyspaceRead(machine, txn.NowMs, [.. keys], txn.Keyspace.Count());
+            var keys = txn.Keyspace.Scan(txn.Keyspace.GetRange()).Select(item => KeyName.ToText(item.Key.Span));
+            world.Oracle.OnKeyspaceRead(machine, txn.Database, txn.NowMs, [.. keys], txn.Keyspace.Count());
         }
 
         return newToken;
     }
 
-    private string PickKey() => $"k{world.Random.Next(world.KeyCount)}";
+    private string PickKey()
+    {
+        var number = world.Random.Next(world.KeyCount);
+        if (!world.UsesDatabases)
+        {
+            return $"k{number}";
+        }
+
+        var key = number % 2 == 0 ? $"k{number}" : world.Pick(KeyName.BinaryKeys);
+        return KeyName.Create(world.Random.Next(KeyName.DatabaseCount), key);
+    }
 
     private Machine PickLeader() => _leaderId is null ? world.PickMachine() : world.GetMachine(_leaderId);
 

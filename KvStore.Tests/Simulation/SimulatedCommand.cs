@@ -1,3 +1,4 @@
+using KvStore.Node.Http;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -7,7 +8,7 @@ namespace KvStore.Tests.Simulation;
 
 /// <summary>An atomic write to one or more keys, which records its reads and changes for the oracle.</summary>
 /// <param name="Id">Unique per write, and the same for all retries of that write.</param>
-/// <param name="Operations">The operations, each on a different key.</param>
+/// <param name="Operations">The operations, each on a different <see cref="KeyName"/>.</param>
 /// <param name="TtlMs">The TTL of the written keys; 0 for none.</param>
 /// <param name="IsIdempotent">Whether the write has an idempotency key, so that the client may retry it.</param>
 /// <param name="RequiresCommit">Whether only a committed write counts as a success.</param>
@@ -37,6 +38,11 @@ internal sealed record SimulatedCommand(
     /// <summary>What the last execution wrote, by key. A null value is a deletion.</summary>
     public Dictionary<string, string?> Changes { get; private set; } = [];
 
+    /// <summary>The keys that the command may read or write.</summary>
+    public IEnumerable<string> Keys => Operations is [(var source, KeyOperation.Move)]
+        ? [source, GetMoveTarget(source)]
+        : Operations.Select(operation => operation.Key);
+
     public bool DeletesAll => Operations is [(_, KeyOperation.DeleteAll)];
 
     /// <summary>Creates the same write without the recorded results.</summary>
@@ -57,6 +63,12 @@ internal sealed record SimulatedCommand(
             AllowsLeaseRead = RequiresCommit, // Like a Redis command.
         };
 
+    private static string GetMoveTarget(string source)
+    {
+        var key = KeyName.Parse(source);
+        return KeyName.Create(key with { Database = KeyName.GetNextDatabase(key.Database) });
+    }
+
     private static string? GetText(ReadResult read) =>
         read.Value is { } value ? Encoding.UTF8.GetString(value.Span) : null;
 
@@ -76,7 +88,12 @@ internal sealed record SimulatedCommand(
             ExecuteOperation(txn, key, operation);
         }
 
-        if (Id % 3 == 0)
+        if (txn.NeedsNewerFormat && !txn.HasCacheMiss)
+        {
+            txn.Begin(txn.NowMs); // Discards the writes.
+            Reads = [];
+        }
+        else if (Id % 3 == 0)
         {
             txn.CreateEntry(minPackedRows: 1); // Exercises the block format, which normally takes many rows.
         }
@@ -84,13 +101,15 @@ internal sealed record SimulatedCommand(
 
     private void ExecuteOperation(Transaction txn, string key, KeyOperation operation)
     {
-        var keyBytes = Encoding.UTF8.GetBytes(key);
+        var keyBytes = KeyName.Select(txn, key);
         string? current = null;
-        if (operation is not (KeyOperation.Put or KeyOperation.DeleteAll))
+        if (operation is not
+            (KeyOperation.Put or KeyOperation.DeleteAll or KeyOperation.SwapDatabase or KeyOperation.FlushDatabase))
         {
-            Reads![key] = txn.Read(keyBytes);
-            current = GetText(Reads[key]);
-            if (Id % 4 == 0 && ElementRead.Execute(txn, Reads[key], choice: (ushort)Id / 4) is { } elements)
+            var read = txn.Read(keyBytes);
+            Reads![key] = Precondition.WithVersion(txn, read);
+            current = GetText(read);
+            if (Id % 4 == 0 && ElementRead.Execute(txn, read, choice: (ushort)Id / 4) is { } elements)
             {
                 ElementReads.Add(elements);
             }
@@ -117,6 +136,15 @@ internal sealed record SimulatedCommand(
             case KeyOperation.DeleteAll:
                 txn.DeleteAll();
                 break;
+            case KeyOperation.SwapDatabase:
+                txn.SwapDatabases(txn.Database, KeyName.GetNextDatabase(txn.Database));
+                break;
+            case KeyOperation.FlushDatabase:
+                txn.ClearDatabase();
+                break;
+            case KeyOperation.Move when current is not null:
+                Move(txn, key, txn.Read(keyBytes));
+                break;
             case KeyOperation.Push or KeyOperation.Pop or KeyOperation.SetField or KeyOperation.ChangeScores:
                 if (TryChangeCollection(txn, keyBytes, operation))
                 {
@@ -130,6 +158,20 @@ internal sealed record SimulatedCommand(
         {
             Changes[key] = value;
             txn.Put(keyBytes, Encoding.UTF8.GetBytes(value), GetExpiresAtMs(txn));
+        }
+    }
+
+    private void Move(Transaction txn, string source, ReadResult value)
+    {
+        var target = GetMoveTarget(source);
+        var key = KeyName.Select(txn, target);
+        Reads![target] = Precondition.WithVersion(txn, txn.Read(key));
+        if (Reads[target].Value is null)
+        {
+            txn.PutExisting(key, value);
+            txn.DeleteRow(KeyName.Select(txn, source));
+            Changes[target] = GetText(value);
+            Changes[source] = null;
         }
     }
 

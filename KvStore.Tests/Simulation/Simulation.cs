@@ -110,8 +110,11 @@ internal static class Simulation
             world.MaxBackgroundWorkMs = world.Pick(20, 200);
         }
 
-        // The cluster usually starts in the middle of a rolling upgrade.
-        var oldestFormat = world.Random.Next(FormatVersions.Latest + 1);
+        // The cluster usually starts in the middle of a rolling upgrade, unless that would rule out the databases.
+        world.UsesDatabases = world.OneIn(3);
+        var oldestFormat = world.UsesDatabases && !world.OneIn(4)
+            ? DatabaseCatalog.MinFormat
+            : world.Random.Next(FormatVersions.Latest + 1);
         world.Machines.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
     }
 
@@ -199,7 +202,7 @@ internal static class Simulation
         return null;
     }
 
-    // Returns null if every state machine has the expected keys, elements and counts, and no expired keys.
+    // Returns null if every state machine has the expected keys, elements and counts, and nothing to sweep.
     private static string? FindStateDivergence(World world)
     {
         var expected = world.Oracle.CommittedState;
@@ -218,7 +221,12 @@ internal static class Simulation
                 return $"{machine.Name} has the keys {keys} instead of {expectedKeys}";
             }
 
-            var elementRows = view.AllRows().Where(row => ElementRow.IsElementKey(row.Key.Span)).ToList();
+            if (!view.Catalog.Encode().SequenceEqual(expected.Catalog.Encode()))
+            {
+                return $"{machine.Name} has the catalog of entry {view.Catalog.Index}, not {expected.Catalog.Index}";
+            }
+
+            var elementRows = view.AllRows(from: ElementRow.ReservedEnd).ToList();
             var elements = string.Join(' ', elementRows.Select(DescribeElement));
             if (elements != expectedElements)
             {
@@ -233,10 +241,20 @@ internal static class Simulation
                 return $"the metadata on {machine.Name} counts {elementCount} elements, but it has {elements}";
             }
 
-            var counts = machine.Store!.Cache.AppliedCounts[0];
-            if (counts.Keys != keyRows.Count || counts.KeysWithExpiry != keyRows.Count(row => row.ExpiresAtMs > 0))
+            var counts = machine.Store!.Cache.AppliedCounts;
+            var spaces = keyRows.ToLookup(row => StoredKey.GetSpace(row.Key.Span));
+            foreach (var space in counts.Spaces.Union(spaces.Select(rows => rows.Key)))
             {
-                return $"{machine.Name} has {counts} for the keys {keys}";
+                if (counts[space].Keys != spaces[space].Count()
+                    || counts[space].KeysWithExpiry != spaces[space].Count(row => row.ExpiresAtMs > 0))
+                {
+                    return $"{machine.Name} has {counts[space]} in space {space} for the keys {keys}";
+                }
+
+                if (expected.Catalog.FindDatabase(space) is null)
+                {
+                    return $"{machine.Name} has not deleted the keys of the abandoned space {space}: {keys}";
+                }
             }
 
             var cutoffMs = machine.Replica.NowMs - MaxExpiredKeyAgeMs;
@@ -256,7 +274,7 @@ internal static class Simulation
         + (node.IsVoter ? ")" : ", learner)");
 
     private static string DescribeKey(StateRow row) =>
-        $"{Encoding.UTF8.GetString(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
+        $"{KeyName.ToText(row.Key.Span)}={Encoding.UTF8.GetString(row.Value.Span)}@{row.Index}";
 
     private static string DescribeElement(StateRow row) =>
         $"{Convert.ToHexString(row.Key.Span[1..])}={Convert.ToHexString(row.Value.Span)}";

@@ -65,6 +65,9 @@ internal sealed class World
     /// <summary>The number of distinct keys that clients use.</summary>
     public int KeyCount { get; set; } = 5;
 
+    /// <summary>Whether clients use several databases and binary keys, instead of text keys in database 0.</summary>
+    public bool UsesDatabases { get; set; }
+
     /// <summary>The length of the members of sorted sets. With long ones, a set spans several leaves.</summary>
     public int MemberBytes { get; set; } = 1;
 

@@ -74,8 +74,6 @@ internal sealed class RandomHistory : IDisposable
         return txn;
     }
 
-    private string PickKey() => StoreModel.AllKeys[_random.Next(StoreModel.AllKeys.Length)];
-
     // A transaction must also see its own writes.
     private void Write()
     {
@@ -86,7 +84,7 @@ internal sealed class RandomHistory : IDisposable
             state = state.ExecuteRandom(txn, _random);
             if (_random.Next(4) == 0)
             {
-                state.AssertKey(txn, PickKey(), _random);
+                state.AssertKey(txn, StoreModel.PickKey(txn, _random), _random);
             }
 
             if (_random.Next(10) == 0)
@@ -102,13 +100,16 @@ internal sealed class RandomHistory : IDisposable
     {
         var txn = Begin(_store.LogTail);
         var state = _log[^1].State;
-        var expired = state.Keys.Keys.Where(key => state.Find(key, _nowMs) is null).ToList();
+        var expired = state.Keys
+            .Where(key => !key.Value.IsLive(_nowMs) || !state.Spaces.Contains(StoreModel.GetSpace(key.Key)))
+            .Select(key => key.Key)
+            .ToList();
 
         var found = ActiveExpiration.FindExpired(_store.LogTail, _nowMs, int.MaxValue, out _);
         ActiveExpiration.DeleteExpired(txn, found);
 
-        Assert.Equal(expired, found.Select(Encoding.UTF8.GetString).Order(StringComparer.Ordinal));
-        Append(txn, new StoreModel(state.Keys.RemoveRange(expired)));
+        Assert.Equal(expired, found.Select(key => KeyName.ToText(key)).Order(StringComparer.Ordinal));
+        Append(txn, state with { Keys = state.Keys.RemoveRange(expired) });
     }
 
     private void Append(Transaction txn, StoreModel state)
@@ -139,7 +140,10 @@ internal sealed class RandomHistory : IDisposable
         if (_hiddenIndexes.Count > 0)
         {
             var index = _hiddenIndexes.Order().ElementAt(_random.Next(2) * _random.Next(_hiddenIndexes.Count));
-            _hiddenIndexes.Remove(index);
+
+            // A change of the catalog is a barrier: it neither overtakes an entry nor is overtaken.
+            var barrier = _log.FindLastIndex((int)index, logged => logged.Entry.CatalogPosition is not null);
+            _hiddenIndexes.RemoveWhere(hidden => hidden == index || hidden <= barrier);
             _store.MakeVisible(index);
         }
     }
@@ -235,8 +239,15 @@ internal sealed class RandomHistory : IDisposable
             return;
         }
 
-        var key = PickKey();
-        var read = new OpenRead(txn, txn.Read(StoreModel.ToBytes(key)), state.Find(key, _nowMs));
+        if (isVisible && _random.Next(10) == 0)
+        {
+            using var view = _store.OpenView(VisibleIndex, prefixOnly: false, _nowMs);
+            state.AssertView(view);
+            return;
+        }
+
+        var key = StoreModel.PickKey(txn, _random);
+        var read = new OpenRead(txn, txn.Read(KeyName.Select(txn, key)), state.Find(key, _nowMs));
         if (read.Expected?.Elements is null || _random.Next(4) > 0)
         {
             StoreModel.AssertValue(txn, read.Row, read.Expected, _random);
@@ -280,17 +291,17 @@ internal sealed class RandomHistory : IDisposable
             if (!_hiddenIndexes.Contains(entry.Index))
             {
                 state = ElementRow.GetTopLevelWrites(entry)
-                    .Select(write => write.Key.ToStringUtf8())
+                    .Select(write => KeyName.ToText(write.Key.Span))
                     .Aggregate(
-                        entry.DeletesAll ? StoreModel.Empty : state,
-                        (visible, key) => visible.With(key, after.Keys.GetValueOrDefault(key)));
+                        entry.DeletesAll ? state.WithoutKeys() : state,
+                        (visible, key) => visible.WithStored(key, after.Keys.GetValueOrDefault(key)));
             }
         }
 
         return state;
     }
 
-    // The disk must hold one row per key, per element and per TTL, and nothing else.
+    // The disk must hold one row per key, per element and per TTL, and nothing else but the catalog.
     private void AssertDisk()
     {
         var expected = _log[(int)_store.AppliedIndex].State.Keys;
@@ -298,10 +309,20 @@ internal sealed class RandomHistory : IDisposable
         var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);
         Assert.Equal(
             expected.Where(key => key.Value.ExpiresAtMs > 0)
-                .OrderBy(key => key.Value.ExpiresAtMs)
-                .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, StoreModel.ToBytes(key.Key))),
+                .OrderBy(key => StoreModel.GetSpace(key.Key))
+                .ThenBy(key => key.Value.ExpiresAtMs)
+                .Select(key => ExpiryIndexRow.CreateName(key.Value.ExpiresAtMs, KeyName.ToBytes(key.Key))),
             Enumerable.Range(0, indexRowCount).Select(position => rows[position].Key[1..]));
-        Assert.Equal(expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)), rows.Count - indexRowCount);
+        var catalogRowCount = _store.GetCatalogAt(_store.AppliedIndex).Index > 0 ? 1 : 0;
+        Assert.Equal(
+            expected.Values.Sum(value => 1 + (value.Elements?.Count ?? 0)),
+            rows.Count - indexRowCount - catalogRowCount);
+
+        var counts = _store.Cache.AppliedCounts;
+        Assert.Equal(
+            expected.GroupBy(key => StoreModel.GetSpace(key.Key), key => key.Value.ExpiresAtMs)
+                .Select(space => (space.Key, space.LongCount(), space.LongCount(expiresAtMs => expiresAtMs > 0))),
+            counts.Spaces.Order().Select(space => (space, counts[space].Keys, counts[space].KeysWithExpiry)));
     }
 
     /// <param name="State">The keyspace after the entry.</param>

@@ -19,6 +19,7 @@ public sealed class StateCacheTests
     [InlineData(NodeStore.DefaultCacheBytes, FormatVersions.Latest)]
     [InlineData(10_000, 0)]
     [InlineData(10_000, 1)]
+    [InlineData(10_000, 2)]
     public void Both_views_agree_with_a_naive_model_throughout_a_random_history(long cacheBytes, int format)
     {
         for (var seed = 0; seed < SeedCount; seed++)
@@ -129,11 +130,11 @@ public sealed class StateCacheTests
             txn.Begin(nowMs: 1);
             try
             {
-                var key = StoreModel.AllKeys[random.Next(StoreModel.AllKeys.Length)];
-                var read = txn.Read(StoreModel.ToBytes(key));
-                if (read.Value is not null)
+                var key = StoreModel.PickKey(txn, random);
+                var read = txn.Read(KeyName.Select(txn, key));
+                if (read.Value is not null && txn.IsSnapshot)
                 {
-                    StoreModel.AssertValue(txn, read, states[read.Position.Index].Find(key, txn.NowMs), random);
+                    StoreModel.AssertValue(txn, read, states[txn.ReadPosition.Index].Find(key, txn.NowMs), random);
                 }
 
                 if (read.Type == DataType.Set)
@@ -143,7 +144,7 @@ public sealed class StateCacheTests
                 }
 
                 txn.Begin(nowMs: 1);
-                var keyCount = txn.Keyspace.Scan(KeyRange.All).Count();
+                var keyCount = txn.Keyspace.Scan(txn.Keyspace.GetRange()).Count();
                 Assert.True(keyCount == txn.Keyspace.Count().Keys || !txn.Validate(nowMs: 1));
             }
             catch (OffloadRequiredException)

@@ -3,6 +3,7 @@ using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using KvStore.Storage.Trees;
 using KvStore.Storage.Types;
+using KvStore.Tests.Simulation;
 using Elements = System.Collections.Immutable.ImmutableSortedDictionary<string, string>;
 
 namespace KvStore.Tests.Storage;
@@ -13,16 +14,38 @@ internal sealed record ModelValue(string? Text, Elements? Elements, long Expires
     public bool IsLive(long nowMs) => ExpiresAtMs == 0 || ExpiresAtMs > nowMs;
 }
 
-/// <summary>A naive model of a keyspace, which knows nothing of rows, IDs or caches. It is immutable.</summary>
-internal sealed record StoreModel(ImmutableSortedDictionary<string, ModelValue> Keys)
+/// <summary>A naive model of the databases, which knows nothing of rows, IDs or caches. It is immutable.</summary>
+/// <param name="Keys">The values by stored key. The methods take a <see cref="KeyName"/> instead.</param>
+/// <param name="Spaces">The space of each database.</param>
+/// <param name="NextSpace">The space that the next flushed database gets.</param>
+internal sealed record StoreModel(
+    ImmutableSortedDictionary<string, ModelValue> Keys, ImmutableArray<int> Spaces, int NextSpace)
 {
     private const int ElementCount = 300;
 
-    public static StoreModel Empty { get; } =
-        new(ImmutableSortedDictionary.Create<string, ModelValue>(StringComparer.Ordinal));
+    // Collections start under the first three keys of either list.
+    private static readonly string[] TextKeys = [.. Enumerable.Range(0, 12).Select(i => $"k{i}")];
+    private static readonly string[] AllKeys =
+    [
+        .. from key in (string[])["k0", "k1", .. KeyName.BinaryKeys]
+           from database in Enumerable.Range(0, KeyName.DatabaseCount)
+           select KeyName.Create(database, key),
+    ];
 
-    /// <summary>The keys that <see cref="ExecuteRandom"/> uses. Collections start under the first three.</summary>
-    public static string[] AllKeys { get; } = [.. Enumerable.Range(0, 12).Select(i => $"k{i}")];
+    public static StoreModel Empty { get; } = new(
+        ImmutableSortedDictionary.Create<string, ModelValue>(StringComparer.Ordinal),
+        [.. Enumerable.Range(0, KeyName.DatabaseCount)],
+        DatabaseCatalog.DatabaseCount);
+
+    /// <summary>Picks one of the keys that the transaction's format allows.</summary>
+    /// <param name="among">Restricts the choice to the first few keys.</param>
+    public static string PickKey(Transaction txn, Random random, int among = int.MaxValue)
+    {
+        var keys = txn.Format >= DatabaseCatalog.MinFormat ? AllKeys : TextKeys;
+        return keys[random.Next(Math.Min(among, keys.Length))];
+    }
+
+    public static int GetSpace(string storedKey) => StoredKey.GetSpace(KeyName.ToBytes(storedKey));
 
     /// <summary>Asserts what a transaction reads under a key, including a random range of its elements.</summary>
     /// <param name="read">The key's row, which the transaction may have read long ago.</param>
@@ -69,69 +92,129 @@ internal sealed record StoreModel(ImmutableSortedDictionary<string, ModelValue> 
 
     /// <summary>Returns what a key holds, or null if it is missing or has expired.</summary>
     public ModelValue? Find(string key, long nowMs) =>
-        Keys.TryGetValue(key, out var value) && value.IsLive(nowMs) ? value : null;
+        Keys.TryGetValue(ToStoredKey(key), out var value) && value.IsLive(nowMs) ? value : null;
 
-    /// <summary>Returns the model with a key set, or deleted if the value is null.</summary>
-    public StoreModel With(string key, ModelValue? value) =>
-        new(value is null ? Keys.Remove(key) : Keys.SetItem(key, value));
+    /// <summary>Returns the model with a stored key set, or deleted if the value is null.</summary>
+    public StoreModel WithStored(string storedKey, ModelValue? value) =>
+        this with { Keys = value is null ? Keys.Remove(storedKey) : Keys.SetItem(storedKey, value) };
+
+    public StoreModel WithoutKeys() => this with { Keys = Empty.Keys };
 
     /// <summary>Asserts what a transaction reads under a key.</summary>
     public void AssertKey(Transaction txn, string key, Random random) =>
-        AssertValue(txn, txn.Read(ToBytes(key)), Find(key, txn.NowMs), random);
+        AssertValue(txn, txn.Read(KeyName.Select(txn, key)), Find(key, txn.NowMs), random);
 
-    /// <summary>Asserts the keys that a transaction scans and counts.</summary>
+    /// <summary>Asserts the keys that a transaction scans and counts in each database.</summary>
     public void AssertKeyspace(Transaction txn)
     {
-        var live = Keys.Where(key => key.Value.IsLive(txn.NowMs)).ToList();
-        var counts = txn.Keyspace.Count();
-        Assert.Equal(
-            live.Select(key => $"{key.Key} {(key.Value.Text is null ? "Set" : "String")} {key.Value.ExpiresAtMs}"),
-            txn.Keyspace.Scan(KeyRange.All)
-                .Select(key => $"{ToText(key.Key)} {key.Summary.Type} {key.Summary.ExpiresAtMs}"));
-        Assert.Equal(live.Count, counts.Keys);
-        Assert.Equal(live.Count(key => key.Value.ExpiresAtMs > 0), counts.KeysWithExpiry);
-        Assert.Equal(Keys.Count, txn.Keyspace.RowCount);
+        for (var database = 0; database < Spaces.Length; database++)
+        {
+            txn.Select(database);
+            var counts = txn.Keyspace.Count();
+            var live = GetLiveKeys(database, txn.NowMs);
+            Assert.Equal(
+                live.Select(key => $"{key.Key} {(key.Value.Text is null ? "Set" : "String")} {key.Value.ExpiresAtMs}"),
+                txn.Keyspace.Scan(txn.Keyspace.GetRange())
+                    .Select(key => $"{KeyName.ToText(key.Key.Span)} {key.Summary.Type} {key.Summary.ExpiresAtMs}"));
+            Assert.Equal(live.Count, counts.Keys);
+            Assert.Equal(live.Count(key => key.Value.ExpiresAtMs > 0), counts.KeysWithExpiry);
+            Assert.Equal(Keys.Keys.Count(key => GetSpace(key) == Spaces[database]), txn.Keyspace.RowCount);
+        }
+
+        Assert.Equal(Keys.Keys.Select(GetSpace).Distinct().Order(), txn.Keyspace.Spaces.Order());
+    }
+
+    /// <summary>Asserts the keys that a view has in each database.</summary>
+    public void AssertView(StateView view)
+    {
+        for (var database = 0; database < Spaces.Length; database++)
+        {
+            Assert.Equal(
+                GetLiveKeys(database, view.NowMs).Select(key => key.Key),
+                view.Rows(database).Select(row => KeyName.ToText(row.Key.Span)));
+        }
     }
 
     /// <summary>Executes a random command in a transaction, and returns the model after the same command.</summary>
     public StoreModel ExecuteRandom(Transaction txn, Random random)
     {
-        var key = AllKeys[random.Next(AllKeys.Length)];
-        var current = Find(key, txn.NowMs);
+        var name = PickKey(txn, random);
+        var key = KeyName.Select(txn, name);
+        var current = Find(name, txn.NowMs);
         var expiresAtMs = random.Next(3) == 0 ? txn.NowMs + random.Next(1, 200) : 0;
+        var hasDatabases = txn.Format >= DatabaseCatalog.MinFormat;
         switch (random.Next(200))
         {
             case 0:
                 txn.DeleteAll();
-                return Empty;
-            case < 30 when current?.Elements is null || random.Next(5) == 0:
+                return WithoutKeys();
+            case < 5 when hasDatabases:
+                return ClearDatabase(txn);
+            case < 11 when hasDatabases:
+                var first = txn.Database;
+                var second = KeyName.GetNextDatabase(first);
+                txn.SwapDatabases(first, second);
+                return this with { Spaces = Spaces.SetItem(first, Spaces[second]).SetItem(second, Spaces[first]) };
+            case < 40 when current?.Elements is null || random.Next(5) == 0:
                 var text = new string('v', random.Next(300)) + random.Next();
-                txn.Put(ToBytes(key), ToBytes(text), expiresAtMs);
-                return With(key, new ModelValue(text, null, expiresAtMs));
-            case < 45 when current is not null:
-                txn.Delete(ToBytes(key));
-                return With(key, null);
-            case < 70 when current is not null:
-                txn.SetExpiry(ToBytes(key), txn.Read(ToBytes(key)), expiresAtMs);
-                return With(key, current with { ExpiresAtMs = expiresAtMs });
-            case < 90 when current is not null && AllKeys[random.Next(AllKeys.Length)] is var target && target != key:
-                txn.PutExisting(ToBytes(target), txn.Read(ToBytes(key)));
-                txn.DeleteRow(ToBytes(key));
-                return With(key, null).With(target, current);
+                txn.Put(key, ToBytes(text), expiresAtMs);
+                return With(name, new ModelValue(text, null, expiresAtMs));
+            case < 55 when current is not null:
+                txn.Delete(key);
+                return With(name, null);
+            case < 80 when current is not null:
+                txn.SetExpiry(key, txn.Read(key), expiresAtMs);
+                return With(name, current with { ExpiresAtMs = expiresAtMs });
+            case < 100 when current is not null && PickKey(txn, random) is var target && target != name:
+                // This is RENAME or, if the target is in another database, MOVE.
+                var value = txn.Read(key);
+                txn.PutExisting(KeyName.Select(txn, target), value);
+                txn.DeleteRow(KeyName.Select(txn, name));
+                return With(name, null).With(target, current);
             default:
-                return ChangeElements(txn, current?.Elements is null ? AllKeys[random.Next(3)] : key, random);
+                return ChangeElements(txn, current?.Elements is null ? PickKey(txn, random, among: 3) : name, random);
         }
     }
 
     private static string PickElement(Random random) => $"e{random.Next(ElementCount):d3}";
+
+    private string ToStoredKey(string name)
+    {
+        var (database, key) = KeyName.Parse(name);
+        return KeyName.ToText(StoredKey.Encode(Spaces[database], key).Span);
+    }
+
+    private StoreModel With(string key, ModelValue? value) => WithStored(ToStoredKey(key), value);
+
+    private List<(string Key, ModelValue Value)> GetLiveKeys(int database, long nowMs) =>
+    [
+        .. Keys.Where(key => GetSpace(key.Key) == Spaces[database] && key.Value.IsLive(nowMs))
+            .Select(key => (KeyName.ToText(StoredKey.Decode(KeyName.ToBytes(key.Key)).Span), key.Value)),
+    ];
+
+    // The keys stay for the sweep, unless no other database has any.
+    private StoreModel ClearDatabase(Transaction txn)
+    {
+        txn.ClearDatabase();
+        var space = Spaces[txn.Database];
+        var usedSpaces = Keys.Keys.Select(GetSpace).Intersect(Spaces).ToList();
+        if (usedSpaces.TrueForAll(used => used == space))
+        {
+            return WithoutKeys();
+        }
+
+        return usedSpaces.Contains(space)
+            ? new StoreModel(Keys, Spaces.SetItem(txn.Database, NextSpace), NextSpace + 1)
+            : this;
+    }
 
     private StoreModel ChangeElements(Transaction txn, string key, Random random)
     {
         var current = Find(key, txn.NowMs) is { Elements: not null } found ? found : null;
         var elements = current?.Elements ?? ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal);
         var collection = current is null
-            ? StoredCollection.Create(txn, ToBytes(key), DataType.Set)
-            : StoredCollection.Find(txn, ToBytes(key), DataType.Set)!;
+            ? StoredCollection.Create(txn, KeyName.Select(txn, key), DataType.Set)
+            : StoredCollection.Find(txn, KeyName.Select(txn, key), DataType.Set)!;
         for (var i = random.Next(random.Next(4) == 0 ? 150 : 3); i >= 0; i--)
         {
             var name = PickElement(random);

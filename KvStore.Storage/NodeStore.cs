@@ -235,18 +235,25 @@ internal sealed partial class NodeStore : IDisposable
             return;
         }
 
-        // A write must not overtake a change of the catalog, or it would appear in the wrong database.
-        while (LatestCache.FindHiddenCatalogChange(target) is { } change)
+        // A change of the catalog is a barrier. A later write that overtook it would appear in the wrong database, and
+        // if it overtook an earlier write, a swap would bring in keys in a state that their new database never had.
+        if (target.Catalog.Index > LatestCache.GetCatalog(includeHidden: false).Index)
         {
-            Expose(change);
+            for (var earlier = LatestCache.AppliedIndex + 1; earlier <= target.Catalog.Index; earlier++)
+            {
+                Expose(LatestCache.GetEntry(earlier)!);
+            }
         }
 
         Expose(target);
 
         void Expose(UnappliedEntry entry)
         {
-            LatestCache.MakeVisible(entry);
-            OnVisible?.Invoke(entry.Entry);
+            if (!entry.IsVisible)
+            {
+                LatestCache.MakeVisible(entry);
+                OnVisible?.Invoke(entry.Entry);
+            }
         }
     }
 

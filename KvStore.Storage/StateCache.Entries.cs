@@ -70,28 +70,8 @@ internal sealed partial class StateCache
         _changes.EndChange();
     }
 
-    /// <summary>Returns the oldest hidden entry before the given one that writes the catalog, or null.</summary>
-    public UnappliedEntry? FindHiddenCatalogChange(UnappliedEntry entry)
-    {
-        var visibleIndex = GetCatalog(includeHidden: false).Index;
-        if (entry.Catalog.Index <= visibleIndex)
-        {
-            return null;
-        }
-
-        for (var index = Math.Max(visibleIndex, AppliedIndex) + 1; index < entry.Index; index++)
-        {
-            if (GetEntry(index) is { } earlier && earlier.Catalog.Index == index)
-            {
-                return earlier;
-            }
-        }
-
-        return null;
-    }
-
     /// <summary>Makes all writes of an entry visible atomically.</summary>
-    /// <param name="entry">An entry for which <see cref="FindHiddenCatalogChange"/> finds nothing.</param>
+    /// <param name="entry">An entry that overtakes no change of the catalog and, if it is one, no other entry.</param>
     public void MakeVisible(UnappliedEntry entry)
     {
         foreach (var item in entry.Items)

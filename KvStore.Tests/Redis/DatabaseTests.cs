@@ -256,22 +256,25 @@ public sealed class DatabaseTests
     }
 
     [Fact]
-    public void A_write_that_becomes_visible_out_of_order_does_not_overtake_a_swap()
+    public void Writes_that_become_visible_out_of_order_stay_on_their_side_of_a_swap()
     {
         using var store = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "follower1", new Random(1));
         store.Commit(new HardState(Format: FormatVersions.Latest) { Terms = [new TermStart(1, 1)] });
+        Append(txn => txn.Put("earlier"u8.ToArray(), "v"u8.ToArray()));
         Append(txn => txn.SwapDatabases(0, 1));
         Append(txn => txn.SwapDatabases(0, 2));
         Append(txn => txn.Put("k"u8.ToArray(), "v"u8.ToArray()));
         Assert.Same(DatabaseCatalog.Initial, store.Visible.Catalog);
 
-        store.MakeVisible(3);
-        store.MakeVisible(1);
+        store.MakeVisible(4);
+        store.MakeVisible(2);
 
         var read = new Transaction(store.Visible);
         read.Begin(nowMs: 1);
         Assert.NotNull(read.Read("k"u8).Value);
-        Assert.Equal(2, read.Catalog.Index);
+        Assert.Equal(3, read.Catalog.Index);
+        read.Select(1);
+        Assert.NotNull(read.Read("earlier"u8).Value);
 
         void Append(Action<Transaction> write)
         {

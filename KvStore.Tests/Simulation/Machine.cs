@@ -183,7 +183,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
 
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
         var ticket = replica.BeginRead();
-        var read = Store!.Visible.Read(Encoding.UTF8.GetBytes(key)).AsOf(ticket.NowMs);
+        var read = KeyName.Read(Store!.Visible, key, ticket.NowMs);
         if (!ticket.IsLeader)
         {
             onOutcome?.Invoke(ReadOutcome.NotLeader);

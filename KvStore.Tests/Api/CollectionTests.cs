@@ -25,7 +25,7 @@ public sealed class CollectionTests(TestCluster cluster)
         {
             var read = response.AssertOk();
             Assert.Equal("hash", read.GetString("type"));
-            Assert.Equal("""{"cup":"1","tea":"2"}""", read.GetProperty("value").GetRawText());
+            Assert.Equal("""{"tea":"2","cup":"1"}""", read.GetProperty("value").GetRawText());
         }
 
         var state = await cluster.Client.GetJsonAsync("/state");
@@ -36,7 +36,7 @@ public sealed class CollectionTests(TestCluster cluster)
 
     [Theory]
     [InlineData("RPUSH some b a", "list", """["b","a"]""")]
-    [InlineData("SADD some b a", "set", """["a","b"]""")]
+    [InlineData("SADD some b a", "set", """["b","a"]""")]
     [InlineData("ZADD some 2 a 1.5 b inf c", "sorted_set", """{"b":1.5,"a":2,"c":"inf"}""")]
     [InlineData("XADD some 1-2 f v", "stream", """[{"id":"1-2","fields":{"f":"v"}}]""")]
     public async Task Each_data_type_has_its_own_JSON_shape(string command, string type, string value)

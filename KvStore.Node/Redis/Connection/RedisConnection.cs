@@ -218,16 +218,22 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
             return;
         }
 
-        var keys = Invalidations.Drain();
-        if (Replies.IsResp3)
+        foreach (var keys in Invalidations.Drain())
         {
-            Replies.Add(Tracking is { IsRedirectBroken: true, Redirect: { } redirect }
-                ? Reply.Push("tracking-redir-broken", redirect.ClientId)
-                : Reply.Push("invalidate", keys));
-        }
-        else if (IsInSubscribedMode)
-        {
-            Replies.Add(Reply.Push("message", "__redis__:invalidate", keys));
+            if (Replies.IsResp3 && Tracking is { IsRedirectBroken: true, Redirect: { } redirect })
+            {
+                Replies.Add(Reply.Push("tracking-redir-broken", redirect.ClientId));
+                return;
+            }
+
+            if (Replies.IsResp3)
+            {
+                Replies.Add(Reply.Push("invalidate", keys));
+            }
+            else if (IsInSubscribedMode)
+            {
+                Replies.Add(Reply.Push("message", "__redis__:invalidate", keys));
+            }
         }
     }
 

@@ -44,15 +44,18 @@ internal sealed class InvalidationQueue(long clientId, Action wakeConnection)
     }
 
     /// <summary>Empties the queue.</summary>
-    /// <returns>The payload of the invalidation message: an array of keys, or a null reply for all keys.</returns>
-    public Reply Drain()
+    /// <returns>
+    /// The payload of each invalidation message: an array with one key, as Redis sends outside broadcast mode, or a
+    /// null reply for all keys.
+    /// </returns>
+    public List<Reply> Drain()
     {
         lock (_lock)
         {
-            var payload = _invalidatesAll ? Reply.Null : _keys.Select(key => (Reply)key.Memory).ToArray();
+            var payloads = _invalidatesAll ? [Reply.Null] : _keys.ConvertAll(key => (Reply)new Reply[] { key.Memory });
             _keys = [];
             _invalidatesAll = false;
-            return payload;
+            return payloads;
         }
     }
 

@@ -58,6 +58,7 @@ internal static class ConfigCommands
         [SlowLog.ThresholdParameter] = "10000",
         ["stream-node-max-bytes"] = "4096",
         ["stream-node-max-entries"] = "100",
+        ["tracking-table-max-keys"] = "1000000",
         ["zset-max-listpack-entries"] = "128",
         ["zset-max-listpack-value"] = "64",
         ["zset-max-ziplist-entries"] = "128",

@@ -74,7 +74,7 @@ internal sealed class HttpRelay(
 
     private static ApiProblem UnknownOutcome(Leader leader)
     {
-        var detail = $"The leader, {leader.NodeId}, was lost before it responded. "
+        var detail = $"The connection to node '{leader.NodeId}' was lost before it responded. "
             + "The write may or may not take effect; read the key with latest=true, "
             + $"or repeat the write if it has an {WriteEndpoints.IdempotencyKeyHeader}.";
         return ApiProblem.Unavailable(detail) with { Outcome = WriteProblems.UnknownOutcome };

@@ -56,7 +56,9 @@ internal sealed class LeaderTracker(
             AllowAutoRedirect = false,
             ConnectTimeout = PollTimeout,
             ActivityHeadersPropagator = null,
-            MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes >> 10, // In KiB. A redirect repeats the target.
+#pragma warning disable CA2262 // The value is in KiB. It is large because a redirect repeats the request's target.
+            MaxResponseHeadersLength = 2 * KeyEncoding.MaxTargetBytes / 1024,
+#pragma warning restore CA2262
         };
         if (options.Certificates is { } certificates)
         {

@@ -113,6 +113,7 @@ internal static class NodeApplication
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton<NodeMetrics>();
         services.AddSingleton<StateStreamer>();
+        services.AddSingleton<LargeReadSlots>();
         services.AddSingleton<WriteEndpoints>();
         services.AddSingleton<WatchEndpoint>();
         services.ConfigureHttpJsonOptions(json =>

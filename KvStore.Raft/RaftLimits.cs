@@ -26,6 +26,21 @@ public sealed record RaftLimits
     public int MaxMessageBytes { get; init; } = 256 << 10;
 
     /// <summary>
+    /// The size of a write's rows above which the leader logs them in fragments of <see cref="FragmentBytes"/>.
+    /// A snapshot spreads a row of this size over several chunks.
+    /// </summary>
+    public int MaxEntryBytes { get; init; } = 2 << 20;
+
+    /// <summary>The size of the pieces in which a large write is logged.</summary>
+    public int FragmentBytes { get; init; } = 256 << 10;
+
+    /// <summary>
+    /// The number of fragments that can be on their way to a quorum. A higher value delays heartbeats and other writes
+    /// on a slow link; a lower value slows large writes over a long distance.
+    /// </summary>
+    public int MaxInflightFragments { get; init; } = 4;
+
+    /// <summary>
     /// The size of the log that compaction leaves in place. A higher value lets a follower be offline for longer
     /// before it needs a snapshot.
     /// </summary>

@@ -27,7 +27,7 @@ public sealed class RaftNode : RaftState
     private readonly SnapshotTransfer _snapshots;
     private readonly Election _election;
     private readonly LogFetch _logFetch;
-    private long _durableAppliedIndex; // The applied index as of the last fsync. The log may be compacted up to it.
+    private long _compactionLimit; // At most the applied index as of the last fsync.
     private TimeSpan _averageSyncTime; // An exponential moving average.
     private bool _hasTicked;
 
@@ -186,8 +186,8 @@ public sealed class RaftNode : RaftState
 
     /// <summary>Ends a step by reporting that the last <see cref="Raft.Ready"/> is processed and persisted.</summary>
     /// <param name="syncTime">The duration of the fsync, used to detect a slow disk; null if there was none.</param>
-    /// <param name="durableAppliedIndex">The index up to which the state machine is persisted.</param>
-    public void Advance(TimeSpan? syncTime, long durableAppliedIndex)
+    /// <param name="compactionLimit">The index up to which the log is no longer needed by the store.</param>
+    public void Advance(TimeSpan? syncTime, long compactionLimit)
     {
         if (syncTime is { } sample)
         {
@@ -195,7 +195,7 @@ public sealed class RaftNode : RaftState
         }
 
         IsDiskSlow = _averageSyncTime > SlowSyncThreshold;
-        _durableAppliedIndex = durableAppliedIndex;
+        _compactionLimit = compactionLimit;
         CompleteStep();
         Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }
@@ -310,7 +310,7 @@ public sealed class RaftNode : RaftState
         // with a new snapshot (the Bounded Resources invariant).
         var limit = Math.Min(_snapshots.CompactionLimit ?? long.MaxValue, Leader?.CompactionLimit ?? long.MaxValue);
         var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
-        return Log.Compact(retainedBytes, canRetain ? Math.Min(_durableAppliedIndex, limit) : _durableAppliedIndex);
+        return Log.Compact(retainedBytes, canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit);
     }
 
     private Peer GetPeer(string id)

@@ -19,6 +19,9 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     /// <summary>The underlying buffer. For a request from a client, this is the request as it was received.</summary>
     public ReadOnlyMemory<byte> Raw => bytes;
 
+    /// <summary>Whether the request has a buffer of its own, which stays valid.</summary>
+    public bool OwnsMemory { get; init; }
+
     /// <summary>The arguments after the command name.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Rest => EnumerateRest(this);
 
@@ -47,8 +50,8 @@ internal readonly struct Arguments(ReadOnlyMemory<byte> bytes, (int Start, int L
     public static bool TryParseInteger(ReadOnlySpan<byte> text, out long number) =>
         IntegerText.TryParse(text, out number);
 
-    /// <summary>Copies the request into memory of its own.</summary>
-    public Arguments Copy() => new(bytes.ToArray(), ranges[..count], count);
+    /// <summary>Copies the request into memory of its own, unless it is there already.</summary>
+    public Arguments Copy() => OwnsMemory ? this : new(bytes.ToArray(), ranges[..count], count);
 
     /// <summary>Returns the arguments from an index on, which becomes index 0.</summary>
     public Arguments Slice(int index) => new(bytes, ranges[index..count], count - index);

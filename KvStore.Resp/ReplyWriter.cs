@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Runtime.CompilerServices;
+using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -12,6 +13,7 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
     /// <summary>The maximum number of bytes that the protocol adds to the text of one reply or item.</summary>
     public const int MaxFramingBytes = 32;
 
+    private const int PieceBytes = 64 << 10;
     private const int CrLfBytes = 2;
     private const ushort CrLf = '\r' | ('\n' << 8); // Little-endian.
 
@@ -27,9 +29,33 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
         return headerBytes + WriteLine(buffer[headerBytes..], text);
     }
 
+    /// <summary>Writes large content without asking the output for a buffer of its size.</summary>
+    /// <param name="bytes">The content. It may be used without being copied, and must not change.</param>
+    public static void WriteLarge(IBufferWriter<byte> output, ReadOnlyMemory<byte> bytes)
+    {
+        if (output is ISharingWriter sharing)
+        {
+            sharing.WriteShared(bytes);
+            return;
+        }
+
+        for (; !bytes.IsEmpty; bytes = bytes[Math.Min(bytes.Length, PieceBytes)..])
+        {
+            var piece = bytes.Span[..Math.Min(bytes.Length, PieceBytes)];
+            piece.CopyTo(output.GetSpan(piece.Length));
+            output.Advance(piece.Length);
+        }
+    }
+
     /// <summary>Writes a reply and its items. The output has all of it only after <see cref="Commit"/>.</summary>
     public void Write(in Reply reply)
     {
+        if (reply.Text.Length > Limits.LargeBytes && reply.Kind == ReplyKind.Bulk)
+        {
+            WriteLargeBulk(reply.Text);
+            return;
+        }
+
         Reserve(MaxFramingBytes + reply.Text.Length);
         _written += WriteWithoutItems(_buffer[_written..], reply);
         var nestsPairs = reply.Kind == (isResp3 ? ReplyKind.Pairs : ReplyKind.MapOrPairs);
@@ -127,6 +153,16 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
         }
     }
 
+    private void WriteLargeBulk(ReadOnlyMemory<byte> text)
+    {
+        Reserve(MaxFramingBytes);
+        _written += WriteHeader(_buffer[_written..], ReplyKind.Bulk, text.Length);
+        Commit();
+        WriteLarge(output, text);
+        Reserve(CrLfBytes);
+        _written += WriteLine(_buffer, []);
+    }
+
     private void WriteItems(Reply[] items, bool nestsPairs)
     {
         for (var i = 0; i < items.Length; i++)
@@ -139,7 +175,7 @@ internal ref struct ReplyWriter(IBufferWriter<byte> output, bool isResp3)
 
             // Nearly all items are bulk strings, which are written here without a call.
             ref readonly var item = ref items[i];
-            if (item.Kind == ReplyKind.Bulk)
+            if (item.Kind == ReplyKind.Bulk && item.Text.Length <= Limits.LargeBytes)
             {
                 var text = item.Text.Span;
                 Reserve(MaxFramingBytes + text.Length);

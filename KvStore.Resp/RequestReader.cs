@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using KvStore.Storage;
 
 namespace KvStore.Resp;
 
@@ -6,16 +7,16 @@ namespace KvStore.Resp;
 /// An incremental parser for one connection's requests: RESP arrays of bulk strings, and inline commands. It resumes
 /// where it stopped when more data arrives, so a fragmented request is not parsed repeatedly.
 /// </summary>
-internal sealed class RequestReader
+internal sealed partial class RequestReader
 {
-    private const int MaxRequestBytes = Storage.Limits.MaxRequestBytes;
+    private const int MaxBulkBytes = 512 << 20; // As in Redis, a longer string is taken for a protocol error.
     private const int MaxUnauthenticatedRequestBytes = 16 << 10;
     private const int MaxArguments = 100_000;
     private const int MaxLineBytes = 64 << 10;
     private const int InitialRanges = 8;
     private const int MaxReusedRanges = 1_000;
     private const int CrLfBytes = 2;
-    private const int MaxLengthDigits = 8; // Enough for MaxRequestBytes, and too few to overflow.
+    private const int MaxLengthDigits = 7; // Enough for a request that is not large, and too few to overflow.
 
     private (int Start, int Length)[] _ranges = new (int, int)[InitialRanges];
     private int _argumentCount;
@@ -30,6 +31,15 @@ internal sealed class RequestReader
 
     /// <summary>Whether the client has yet to authenticate, in which case only small requests are accepted.</summary>
     public bool IsUnauthenticated { get; set; }
+
+    /// <summary>
+    /// Whether the input is still arriving from a client, so that limits apply and the reader can be suspended (see
+    /// <see cref="IsSuspended"/>). Otherwise requests of any size are parsed in place.
+    /// </summary>
+    public bool IsFromClient { get; init; }
+
+    private bool IsLarge => _position + _bulkLength + CrLfBytes > Limits.LargeBytes
+        || _argumentCount + _remainingArguments > MaxArguments;
 
     /// <summary>Finds the first argument, which is usually a key, of each pipelined request.</summary>
     /// <param name="input">Unconsumed input that starts with a request.</param>
@@ -67,15 +77,25 @@ internal sealed class RequestReader
         return arguments.Length;
     }
 
-    /// <summary>Reads the next request. Returns false if it is incomplete or <see cref="Error"/> is set.</summary>
-    /// <param name="input">The unconsumed input. It is advanced past each complete request.</param>
+    /// <summary>Reads the next request.</summary>
+    /// <param name="input">
+    /// The unconsumed input. It is advanced past each complete request, and past what has arrived of a large one.
+    /// </param>
     /// <param name="request">The request. It refers to the input and is valid until the next call.</param>
+    /// <returns>
+    /// False if the request is incomplete, <see cref="Error"/> is set, or the reader <see cref="IsSuspended"/>.
+    /// </returns>
     public bool TryRead(ref ReadOnlySequence<byte> input, out Arguments request)
     {
         if (input.IsEmpty)
         {
             request = default;
             return false;
+        }
+
+        if (_large is not null)
+        {
+            return TryReadLarge(ref input, out request);
         }
 
         if (_position == 0 && Error is null && TryReadWholeArray(input.First, out request))
@@ -115,7 +135,7 @@ internal sealed class RequestReader
     private bool TryReadWholeArray(ReadOnlyMemory<byte> segment, out Arguments request)
     {
         request = default;
-        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes : MaxRequestBytes;
+        var maxBytes = IsUnauthenticated ? MaxUnauthenticatedRequestBytes : Limits.LargeBytes;
         var bytes = segment.Span[..Math.Min(segment.Length, maxBytes)];
         var position = 0;
         var count = ReadLength(bytes, ref position, '*');
@@ -147,6 +167,12 @@ internal sealed class RequestReader
         while (Error is null && TryReadToken(ref reader))
         {
             _position = (int)reader.Consumed;
+            if (IsFromClient && _bulkLength >= 0 && IsLarge)
+            {
+                _large = new LargeRequest(_argumentCount + _remainingArguments);
+                return TryReadLarge(ref input, out request);
+            }
+
             if (_remainingArguments > 0 || Error is not null)
             {
                 continue;
@@ -235,7 +261,8 @@ internal sealed class RequestReader
 
     private void ParseArrayHeader(ReadOnlySpan<byte> countText)
     {
-        if (!Arguments.TryParseInteger(countText, out var count) || count > MaxArguments)
+        if (!Arguments.TryParseInteger(countText, out var count)
+            || count > (IsUnauthenticated ? MaxArguments : int.MaxValue))
         {
             Error = "invalid multibulk length";
             return;
@@ -250,7 +277,7 @@ internal sealed class RequestReader
         {
             Error = $"expected '$', got '{(line.IsEmpty ? '\r' : (char)line[0])}'";
         }
-        else if (!Arguments.TryParseInteger(text, out var length) || length < 0 || length > MaxRequestBytes - _position)
+        else if (!Arguments.TryParseInteger(text, out var length) || length < 0 || length > MaxBulkBytes)
         {
             Error = "invalid bulk length";
         }

@@ -67,7 +67,11 @@ internal sealed partial class Entry
     /// <summary>Whether the entry can change keys that it does not name, by flushing or swapping databases.</summary>
     public bool AffectsUnlistedKeys => DeletesAll || DatabaseCatalog.FindIn(this) is { HasNewAssignments: true };
 
-    private bool IsSingleWrite => !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
+    /// <summary>Whether the entry stands for a client's write, unlike a configuration or a piece of a write.</summary>
+    public bool IsWrite => !IsConfig && Fragment is null or { Type: Fragment.Types.Kind.Last };
+
+    private bool IsSingleWrite =>
+        Fragment is null && !IsConfig && !DeletesAll && Mutations.Count == 0 && PackedRows.IsEmpty;
 
     /// <summary>Creates the single-row entry that writes a row, without a log position.</summary>
     public static Entry FromRow(StateRow row) => new()

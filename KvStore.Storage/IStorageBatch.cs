@@ -9,4 +9,12 @@ internal interface IStorageBatch : IDisposable
 
     /// <summary>Deletes the keys in [<paramref name="from"/>, <paramref name="end"/>).</summary>
     void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end);
+
+    /// <summary>
+    /// Does as much of the commit as is possible without any effect, so that another thread than the committing one can
+    /// do it. No changes may be added afterwards.
+    /// </summary>
+    void Seal()
+    {
+    }
 }

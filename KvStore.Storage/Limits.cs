@@ -13,8 +13,14 @@ internal static class Limits
     /// <summary>The limit on channel names, tracking prefixes, consumer groups, consumers and producers.</summary>
     public const int MaxNameBytes = 1024;
 
-    /// <summary>The size limit of a string, and of an element of a collection.</summary>
+    /// <summary>The size limit of a string, a list element, and a value in a hash or a stream.</summary>
     public const int MaxValueBytes = 64 << 20;
+
+    /// <summary>
+    /// The size limit of a member of a set or a sorted set, and of the name of a hash field. Such a name is part of a
+    /// RocksDB key, which RocksDB copies into its indexes and its manifest while the replication loop waits.
+    /// </summary>
+    public const int MaxMemberBytes = 8 << 20;
 
     /// <summary>The size limit of a value that is written over HTTP.</summary>
     public const int MaxHttpValueBytes = 1 << 20;
@@ -29,6 +35,9 @@ internal static class Limits
     /// sent to a peer in one piece, or held in memory for every client at once.
     /// </summary>
     public const int LargeBytes = 2 << 20;
+
+    /// <summary>The first format version whose nodes accept large values, and entries in fragments.</summary>
+    public const int MinFormatForLargeValues = 3;
 
     /// <summary>
     /// Returns whether a key is 1 to <see cref="MaxTextKeyBytes"/> bytes of UTF-8 without U+0000. Formats before

@@ -13,6 +13,9 @@ internal sealed partial class NodeStore
     private const int MaxBatchBytes = 4 << 20;
     private const int MaxInlineRows = 2_000; // A batch with more rows is prepared off the replication loop.
 
+    // A batch with a large write can exceed MaxBatchBytes. From this size on, it is ingested.
+    private const int MinIngestBytes = 2 * MaxBatchBytes;
+
     private ApplyOperation? _applyInProgress;
 
     /// <summary>
@@ -35,10 +38,16 @@ internal sealed partial class NodeStore
     }
 
     /// <summary>
+    /// Returns how far the log can be applied if all entries up to an index are committed and visible. The fragments of
+    /// a large write, and the entries among them, wait for its end.
+    /// </summary>
+    public long GetApplyTarget(long applicableIndex) => _fragments.RoundDown(applicableIndex);
+
+    /// <summary>
     /// Starts applying the next batch of entries. The caller runs the returned action on any thread and then calls
     /// <see cref="EndApply"/> on the replication loop.
     /// </summary>
-    /// <param name="target">The highest index to apply. All entries up to it must be committed and visible.</param>
+    /// <param name="target">The highest index to apply, from <see cref="GetApplyTarget"/>.</param>
     /// <param name="maxEntries">The maximum number of entries in the batch, which is also limited in bytes.</param>
     /// <param name="isBulk">True if the returned action is too slow to run on the replication loop.</param>
     /// <returns>An action that writes the rows into the batch.</returns>
@@ -49,21 +58,27 @@ internal sealed partial class NodeStore
             $"Log Matching: cannot apply up to {target}; the applied index is {AppliedIndex}, the last {LastIndex}.");
 
         var batch = _engine.CreateBatch();
-        var candidates = _cache.Entries[..(int)Math.Min(target - AppliedIndex, maxEntries)];
+
+        // A run of fragments is a batch of its own, whatever its size.
+        var isRun = _cache.Entries[0].Entry.Fragment is not null;
+        var lastIndex = isRun ? _fragments.GetLastIndex(AppliedIndex + 1) : Math.Min(target, AppliedIndex + maxEntries);
+        var candidates = _cache.Entries[..(int)(lastIndex - AppliedIndex)];
+        var deletesAll = false;
         var count = 0;
         var bytes = 0L;
         var rowCount = 0;
         var bulkRowCount = 0;
-        while (count < candidates.Length && bytes < MaxBatchBytes)
+        while (count < candidates.Length && (isRun || bytes < MaxBatchBytes))
         {
-            // The deletion of all keys must precede every row of its batch.
+            // The deletion of all keys must precede every row of its batch. In a run, the leader ensures that.
             var entry = candidates[count].Entry;
-            if (entry.DeletesAll && count > 0)
+            if (!isRun && count > 0 && (entry.DeletesAll || entry.Fragment is not null))
             {
                 break;
             }
 
             count++;
+            deletesAll |= entry.DeletesAll;
             bytes += entry.DataBytes;
             rowCount += entry.RowCount;
             bulkRowCount += IsBulkWrite(entry) ? entry.RowCount : 0;
@@ -73,11 +88,11 @@ internal sealed partial class NodeStore
             }
         }
 
-        var isIngested = bulkRowCount >= MinIngestRows && !candidates[0].Entry.DeletesAll;
+        var isIngested = (bulkRowCount >= MinIngestRows || bytes >= MinIngestBytes) && !deletesAll;
         var sortedBatch = isIngested ? _engine.CreateSortedBatch(_cache.Family) : null;
         var operation = new ApplyOperation(_cache, candidates[..count].ToArray(), batch, sortedBatch);
         _applyInProgress = operation;
-        isBulk = isIngested || rowCount > MaxInlineRows;
+        isBulk = isIngested || rowCount > MaxInlineRows || bytes >= MinIngestBytes;
         return () => WriteRows(operation);
     }
 
@@ -98,14 +113,13 @@ internal sealed partial class NodeStore
     /// <summary>Applies the entries up to a target synchronously. See <see cref="BeginApply"/>.</summary>
     public void Apply(long target, int maxEntries)
     {
-        target = Math.Min(target, AppliedIndex + maxEntries);
-        do
+        target = GetApplyTarget(Math.Min(target, AppliedIndex + maxEntries));
+        while (AppliedIndex < target)
         {
             var writeRows = BeginApply(target, maxEntries, out _);
             writeRows();
             EndApply();
         }
-        while (AppliedIndex < target);
     }
 
     private static void PutIndexRows(IStorageBatch batch, ColumnFamily family, List<Row> rows)
@@ -170,6 +184,7 @@ internal sealed partial class NodeStore
 
         _engine.Commit(operation.Batch, sync: false);
         AppliedIndex = lastIndex;
+        _fragments.OnApplied(lastIndex);
         _recentLogRows.RemoveAll(row => row.LastIndex <= lastIndex);
         foreach (var entry in operation.Entries)
         {
@@ -185,7 +200,7 @@ internal sealed partial class NodeStore
         var (cache, entries, batch, sortedBatch) = operation;
         var family = cache.Family;
         operation.Trees = cache.BeginApply(entries);
-        if (entries[0].Entry.DeletesAll)
+        if (Array.Exists(entries, static entry => entry.Entry.DeletesAll))
         {
             batch.DeleteRange(family, [], [ElementRow.Marker]);
             batch.DeleteRange(family, ElementRow.ReservedEnd, MaxKey);
@@ -211,6 +226,7 @@ internal sealed partial class NodeStore
         // one. That reduces the skip list search from 17 % to 9 % of a follower's CPU time.
         PutIndexRows(batch, family, WriteSorter.Sort(indexRows));
         PutRows(sortedBatch ?? batch, family, WriteSorter.Sort(rows));
+        sortedBatch?.Seal();
         foreach (var entry in entries)
         {
             for (var i = 0; i < entry.Entry.DroppedCollectionIds.Count; i++)

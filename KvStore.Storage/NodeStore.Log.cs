@@ -15,14 +15,18 @@ internal sealed partial class NodeStore
 
     // The rows appended since the store was opened and not yet applied. Replication reads them from here.
     private readonly List<LogSlice> _recentLogRows = [];
+    private readonly FragmentAssembler _fragments = new();
     private int _termRowCount;
 
     /// <summary>
     /// Adds an entry to the log tail in memory. The caller passes its encoded form to <see cref="AppendRow"/> next.
     /// The entry stays hidden from <see cref="Visible"/> until <see cref="MakeVisible"/>.
     /// </summary>
-    public void Add(Entry entry)
+    /// <param name="fragmentedRows">With the first fragment of a write that this node proposes, all its rows.</param>
+    public void Add(Entry entry, Memory<byte> fragmentedRows = default)
     {
+        _fragments.Add(entry, fragmentedRows);
+        entry.Fragment?.Data = ByteString.Empty; // The assembler has a copy.
         LatestCache.Add(entry);
         CountUnapplied(entry, sign: 1);
         Idempotency.Add(entry);
@@ -39,6 +43,7 @@ internal sealed partial class NodeStore
             $"Log Matching: the appended batch ends at index {slice.LastIndex}, but the log ends at {LastIndex}.");
         PendingBatch.Put(ColumnFamily.Log, CreateLogKey(slice.LastIndex, slice.Count), slice.Batch.Span);
         _recentLogRows.Add(slice);
+        _fragments.OnRowLogged(slice.Batch.Length);
     }
 
     /// <summary>
@@ -84,6 +89,18 @@ internal sealed partial class NodeStore
         return () => (recentRow ?? ReadLogRow(from)) is { } row ? DecodeEntries(row, from) : null;
     }
 
+    /// <summary>Reads the rows of a large write that <see cref="PrepareEntryRead"/> returned. Thread-safe.</summary>
+    /// <param name="entry">Any committed entry. Only the last entry of a run of fragments is changed.</param>
+    /// <returns>False if the fragments have been compacted.</returns>
+    public bool TryReadFragments(Entry entry) =>
+        entry.Fragment is not { Type: Fragment.Types.Kind.Last } last
+        || FragmentAssembler.TryAssemble(entry, ReadStoredEntries(last.FirstIndex));
+
+    /// <summary>Returns the highest index that compaction may discard.</summary>
+    /// <param name="retainedBytes">The size of the log that compaction leaves in place.</param>
+    public long GetCompactionLimit(long retainedBytes) =>
+        Math.Min(DurableAppliedIndex, _fragments.GetCompactionLimit(retainedBytes));
+
     /// <summary>Returns the entry at an index, or null if the index is past the end of the log.</summary>
     /// <exception cref="StorageException">The entry is missing from the log.</exception>
     public Entry? ReadEntry(long index)
@@ -107,6 +124,7 @@ internal sealed partial class NodeStore
         var truncated = CopyEntries(LatestCache, entry => entry.Index > lastIndex);
         RebuildCache(lastIndex, LatestCache.AppliedCounts);
 
+        _fragments.Truncate(lastIndex);
         _archive?.Save(truncated, GetCatalogAt(lastIndex));
         truncated.ForEach(entry => Idempotency.Remove(entry.IdempotencyKey, entry.Index));
         PendingBatch.DeleteRange(ColumnFamily.Log, CreateLogKey(lastIndex + 1, 0), MaxKey);
@@ -229,6 +247,18 @@ internal sealed partial class NodeStore
         PendingBatch.Put(ColumnFamily.Meta, HardStateKey, json);
         HardState = state;
         _termRowCount = terms.Count;
+    }
+
+    // Ends at the first entry that is not on disk.
+    private IEnumerable<Entry> ReadStoredEntries(long from)
+    {
+        for (; ReadLogRow(from) is { } row; from = row.LastIndex + 1)
+        {
+            foreach (var entry in DecodeEntries(row, from))
+            {
+                yield return entry;
+            }
+        }
     }
 
     private LogSlice GetLogRow(long index)

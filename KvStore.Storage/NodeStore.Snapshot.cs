@@ -13,6 +13,7 @@ internal sealed partial class NodeStore
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
+    private ArrayBufferWriter<byte>? _incomingBlock; // The fragments of a large block so far.
     private SpaceCounts _incomingCounts;
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
@@ -20,13 +21,15 @@ internal sealed partial class NodeStore
 
     /// <summary>Opens a snapshot of the state machine at the applied index, for transfer to another node.</summary>
     /// <param name="chunkBytes">The approximate size of each chunk.</param>
-    public SnapshotReader OpenSnapshot(int chunkBytes)
+    /// <param name="maxBlockBytes">The size above which a row is spread over chunks, if the format allows it.</param>
+    public SnapshotReader OpenSnapshot(int chunkBytes, int maxBlockBytes = int.MaxValue)
     {
         var state = _engine.OpenView(_cache.Family);
         var view = new StateView(state, []) { Index = AppliedIndex };
         return new SnapshotReader(view, new SnapshotChunk(), [.. Idempotency.Applied], chunkBytes)
         {
             RawRows = HardState.Format >= MinFormatForRawBlocks ? state : null,
+            MaxRawBlockBytes = HardState.Format >= Limits.MinFormatForLargeValues ? maxBlockBytes : int.MaxValue,
         };
     }
 
@@ -42,6 +45,7 @@ internal sealed partial class NodeStore
         if (chunk.Number == 0)
         {
             _incomingIdempotencyRows.Clear();
+            _incomingBlock = null;
             _incomingCounts = default;
             ResetIncomingRows();
             Clear(InactiveFamily);
@@ -116,6 +120,7 @@ internal sealed partial class NodeStore
         UnappliedBytes = 0;
         BlockBytes = 0;
         _recentLogRows.Clear();
+        _fragments.Truncate(lastIndex: 0);
     }
 
     private void InstallRows(SnapshotChunk chunk)
@@ -132,18 +137,34 @@ internal sealed partial class NodeStore
 
         foreach (var block in chunk.RawBlocks)
         {
-            for (var rest = block.Span; !rest.IsEmpty;)
+            InstallBlock(indexBatch, block.Span);
+        }
+
+        if (!chunk.BlockFragment.IsEmpty)
+        {
+            _incomingBlock ??= new ArrayBufferWriter<byte>(chunk.FragmentedBlockBytes);
+            _incomingBlock.Write(chunk.BlockFragment.Span);
+            if (_incomingBlock.WrittenCount == chunk.FragmentedBlockBytes)
             {
-                var key = SnapshotReader.ReadLengthPrefixed(ref rest);
-                var row = SnapshotReader.ReadLengthPrefixed(ref rest);
-                if (key[0] != ExpiryIndexRow.Marker)
-                {
-                    InstallRow(indexBatch, key, row);
-                }
+                InstallBlock(indexBatch, _incomingBlock.WrittenSpan);
+                _incomingBlock = null;
             }
         }
 
         _engine.Commit(indexBatch, sync: false);
+    }
+
+    private void InstallBlock(IStorageBatch indexBatch, ReadOnlySpan<byte> block)
+    {
+        for (var rest = block; !rest.IsEmpty;)
+        {
+            var key = SnapshotReader.ReadLengthPrefixed(ref rest);
+            var row = SnapshotReader.ReadLengthPrefixed(ref rest);
+            if (key[0] != ExpiryIndexRow.Marker)
+            {
+                InstallRow(indexBatch, key, row);
+            }
+        }
     }
 
     private void InstallRow(IStorageBatch indexBatch, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)

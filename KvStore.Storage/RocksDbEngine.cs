@@ -321,6 +321,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
             throw new NotSupportedException();
 
+        public void Seal() => Finish();
+
         /// <summary>Completes the current file and returns the paths of all files written so far.</summary>
         public string[] Finish()
         {

@@ -20,10 +20,18 @@ internal sealed class RowBlockBuilder
     public int Count => _endOffsets.Count;
 
     /// <summary>Returns an empty builder, which must not be used after <see cref="Build"/>.</summary>
-    public static RowBlockBuilder Create()
+    /// <param name="maxRows">An upper bound on the number of rows, if one is known.</param>
+    /// <param name="maxDataBytes">An upper bound on the size of their keys and values, if one is known.</param>
+    public static RowBlockBuilder Create(int maxRows = 0, long maxDataBytes = 0)
     {
         var builder = _reusable ?? new RowBlockBuilder();
         _reusable = null;
+        if (maxDataBytes > Limits.LargeBytes)
+        {
+            // Growing by doubling would allocate up to four times the size.
+            builder._bytes.GetSpan((int)maxDataBytes + ((maxRows + 1) * (RowBlock.HeaderBytes + sizeof(int))));
+        }
+
         return builder;
     }
 

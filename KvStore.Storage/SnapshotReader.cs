@@ -13,7 +13,9 @@ internal sealed class SnapshotReader(
 
     private readonly IEnumerator<IdempotencyRow> _idempotency = idempotency.GetEnumerator();
     private readonly IEnumerator<SnapshotRow> _rows = view.AllRows().Select(ToSnapshotRow).GetEnumerator();
-    private readonly ArrayBufferWriter<byte> _rawBlock = new();
+    private ArrayBufferWriter<byte> _rawBlock = new();
+    private ReadOnlyMemory<byte> _unsentFragments; // The rest of a large block.
+    private int _fragmentedBlockBytes;
     private byte[]? _nextRawKey = [];
     private int _nextChunkNumber;
 
@@ -22,6 +24,9 @@ internal sealed class SnapshotReader(
     /// per row. Set it only if the view has no unapplied entries and the receiver supports raw blocks.
     /// </summary>
     public IStorageView? RawRows { get; init; }
+
+    /// <summary>The size above which a raw block is spread over several chunks. Needs format 3.</summary>
+    public int MaxRawBlockBytes { get; init; } = int.MaxValue;
 
     /// <summary>Reads the next key or value from a raw block and advances the span past it.</summary>
     public static ReadOnlySpan<byte> ReadLengthPrefixed(ref ReadOnlySpan<byte> block)
@@ -45,9 +50,14 @@ internal sealed class SnapshotReader(
             bytes += _idempotency.Current.CalculateSize();
         }
 
-        while (bytes < chunkBytes && !chunk.IsLast)
+        while (bytes < chunkBytes && !chunk.IsLast && _unsentFragments.IsEmpty)
         {
             bytes += RawRows is null ? AddRow(chunk) : AddRawBlock(chunk, RawRows);
+        }
+
+        if (!_unsentFragments.IsEmpty)
+        {
+            AddFragment(chunk);
         }
 
         return chunk;
@@ -92,9 +102,26 @@ internal sealed class SnapshotReader(
             WriteLengthPrefixed(value);
             return _rawBlock.WrittenCount < Math.Min(chunkBytes, RawBlockBytes);
         });
+        if (_rawBlock.WrittenCount > MaxRawBlockBytes)
+        {
+            _unsentFragments = _rawBlock.WrittenMemory;
+            _fragmentedBlockBytes = _rawBlock.WrittenCount;
+            _rawBlock = new ArrayBufferWriter<byte>();
+            return 0;
+        }
+
         chunk.RawBlocks.Add(ByteString.CopyFrom(_rawBlock.WrittenSpan));
         chunk.IsLast = _nextRawKey is null;
         return _rawBlock.WrittenCount;
+    }
+
+    private void AddFragment(SnapshotChunk chunk)
+    {
+        var length = Math.Min(chunkBytes, _unsentFragments.Length);
+        chunk.BlockFragment = UnsafeByteOperations.UnsafeWrap(_unsentFragments[..length]);
+        chunk.FragmentedBlockBytes = _fragmentedBlockBytes;
+        _unsentFragments = length < _unsentFragments.Length ? _unsentFragments[length..] : default;
+        chunk.IsLast = _unsentFragments.IsEmpty && _nextRawKey is null;
     }
 
     private void WriteLengthPrefixed(ReadOnlySpan<byte> bytes)

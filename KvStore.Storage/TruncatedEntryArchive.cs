@@ -26,7 +26,7 @@ internal sealed class TruncatedEntryArchive(string directory)
         var path = Path.Combine(directory, $"{entries[0].Index}-{entries[^1].Index}-term-{entries[^1].Term}.jsonl");
         using var file = new FileStream(path, FileMode.Create);
         using var writer = new StreamWriter(file);
-        foreach (var entry in entries.Where(entry => !entry.IsConfig))
+        foreach (var entry in entries.Where(entry => entry.IsWrite))
         {
             if (entry.DeletesAll)
             {
@@ -129,7 +129,12 @@ internal sealed class TruncatedEntryArchive(string directory)
 
     private static void AddBytes(JsonObject line, string name, ReadOnlySpan<byte> bytes)
     {
-        if (Utf8.IsValid(bytes))
+        if (bytes.Length > Limits.LargeBytes)
+        {
+            // Only a Redis client writes such a value, and it never gets a success for an uncommitted write.
+            line[$"{name}_omitted_bytes"] = bytes.Length;
+        }
+        else if (Utf8.IsValid(bytes))
         {
             line[name] = Encoding.UTF8.GetString(bytes);
         }

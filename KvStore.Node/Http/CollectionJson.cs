@@ -22,26 +22,34 @@ internal static class CollectionJson
     };
 
     /// <summary>Reads a key and, if it holds a collection, renders all of its elements.</summary>
-    /// <returns>The read result, and the elements, which are null for a string or a missing key.</returns>
+    /// <param name="allowLarge">Whether the value may exceed <see cref="Limits.LargeBytes"/>.</param>
+    /// <returns>
+    /// The read result, and the elements, which are null for a string or a missing key. Null if the value is large and
+    /// that is not allowed.
+    /// </returns>
     /// <exception cref="ApiException">422: the collection is too large for one response.</exception>
-    public static (ReadResult Result, JsonNode? Elements) Read(Transaction txn, byte[] key)
+    public static (ReadResult Result, JsonNode? Elements)? Read(Transaction txn, byte[] key, bool allowLarge)
     {
         var result = txn.Read(key);
         if (result.IsString)
         {
-            return (result with { Value = txn.GetString(result), Type = DataType.String }, null);
+            var isLarge = result.Type == DataType.ChunkedString
+                && StoredString.Open(txn, key, result).Length > Limits.LargeBytes;
+            return isLarge && !allowLarge
+                ? null
+                : (result with { Value = txn.GetString(result), Type = DataType.String }, null);
         }
 
-        txn.RemainingReadBytes = MaxCollectionBytes;
+        txn.RemainingReadBytes = allowLarge ? MaxCollectionBytes : Limits.LargeBytes;
         var elements = result.Value is null ? null : RenderElements(txn, key, result.Type);
-        if (txn.IsTooLarge)
+        if (txn.IsTooLarge && allowLarge)
         {
             throw new ApiException(ApiProblem.Unprocessable(
                 $"The {GetTypeName(result.Type)} is larger than {MaxCollectionBytes} bytes. "
                 + "Read it incrementally with a Redis client."));
         }
 
-        return (result, elements);
+        return txn.IsTooLarge ? null : (result, elements);
     }
 
     private static JsonNode? RenderElements(Transaction txn, byte[] key, DataType type) => type switch

@@ -11,6 +11,20 @@ internal static class JsonResponse
         T value, int statusCode = StatusCodes.Status200OK, string contentType = ApiJson.ContentType) =>
         new BufferedResult<T>(value, statusCode, contentType);
 
+    /// <summary>Creates an endpoint result for a key, which is streamed if its value is large.</summary>
+    public static IResult Create(KeyInfo key) =>
+        key.LargeValue.IsEmpty ? Create<KeyInfo>(key) : new StreamedResult(key);
+
+    private sealed class StreamedResult(KeyInfo key) : IResult
+    {
+        public Task ExecuteAsync(HttpContext httpContext)
+        {
+            httpContext.Response.ContentType = ApiJson.ContentType;
+            var time = httpContext.RequestServices.GetRequiredService<TimeProvider>();
+            return LargeValueJson.WriteKeyInfoAsync(httpContext, ApiJson.Serialize(key), key.LargeValue, time).AsTask();
+        }
+    }
+
     private sealed class BufferedResult<T>(T value, int statusCode, string contentType) : IResult
     {
         public Task ExecuteAsync(HttpContext httpContext)

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using System.Text.Unicode;
 using KvStore.Storage;
 
 namespace KvStore.Node.Http;
@@ -34,6 +35,12 @@ internal sealed record KeyInfo(
     // Redis clients can set expiry times beyond the year 9999, which a DateTime cannot represent.
     private static readonly long MaxExpiresAtMs = DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
 
+    /// <summary>
+    /// A string that is too large to serialize in one piece; otherwise empty. <see cref="LargeValueJson"/> writes it in
+    /// place of the empty <see cref="Value"/> or <see cref="ValueBase64"/>.
+    /// </summary>
+    internal ReadOnlyMemory<byte> LargeValue { get; private init; }
+
     /// <summary>Describes the result of reading a key.</summary>
     /// <param name="elements">The rendered elements of a collection; null to leave them out.</param>
     /// <param name="token">The session token; null to use the log position of the value.</param>
@@ -43,9 +50,15 @@ internal sealed record KeyInfo(
         string? text = null;
         string? base64 = null;
         string? typeName = null;
+        ReadOnlyMemory<byte> largeValue = default;
         if (result.Value is { } value)
         {
-            if (result.Type == DataType.String)
+            if (result.Type == DataType.String && value.Length > Limits.LargeBytes)
+            {
+                largeValue = value;
+                (text, base64) = Utf8.IsValid(value.Span) ? ("", default(string)) : (null, "");
+            }
+            else if (result.Type == DataType.String)
             {
                 (text, base64) = ApiJson.ToTextOrBase64(value.Span);
             }
@@ -69,6 +82,9 @@ internal sealed record KeyInfo(
             expiresAt,
             position.Index,
             position.Term,
-            token ?? position.ToString());
+            token ?? position.ToString())
+        {
+            LargeValue = largeValue,
+        };
     }
 }

@@ -68,8 +68,17 @@ internal static class ReadEndpoints
         var database = caller.SelectDatabase();
         caller.Authorize("get", key);
 
-        var (outcome, (result, elements)) =
-            await loop.ReadAsync(txn => ReadKey(txn, database, key), session, latest == "true");
+        var isLinearizable = latest == "true";
+        var (outcome, read) =
+            await loop.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: false), session, isLinearizable);
+        if (outcome == ReadOutcome.Ready && read is null)
+        {
+            await context.RequestServices.GetRequiredService<LargeReadSlots>().AcquireAsync(context);
+            (outcome, read) =
+                await loop.ReadAsync(txn => ReadKey(txn, database, key, allowLarge: true), session, isLinearizable);
+        }
+
+        var (result, elements) = read.GetValueOrDefault();
         var sessionPosition = session ?? default;
         SessionToken.ThrowIfReadFailed(outcome, sessionPosition, context, loop);
 
@@ -94,11 +103,13 @@ internal static class ReadEndpoints
             : Precondition.CreateFailure(key, result) with { Token = token };
     }
 
-    private static (ReadResult Result, JsonNode? Elements) ReadKey(Transaction txn, int database, byte[] key)
+    private static (ReadResult Result, JsonNode? Elements)? ReadKey(
+        Transaction txn, int database, byte[] key, bool allowLarge)
     {
         txn.Select(database);
-        var (result, elements) = CollectionJson.Read(txn, key);
-        return (Precondition.WithVersion(txn, result), elements);
+        return CollectionJson.Read(txn, key, allowLarge) is var (result, elements)
+            ? (Precondition.WithVersion(txn, result), elements)
+            : null;
     }
 
     // Returns the Redis command that reads a whole value of the given type.

@@ -120,7 +120,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
         var hasBinaryValues = false;
         var hasCollections = false;
         json.WriteStartObject("store"u8);
-        await WriteRowsAsync(json, context, keys.Scan(isText: true, withStrings: true), WriteTextValue);
+        await WriteRowsAsync(json, context, keys.Scan(isText: true, withStrings: true), WriteTextValueAsync);
         json.WriteEndObject();
 
         if (hasBinaryValues)
@@ -128,7 +128,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             var rows = keys.Scan(isText: true, withStrings: true)
                 .Where(row => row.Type == DataType.String && !Utf8.IsValid(row.Value.Span));
             json.WriteStartObject("store_base64"u8);
-            await WriteRowsAsync(json, context, rows, row => json.WriteBase64String(row.Key.Span, row.Value.Span));
+            await WriteRowsAsync(json, context, rows, row => WriteStringAsync(json, context, row, isText: false));
             json.WriteEndObject();
         }
 
@@ -162,7 +162,7 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             json.WriteEndArray();
         }
 
-        void WriteTextValue(StateRow row)
+        ValueTask WriteTextValueAsync(StateRow row)
         {
             keyCount++;
             if (row.Type != DataType.String)
@@ -177,17 +177,47 @@ internal sealed class StateStreamer(ReplicationLoop loop, TimeProvider time) : I
             }
             else
             {
-                json.WriteString(row.Key.Span, row.Value.Span);
+                return WriteStringAsync(json, context, row, isText: true);
             }
+
+            return ValueTask.CompletedTask;
         }
     }
 
+    private ValueTask WriteStringAsync(Utf8JsonWriter json, HttpContext context, StateRow row, bool isText)
+    {
+        json.WritePropertyName(row.Key.Span);
+        if (row.Value.Length > Limits.LargeBytes)
+        {
+            return LargeValueJson.WriteValueAsync(context, json, row.Value, isText, time);
+        }
+
+        if (isText)
+        {
+            json.WriteStringValue(row.Value.Span);
+        }
+        else
+        {
+            json.WriteBase64StringValue(row.Value.Span);
+        }
+
+        return ValueTask.CompletedTask;
+    }
+
+    private Task WriteRowsAsync(
+        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> writeRow) =>
+        WriteRowsAsync(json, context, rows, row =>
+        {
+            writeRow(row);
+            return ValueTask.CompletedTask;
+        });
+
     private async Task WriteRowsAsync(
-        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Action<StateRow> writeRow)
+        Utf8JsonWriter json, HttpContext context, IEnumerable<StateRow> rows, Func<StateRow, ValueTask> writeRow)
     {
         foreach (var row in rows)
         {
-            writeRow(row);
+            await writeRow(row);
 
             // Utf8JsonWriter holds only a few KiB itself. The rest accumulates in the body writer until it is flushed.
             var bufferedBytes = json.BytesPending + context.Response.BodyWriter.UnflushedBytes;

@@ -60,8 +60,9 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         var header = write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
         var result = ReadResult.FromRow(StateRow.FromWrite(write), new LogPosition(write.Term, write.Index));
         var key = StoredKey.Decode(write.Key.Memory);
-        var data = ApiJson.Serialize(KeyInfo.Create(key.Span, result));
-        return new WatchEvent(StoredKey.GetSpace(write.Key.Span), key, [.. header, .. data, (byte)'\n']);
+        var info = KeyInfo.Create(key.Span, result);
+        byte[] lines = [.. header, .. ApiJson.Serialize(info), (byte)'\n'];
+        return new WatchEvent(StoredKey.GetSpace(write.Key.Span), key, lines, info.LargeValue);
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
@@ -210,7 +211,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         for (var i = 0; i < events.Count; i++)
         {
             var isLast = i == events.Count - 1;
-            body.Write(events[i].Lines);
+            await LargeValueJson.WriteKeyInfoAsync(context, events[i].Lines, events[i].LargeValue, time);
             WriteText(body, isLast ? $"id: {position}\n\n" : "\n");
             if (body.UnflushedBytes > StreamingResponse.FlushThresholdBytes)
             {
@@ -250,7 +251,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
-    private readonly record struct WatchEvent(int Space, ReadOnlyMemory<byte> Key, byte[] Lines);
+    private readonly record struct WatchEvent(
+        int Space, ReadOnlyMemory<byte> Key, byte[] Lines, ReadOnlyMemory<byte> LargeValue);
 
     /// <summary>The events of one log entry, one for each key that it changed.</summary>
     private sealed record EntryEvents(LogPosition Position, int[] ReplacedDatabases, List<WatchEvent> Events);

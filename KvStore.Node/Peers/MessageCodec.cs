@@ -19,14 +19,15 @@ namespace KvStore.Node.Peers;
 /// <para>
 /// For a Raft message, the fields are JSON or protobuf (peers.proto), and the payload is log entries, a snapshot chunk
 /// or empty. For a <see cref="Publication"/>, the kind is its <see cref="PublicationKind"/>, the fields are its
-/// channel, and the payload is its body.
+/// channel, and the payload is its body. For a <see cref="PublicationFragment"/>, the fields are its two integers.
 /// </para>
 /// </remarks>
 internal static class MessageCodec
 {
     /// <summary>The maximum length of a frame that is accepted.</summary>
-    public const int MaxMessageBytes = 192 << 20;
+    public const int MaxMessageBytes = Limits.MaxRequestBytes;
 
+    private const int FragmentKind = 250;
     private const int ProtobufKindBase = 32; // Added to the kind of a message whose fields are protobuf.
     private const int KindOffset = sizeof(int);
     private const int FieldsLengthOffset = KindOffset + 1;
@@ -61,6 +62,10 @@ internal static class MessageCodec
         {
             output.Write(publication.Body.Span);
         }
+        else if (message is PublicationFragment fragment)
+        {
+            output.Write(fragment.Data.Span);
+        }
         else if (message.Payload is IMessage payload)
         {
             payload.WriteTo(output);
@@ -75,9 +80,10 @@ internal static class MessageCodec
 
     /// <summary>Decodes and consumes the first frame of a buffer.</summary>
     /// <param name="message">The message; null for a keep-alive.</param>
+    /// <param name="isShared">Whether a published message may refer to the buffer, which must be one segment.</param>
     /// <returns>False if the buffer does not contain a complete frame yet.</returns>
     /// <exception cref="InvalidDataException">The frame is malformed.</exception>
-    public static bool TryRead(ref ReadOnlySequence<byte> buffer, out Message? message)
+    public static bool TryRead(ref ReadOnlySequence<byte> buffer, out Message? message, bool isShared = false)
     {
         message = null;
         var reader = new SequenceReader<byte>(buffer);
@@ -98,7 +104,7 @@ internal static class MessageCodec
 
         try
         {
-            message = length == 0 ? null : ReadFrame(frame);
+            message = length == 0 ? null : ReadFrame(frame, isShared);
         }
         catch (Exception e)
             when (e is JsonException or InvalidProtocolBufferException or ArgumentException or IndexOutOfRangeException)
@@ -142,6 +148,15 @@ internal static class MessageCodec
             return (int)publication.Kind;
         }
 
+        if (message is PublicationFragment fragment)
+        {
+            var fragmentFields = output.GetSpan(2 * sizeof(int));
+            BinaryPrimitives.WriteInt32LittleEndian(fragmentFields, fragment.BatchBytes);
+            BinaryPrimitives.WriteInt32LittleEndian(fragmentFields[sizeof(int)..], fragment.AcknowledgedBytes);
+            output.Advance(2 * sizeof(int));
+            return FragmentKind;
+        }
+
         var kind = GetKind(message.GetType());
         if (ToProtobuf(message) is { } fields)
         {
@@ -156,7 +171,7 @@ internal static class MessageCodec
 
     private static int GetKind(Type type) => Array.FindIndex(Kinds, kind => kind.Type == type);
 
-    private static Message ReadFrame(ReadOnlySequence<byte> frame)
+    private static Message ReadFrame(ReadOnlySequence<byte> frame, bool isShared)
     {
         var reader = new SequenceReader<byte>(frame);
         if (!reader.TryRead(out var kind)
@@ -169,7 +184,17 @@ internal static class MessageCodec
         var payload = reader.UnreadSequence;
         if (kind >= (byte)PublicationKind.Plain)
         {
-            return new Publication((PublicationKind)kind, fields.ToArray(), payload.ToArray());
+            var body = isShared ? payload.First : payload.ToArray();
+            return new Publication((PublicationKind)kind, fields.ToArray(), body);
+        }
+
+        if (kind == FragmentKind)
+        {
+            var numbers = fields.ToArray().AsSpan();
+            return new PublicationFragment(
+                BinaryPrimitives.ReadInt32LittleEndian(numbers),
+                BinaryPrimitives.ReadInt32LittleEndian(numbers[sizeof(int)..]),
+                payload.ToArray());
         }
 
         var message = ReadFields(kind, fields);

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
 using KvStore.Node.Replication;
+using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 
@@ -11,13 +12,14 @@ namespace KvStore.Node.Peers;
 /// <remarks>Only the replication loop sends, so the send buffers need no lock.</remarks>
 /// <param name="onMessage">Called for each received message.</param>
 /// <param name="onWritable">
-/// Called when a write completes asynchronously, because more data might be waiting for <see cref="Flush"/>.
+/// Called when more data might be waiting for <see cref="Flush"/>, such as after an asynchronous write.
 /// </param>
 internal sealed class PeerConnection(
     IDuplexPipe pipe, Action<PeerConnection, Message> onMessage, Action onWritable, TimeProvider time)
     : IPeerConnection
 {
-    private const int MaxPendingBytes = MessageCodec.MaxMessageBytes;
+    private const int MaxPendingBytes = 64 << 20;
+    private const int MaxUnfragmentedBytes = 16 << 20; // For a peer of an older release.
     private const int MaxPendingPublicationBytes = 4 << 20; // Small, because log entries queue behind publications.
     private const int MaxRetainedBufferBytes = 1 << 20;
 
@@ -28,6 +30,8 @@ internal sealed class PeerConnection(
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(20);
 
     private static readonly TimeSpan LargeBufferRetention = TimeSpan.FromSeconds(2);
+
+    private readonly FragmentedPublications _fragments = new();
 
     // Double buffering: messages collect in _pending while _inFlight is being written.
     private ArrayBufferWriter<byte> _pending = new();
@@ -41,6 +45,9 @@ internal sealed class PeerConnection(
     /// <summary>Returns whether this node has subscribers. Without any, published messages are not decoded.</summary>
     public Func<bool> HasSubscribers { get; init; } = static () => true;
 
+    /// <summary>Whether the peer understands a <see cref="PublicationFragment"/>.</summary>
+    public bool CanFragment { get; init; }
+
     public void Send(Message message)
     {
         if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
@@ -49,17 +56,23 @@ internal sealed class PeerConnection(
         }
     }
 
-    public void Publish(ReadOnlySpan<byte> publications)
+    public void Publish(ReadOnlyMemory<byte> publications)
     {
-        if (_pendingPublicationBytes < MaxPendingPublicationBytes)
+        if (CanFragment && (publications.Length > Limits.LargeBytes || _fragments.IsSending))
         {
-            _pending.Write(publications);
+            _fragments.Enqueue(publications);
+        }
+        else if (_pendingPublicationBytes < MaxPendingPublicationBytes && publications.Length <= MaxUnfragmentedBytes)
+        {
+            _pending.Write(publications.Span);
             _pendingPublicationBytes += publications.Length;
         }
     }
 
     public void Flush()
     {
+        _fragments.WriteTo(_pending);
+
         // While a write is in progress, the data stays buffered for a later flush.
         if (_pending.WrittenCount == 0 || _isWriting)
         {
@@ -119,7 +132,11 @@ internal sealed class PeerConnection(
                 var unread = read.Buffer;
                 while (TryReadMessage(ref unread, out var message))
                 {
-                    if (message is not null)
+                    if (message is PublicationFragment fragment)
+                    {
+                        OnFragment(fragment);
+                    }
+                    else if (message is not null)
                     {
                         onMessage(this, message);
                     }
@@ -142,6 +159,17 @@ internal sealed class PeerConnection(
 
     private static bool IsDisconnect(Exception e) =>
         e is IOException or SocketException or ObjectDisposedException or OperationCanceledException;
+
+    private void OnFragment(PublicationFragment fragment)
+    {
+        var frames = _fragments.Receive(fragment, isWanted: HasSubscribers());
+        while (MessageCodec.TryRead(ref frames, out var publication, isShared: true))
+        {
+            onMessage(this, publication!);
+        }
+
+        onWritable();
+    }
 
     private bool TryReadMessage(ref ReadOnlySequence<byte> unread, out Message? message)
     {

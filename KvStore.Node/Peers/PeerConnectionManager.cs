@@ -7,6 +7,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Resp;
+using KvStore.Storage;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.Extensions.ServiceDiscovery;
 
@@ -80,7 +81,11 @@ internal sealed partial class PeerConnectionManager(
     /// <summary>Exchanges messages over an upgraded connection, inbound or outbound, until it closes.</summary>
     public async Task RunConnectionAsync(RemoteNode peer, IDuplexPipe pipe)
     {
-        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time) { HasSubscribers = relay.HasSubscribers };
+        var connection = new PeerConnection(pipe, OnMessage, WakeLoop, time)
+        {
+            HasSubscribers = relay.HasSubscribers,
+            CanFragment = peer.Format >= Limits.MinFormatForLargeValues,
+        };
         loop.OnPeerConnected(peer, connection);
         try
         {

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Threading.Channels;
 using KvStore.Node.Replication;
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 
@@ -12,10 +13,10 @@ namespace KvStore.Node.Peers;
 /// </remarks>
 internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDisposable
 {
-    private const int MaxIncomingBytes = 32 << 20;
+    private const int MaxIncomingBytes = Limits.MaxRequestBytes;
 
     private readonly PublicationBatcher _outgoing = new(
-        batcher => loop.Post(_ => Broadcast(loop, batcher.Dequeue().Span)), time);
+        batcher => loop.Post(_ => Broadcast(loop, batcher.Dequeue())), time);
 
     private readonly Channel<Publication> _incoming =
         Channel.CreateUnbounded<Publication>(new() { SingleReader = true });
@@ -67,7 +68,7 @@ internal sealed class PubSubRelay(ReplicationLoop loop, TimeProvider time) : IDi
     public void Dispose() => _outgoing.Dispose();
 
     // Runs on the loop. The publishers have encoded the messages already, so the loop only copies one buffer per peer.
-    private static void Broadcast(ReplicationLoop loop, ReadOnlySpan<byte> publications)
+    private static void Broadcast(ReplicationLoop loop, ReadOnlyMemory<byte> publications)
     {
         foreach (var peer in loop.Peers)
         {

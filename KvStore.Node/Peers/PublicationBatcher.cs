@@ -1,4 +1,5 @@
 using KvStore.Resp;
+using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 
@@ -25,6 +26,7 @@ internal sealed class PublicationBatcher : IDisposable
     private readonly TimeProvider _time;
     private readonly ITimer _lingerTimer;
     private ArrayBufferWriter<byte> _batch = new();
+    private int _largeBytes; // The large messages in the batch have a limit of their own.
     private bool _isLingering;
 
     // These describe the current batch or, while that is empty, the previous one.
@@ -46,9 +48,19 @@ internal sealed class PublicationBatcher : IDisposable
     {
         lock (_gate)
         {
-            if (_batch.WrittenCount >= MaxBytes)
+            var isLarge = publication.SizeInBytes > Limits.LargeBytes;
+            var isFull = isLarge
+                ? _largeBytes + publication.SizeInBytes > Limits.MaxRequestBytes
+                : _batch.WrittenCount - _largeBytes >= MaxBytes;
+            if (isFull)
             {
                 return;
+            }
+
+            if (isLarge)
+            {
+                _largeBytes += publication.SizeInBytes;
+                _batch.GetSpan(publication.SizeInBytes + MaxLingeringBytes); // Grows the buffer in one step.
             }
 
             var isFirst = _batch.WrittenCount == 0;
@@ -73,6 +85,7 @@ internal sealed class PublicationBatcher : IDisposable
         {
             var frames = _batch.WrittenMemory;
             _batch = new ArrayBufferWriter<byte>();
+            _largeBytes = 0;
             return frames;
         }
     }

@@ -32,6 +32,13 @@ internal sealed class CommandQueue(
     /// <summary>The first keys of the writes that are not sequenced yet. Thread-safe.</summary>
     public ContendedKeys ContendedKeys { get; } = new();
 
+    /// <summary>Whether a large write has its turn, so that further ones would have to wait. Thread-safe.</summary>
+    public bool HasLargeWrite
+    {
+        get => Volatile.Read(ref field);
+        set => Volatile.Write(ref field, value);
+    }
+
     /// <summary>Counts a new command as in flight until its result is published. Thread-safe.</summary>
     public void OnSubmitted() => Interlocked.Increment(ref _unfinishedCount);
 
@@ -44,7 +51,12 @@ internal sealed class CommandQueue(
             return;
         }
 
-        Interlocked.Add(ref _queuedBytes, command.Transaction?.WrittenBytes ?? command.RequestBytes);
+        if (HasLargeWrite && command.Transaction?.WrittenBytes > Limits.LargeBytes)
+        {
+            command.DiscardExecution();
+        }
+
+        Interlocked.Add(ref _queuedBytes, GetQueuedBytes(command));
         _queue.Enqueue(command);
         if (_groupCommit.ShouldWakeLoop(Interlocked.Increment(ref _queuedCount)))
         {
@@ -81,7 +93,7 @@ internal sealed class CommandQueue(
 
         _queue.TryDequeue(out _);
         Interlocked.Decrement(ref _queuedCount);
-        Interlocked.Add(ref _queuedBytes, -(command.Transaction?.WrittenBytes ?? command.RequestBytes));
+        Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
         return command;
     }
 
@@ -106,5 +118,12 @@ internal sealed class CommandQueue(
             _completed = [];
             output.DispatchCompletions(batch);
         }
+    }
+
+    // One large write must not fill the queue for everyone. Large requests have a memory budget of their own.
+    private static long GetQueuedBytes(PendingCommand command)
+    {
+        var bytes = command.Transaction?.WrittenBytes ?? command.RequestBytes;
+        return command.IsLongRunning ? Math.Min(bytes, Limits.LargeBytes) : bytes;
     }
 }

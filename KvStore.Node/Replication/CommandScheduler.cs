@@ -31,18 +31,26 @@ internal sealed class CommandScheduler(
     /// <summary>When the exclusive execution times out; <see cref="TimeSpan.MaxValue"/> if there is none.</summary>
     public TimeSpan ExclusiveDeadline { get; private set; } = TimeSpan.MaxValue;
 
+    /// <summary>Whether all commands wait, because a large write must not be interrupted again.</summary>
+    public bool IsPaused { get; set; }
+
+    /// <summary>
+    /// Sets a dequeued command aside, and with it the later commands of its pipeline, until it is resumed or sequenced.
+    /// </summary>
+    public static void Suspend(PendingCommand command) => command.Pipeline?.Current = command;
+
     /// <summary>Returns whether <see cref="Dequeue"/> might return a command.</summary>
     /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
     public bool HasPending(bool allowBlocked)
     {
         var hasWaiting =
             commands.QueuedCount > 0 || _resumed.Count > 0 || (allowBlocked && commands.Blocked.HasReadyKeys);
-        return (hasWaiting && Exclusive is null) || !_returned.IsEmpty;
+        return (hasWaiting && Exclusive is null && !IsPaused) || !_returned.IsEmpty;
     }
 
     /// <summary>
-    /// Returns the next command, or null if none can proceed. The caller must pass the command either to
-    /// <see cref="Offload"/> or to <see cref="OnSequenced"/>.
+    /// Returns the next command, or null if none can proceed. The caller must pass the command to
+    /// <see cref="Offload"/>, <see cref="Suspend"/> or <see cref="OnSequenced"/>.
     /// </summary>
     /// <param name="allowBlocked">Whether blocked commands can be retried.</param>
     /// <param name="allowSettingsChange">Whether the command can be a settings change.</param>
@@ -59,7 +67,7 @@ internal sealed class CommandScheduler(
             _resumed.Enqueue(returned);
         }
 
-        if (Exclusive is not null)
+        if (Exclusive is not null || IsPaused)
         {
             return null;
         }
@@ -101,7 +109,7 @@ internal sealed class CommandScheduler(
     /// <param name="isExclusive">Whether all other commands wait for it.</param>
     public void Offload(PendingCommand command, bool isExclusive)
     {
-        command.Pipeline?.Current = command;
+        Suspend(command);
         if (isExclusive)
         {
             Exclusive = command;
@@ -109,6 +117,16 @@ internal sealed class CommandScheduler(
         }
 
         _ = executor.ExecuteOnWorkerAsync(command, OnExecuted);
+    }
+
+    /// <summary>Makes <see cref="Dequeue"/> return a suspended command again.</summary>
+    public void Resume(PendingCommand command) => _resumed.Enqueue(command);
+
+    /// <summary>Ends a pause, if there is one. The commands that it held back go first.</summary>
+    public void Unpause()
+    {
+        _heldBackCount = IsPaused ? commands.QueuedCount : _heldBackCount;
+        IsPaused = false;
     }
 
     /// <summary>Records that a command is sequenced, and resumes the next command of its pipeline.</summary>

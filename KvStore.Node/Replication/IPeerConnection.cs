@@ -8,8 +8,8 @@ internal interface IPeerConnection
     void Send(Message message);
 
     /// <summary>Buffers pub/sub messages. If the buffer is full they are lost.</summary>
-    /// <param name="publications">The messages, already in wire format.</param>
-    void Publish(ReadOnlySpan<byte> publications);
+    /// <param name="publications">The messages, already in wire format. They must not change.</param>
+    void Publish(ReadOnlyMemory<byte> publications);
 
     /// <summary>Transmits everything that is buffered, in one write.</summary>
     void Flush();

@@ -103,6 +103,13 @@ internal sealed class PendingCommand(byte[] key, long arrivedAt)
     /// <summary>A task that completes with <see cref="Result"/> when the result is published.</summary>
     public Task<WriteResult> Completion => _completion.Task;
 
+    /// <summary>Frees the writes of a large command that has to wait. It is executed again on its turn.</summary>
+    public void DiscardExecution()
+    {
+        Transaction = null;
+        Outcome = null;
+    }
+
     /// <summary>Completes <see cref="Completion"/>, which runs its continuation on the calling thread.</summary>
     public void PublishResult() => _completion.SetResult(Result!);
 }

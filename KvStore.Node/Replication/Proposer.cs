@@ -11,7 +11,7 @@ namespace KvStore.Node.Replication;
 /// <param name="executor">Executes the commands that were deferred or fail validation.</param>
 /// <param name="writes">Receives the commands that are appended to the log.</param>
 /// <param name="reads">Confirms the results of commands that wrote nothing.</param>
-internal sealed class Proposer(
+internal sealed partial class Proposer(
     ReplicaOptions options,
     NodeStore store,
     RaftNode raft,
@@ -39,8 +39,8 @@ internal sealed class Proposer(
 
     private bool _isStopping;
 
-    /// <summary>Whether <see cref="ProposePending"/> has a command to process.</summary>
-    public bool HasPending => scheduler.HasPending(CanRetryBlocked);
+    /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
+    public bool HasPending => scheduler.HasPending(CanRetryBlocked) || CanContinueRun;
 
     private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && !_isStopping;
 
@@ -63,7 +63,8 @@ internal sealed class Proposer(
         }
 
         var deadline = clock.Elapsed + MaxTimePerIteration;
-        while (HasPending && clock.Elapsed < deadline)
+        ContinueRun();
+        while (scheduler.HasPending(CanRetryBlocked) && clock.Elapsed < deadline)
         {
             ProposeBatch(deadline);
         }
@@ -128,7 +129,6 @@ internal sealed class Proposer(
     private void ProposeBatch(TimeSpan deadline)
     {
         var batch = new EntryBatch();
-        var firstIndex = raft.LastIndex + 1;
         var batchBytes = 0;
         var isLogFull = IsLogFull;
         while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
@@ -143,10 +143,15 @@ internal sealed class Proposer(
             switch (CheckAdmission(command, isLogFull) ?? Validate(command))
             {
                 case Verdict.Append when command.UpdateSettings is not null:
-                    firstIndex = AppendSettings(command) + 1;
+                    AppendSettings(command);
                     break;
+                case Verdict.Append when IsLarge(command):
+                    StartRunOrWait(command, batch);
+                    continue;
                 case Verdict.Append:
-                    var entry = AppendWrite(command, firstIndex + batch.Entries.Count);
+                    Interleave(command.Transaction!.Entry!, batch);
+                    var entry = CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count);
+                    AddWrite(command, entry);
                     batch.Entries.Add(entry);
                     batchBytes += entry.DataBytes;
                     break;
@@ -164,15 +169,32 @@ internal sealed class Proposer(
                     break;
             }
 
-            scheduler.OnSequenced(command);
+            OnSequenced(command);
         }
 
+        ProposeEntries(batch);
+    }
+
+    /// <summary>Proposes the entries that a batch has collected, if any, and empties the batch.</summary>
+    private void ProposeEntries(EntryBatch batch)
+    {
         if (batch.Entries.Count > 0)
         {
-            var slice = new LogSlice(firstIndex, batch.Entries.Count, batch.ToByteString());
-            store.AppendRow(slice);
-            raft.Propose(slice.Count, slice.Batch.Length);
+            ProposeRow(batch.Entries.Count, batch.ToByteString());
+            batch.Entries.Clear();
         }
+    }
+
+    private void ProposeRow(int count, ByteString encoded)
+    {
+        store.AppendRow(new LogSlice(raft.LastIndex + 1, count, encoded));
+        raft.Propose(count, encoded.Length);
+    }
+
+    private void OnSequenced(PendingCommand command)
+    {
+        scheduler.OnSequenced(command);
+        PassTurn(command);
     }
 
     /// <summary>Checks whether this node can accept a command at all.</summary>
@@ -230,6 +252,11 @@ internal sealed class Proposer(
 
         if (command.Outcome is null)
         {
+            if (command.IsLongRunning)
+            {
+                return Verdict.Offload.Instance;
+            }
+
             executor.Execute(command, ExecutionThread.Inline);
         }
         else if (HasConflict(command))
@@ -299,24 +326,20 @@ internal sealed class Proposer(
         }
     }
 
-    /// <returns>The index of the new configuration entry.</returns>
-    private long AppendSettings(PendingCommand command)
+    private void AppendSettings(PendingCommand command)
     {
         var index = raft.Propose(command.UpdateSettings!(raft.LatestSettings!));
         store.AppendConfig(index, raft.Term, clock.NowMs);
         Track(command, new LogPosition(raft.Term, index), writeQuorum: 0);
-        return index;
     }
 
     // The entry joins the log tail immediately, so the next command of the batch is validated against it.
-    private Entry AppendWrite(PendingCommand command, long index)
+    private void AddWrite(PendingCommand command, Entry entry)
     {
-        var entry = CreateEntry(command, index);
         store.Add(entry);
         commands.Blocked.SignalKeys(entry, store.LogTail.Catalog);
         command.Transaction = null; // Frees the read set while the client waits for replication.
-        Track(command, new LogPosition(raft.Term, index), entry.WriteQuorum);
-        return entry;
+        Track(command, new LogPosition(raft.Term, entry.Index), entry.WriteQuorum);
     }
 
     private Entry CreateEntry(PendingCommand command, long index)

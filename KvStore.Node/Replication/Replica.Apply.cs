@@ -22,7 +22,7 @@ internal sealed partial class Replica
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     private TimeSpan ApplyIfDue()
     {
-        var targetIndex = _raft.ApplicableIndex;
+        var targetIndex = _store.GetApplyTarget(_raft.ApplicableIndex);
         var backlog = targetIndex - _store.AppliedIndex;
         if (backlog <= 0 || _isApplyingOnWorker)
         {

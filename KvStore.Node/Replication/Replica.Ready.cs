@@ -53,7 +53,7 @@ internal sealed partial class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime, _store.DurableAppliedIndex);
+        _raft.Advance(fsyncTime, _store.GetCompactionLimit(_options.Limits.RetainedLogBytes));
         PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
         {
@@ -188,7 +188,7 @@ internal sealed partial class Replica
         if (request.Template.ChunkNumber == 0)
         {
             CloseSnapshot(to);
-            var reader = _store.OpenSnapshot(_options.Limits.MaxMessageBytes);
+            var reader = _store.OpenSnapshot(_options.Limits.MaxMessageBytes, _options.Limits.MaxEntryBytes);
             _snapshotSenders[to] = new SnapshotSender(reader, RunOnWorker, chunk => _output.Send(to, chunk));
         }
 

@@ -177,7 +177,11 @@ internal sealed partial class Replica
         }
 
         var read = _store.PrepareEntryRead(from);
-        return () => read() is { } entries ? [.. entries.TakeWhile(entry => entry.Index <= lastIndex)] : null;
+        return () =>
+        {
+            var entries = read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
+            return entries?.TrueForAll(_store.TryReadFragments) == true ? entries : null;
+        };
     }
 
     /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
@@ -200,9 +204,9 @@ internal sealed partial class Replica
     /// <inheritdoc cref="NodeStore.GetCatalogAt"/>
     public DatabaseCatalog GetCatalogAt(long index) => _store.GetCatalogAt(index);
 
-    /// <summary>Reads the write at a log index; null for a missing, compacted or configuration entry.</summary>
+    /// <summary>Reads the write at a log index; null if the entry is missing, compacted or no write.</summary>
     public Entry? FindWrite(long index) =>
-        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsConfig: false } entry ? entry : null;
+        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsWrite: true } entry ? entry : null;
 
     /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
     public void Stop()

@@ -8,7 +8,7 @@ namespace KvStore.Node.Transport;
 /// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that
 /// flushes, without an intermediate pipe.
 /// </summary>
-internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, IThreadPoolWorkItem
+internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, IThreadPoolWorkItem, ISendProgress
 {
     private static long _lastId;
 
@@ -47,6 +47,8 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     public PipeReader Input => _input;
 
     public PipeWriter Output => _output;
+
+    public long SentBytes => _output.SentBytes;
 
     public int FileDescriptor { get; }
 

@@ -1,6 +1,7 @@
 using System.IO.Pipelines;
 using System.Runtime.InteropServices;
 using System.Threading.Tasks.Sources;
+using KvStore.Resp;
 
 namespace KvStore.Node.Transport;
 
@@ -12,13 +13,13 @@ namespace KvStore.Node.Transport;
 /// The number of queued bytes above which a flush waits. It resumes when the queue has drained to half of that.
 /// </param>
 internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
-    : PipeWriter, IValueTaskSource<FlushResult>
+    : PipeWriter, IValueTaskSource<FlushResult>, ISharingWriter
 {
     private const int BufferBytes = 4 << 10;
     private const int LargeBufferBytes = 64 << 10;
 
     private readonly Lock _gate = new();
-    private readonly Queue<ArraySegment<byte>> _unsent = new(); // This data precedes the data in _buffer.
+    private readonly Queue<Segment> _unsent = new(); // This data precedes the data in _buffer.
     private readonly TaskCompletionSource _drained = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     // Owned by the writing thread.
@@ -29,6 +30,7 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     // Protected by _gate, like _unsent.
     private ManualResetValueTaskSourceCore<FlushResult> _pendingFlush;
     private long _unsentBytes;
+    private long _sentBytes;
     private int _firstSegmentOffset;
     private bool _isFlushPending;
     private bool _isCanceled;
@@ -37,6 +39,9 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
 
     /// <summary>Completes when the writer is complete and all data is sent, or when the connection fails.</summary>
     public Task Drained => _drained.Task;
+
+    /// <inheritdoc cref="ISendProgress.SentBytes"/>
+    public long SentBytes => Volatile.Read(ref _sentBytes);
 
     public override bool CanGetUnflushedBytes => true;
 
@@ -50,6 +55,17 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     {
         _written += bytes;
         _unflushed += bytes;
+    }
+
+    public void WriteShared(ReadOnlyMemory<byte> bytes)
+    {
+        lock (_gate)
+        {
+            EnqueueBuffer();
+            _unsent.Enqueue(new Segment(bytes, PooledArray: null));
+            _unsentBytes += bytes.Length;
+            _unflushed += bytes.Length;
+        }
     }
 
     public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
@@ -198,7 +214,7 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
         {
             _buffer = null;
             _unsentBytes += _written;
-            _unsent.Enqueue(new(buffer, 0, _written));
+            _unsent.Enqueue(new Segment(buffer.AsMemory(0, _written), buffer));
             _written = 0;
         }
     }
@@ -207,8 +223,9 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     {
         while (!_isBroken && _unsent.TryPeek(out var first))
         {
-            var remaining = first.AsSpan(_firstSegmentOffset);
+            var remaining = first.Bytes.Span[_firstSegmentOffset..];
             var count = remaining.IsEmpty ? 0 : Linux.Send(socket.FileDescriptor, remaining);
+            _sentBytes += Math.Max(count, 0);
             if (count < 0)
             {
                 var error = Marshal.GetLastPInvokeError();
@@ -224,7 +241,7 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
             }
             else if (count == remaining.Length)
             {
-                ArrayPool<byte>.Shared.Return(_unsent.Dequeue().Array!);
+                _unsent.Dequeue().Release();
                 _firstSegmentOffset = 0;
                 _unsentBytes -= count;
             }
@@ -245,11 +262,22 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
     {
         _isBroken = true;
         _unsentBytes = 0;
-        while (_unsent.TryDequeue(out var chunk))
+        while (_unsent.TryDequeue(out var segment))
         {
-            ArrayPool<byte>.Shared.Return(chunk.Array!);
+            segment.Release();
         }
 
         _drained.TrySetResult();
+    }
+
+    private readonly record struct Segment(ReadOnlyMemory<byte> Bytes, byte[]? PooledArray)
+    {
+        public void Release()
+        {
+            if (PooledArray is not null)
+            {
+                ArrayPool<byte>.Shared.Return(PooledArray);
+            }
+        }
     }
 }

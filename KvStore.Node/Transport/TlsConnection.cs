@@ -9,9 +9,10 @@ namespace KvStore.Node.Transport;
 /// Decrypted input is read ahead into a pipe. A Redis connection cancels its pending read whenever it has a reply to
 /// send; that is cheap on a pipe, but costs an exception on an <see cref="SslStream"/>.
 /// </remarks>
-internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
+internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISendProgress
 {
     private const int MaxUnreadBytes = 64 << 10;
+    private const int MaxSendBatchBytes = 1 << 20; // The pipe frees its memory only between batches.
 
     // The first byte of a TLS handshake record (RFC 8446, section 5.1). No plaintext request starts with it.
     private const byte HandshakeRecordType = 22;
@@ -23,6 +24,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
     private readonly Pipe _sent;
     private readonly Task _sending;
     private Task _receiving = Task.CompletedTask;
+    private long _sentBytes;
 
     /// <summary>Starts the TLS handshake on a connection, and takes ownership of that connection.</summary>
     /// <param name="certificate">The server certificate.</param>
@@ -46,6 +48,8 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
     public PipeReader Input => _received.Reader;
 
     public PipeWriter Output => _sent.Writer;
+
+    public long SentBytes => Volatile.Read(ref _sentBytes);
 
     public override void Abort(ConnectionAbortedException abortReason) => _connection.Abort(abortReason);
 
@@ -87,7 +91,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
             await tls.AuthenticateAsServerAsync(new() { ServerCertificateContext = certificate }, timeout.Token);
 
             _receiving = ReceiveAsync(tls);
-            await _sent.Reader.CopyToAsync(tls);
+            await SendAsync(tls);
             await tls.ShutdownAsync();
         }
         catch (Exception e)
@@ -98,6 +102,27 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe
         finally
         {
             await _sent.Reader.CompleteAsync();
+        }
+    }
+
+    private async Task SendAsync(SslStream tls)
+    {
+        while (true)
+        {
+            var read = await _sent.Reader.ReadAsync();
+            var batch = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, MaxSendBatchBytes));
+            var isEnd = read.IsCompleted && batch.Length == read.Buffer.Length;
+            foreach (var segment in batch)
+            {
+                await tls.WriteAsync(segment);
+                Interlocked.Add(ref _sentBytes, segment.Length);
+            }
+
+            _sent.Reader.AdvanceTo(batch.End);
+            if (isEnd)
+            {
+                return;
+            }
         }
     }
 

@@ -21,9 +21,6 @@ internal sealed class OrderedRows
     // After this much, the snapshot lets go of what it has loaded, so that a scan does not hold the whole collection.
     private const int MaxRetainedBytes = 1 << 20;
 
-    // What a data type puts before a member's name in the key of a row, such as the score.
-    private const int MaxNamePrefixBytes = 16;
-
     private readonly Transaction _txn;
     private readonly TreeId _id;
     private WriteSet<Row>? _writes;
@@ -170,7 +167,7 @@ internal sealed class OrderedRows
 
     private void Write(in Row row)
     {
-        _txn.RequireFormatForValue(Math.Max(row.Key.Length - MaxNamePrefixBytes, row.Value.Length));
+        _txn.RequireFormatForValue(row.Value.Length);
         if (_id.IsCollection && !_txn.TryChargeWrite(ElementRow.PrefixBytes + row.Key.Length + row.Value.Length))
         {
             return;

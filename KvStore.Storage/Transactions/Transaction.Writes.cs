@@ -14,9 +14,6 @@ internal sealed partial class Transaction
     /// <summary>The length above which <see cref="Put"/> stores a value as a <see cref="ChunkedString"/>.</summary>
     public const int MaxInlineStringBytes = 16 << 10;
 
-    /// <summary>The first format version whose nodes accept large values, and entries in fragments.</summary>
-    public const int MinFormatForLargeValues = 3;
-
     // The limits of earlier formats.
     private const int MaxLegacyValueBytes = 1 << 20;
     private const int MaxLegacyWrittenBytes = 32 << 20;
@@ -231,12 +228,22 @@ internal sealed partial class Transaction
         return !IsTooLarge;
     }
 
+    /// <summary>Declares the length of a member or a field name that is about to be written.</summary>
+    public void CheckMemberLength(int length)
+    {
+        RequireFormatForValue(length);
+        if (length > Limits.MaxMemberBytes)
+        {
+            OversizedMemberBytes = length;
+        }
+    }
+
     /// <summary>Declares the format version that a string or an element of the given length needs.</summary>
     public void RequireFormatForValue(int length)
     {
         if (length > MaxLegacyValueBytes)
         {
-            RequireFormat(MinFormatForLargeValues);
+            RequireFormat(Limits.MinFormatForLargeValues);
         }
     }
 
@@ -305,7 +312,7 @@ internal sealed partial class Transaction
         RequireDedicatedThreadIfLarge(WrittenBytes);
         if (WrittenBytes > MaxLegacyWrittenBytes)
         {
-            RequireFormat(MinFormatForLargeValues);
+            RequireFormat(Limits.MinFormatForLargeValues);
         }
     }
 
@@ -334,7 +341,7 @@ internal sealed partial class Transaction
     private Entry? CreateMultiRowEntry(int minPackedRows)
     {
         var sortedKeys = _keyWrites is null ? default : _keyWrites.GetSorted();
-        var block = RowBlockBuilder.Create();
+        var block = RowBlockBuilder.Create(WriteCount, WrittenBytes);
         foreach (ref readonly var write in sortedKeys)
         {
             block.Add(write.Row);
@@ -358,7 +365,8 @@ internal sealed partial class Transaction
 
         var entry = new Entry { DeletesAll = _deletesAll, Replaced = EncodeReplaced(sortedKeys) };
         var isPacked = (block.Count >= minPackedRows && Format >= MinFormatForPackedRows)
-            || (sortedKeys.Length <= 1 && Format >= MinFormatForSmallBlocks);
+            || (sortedKeys.Length <= 1 && Format >= MinFormatForSmallBlocks)
+            || (WrittenBytes > Limits.LargeBytes && Format >= Limits.MinFormatForLargeValues);
         var packed = block.Build();
         if (isPacked)
         {
@@ -437,6 +445,7 @@ internal sealed partial class Transaction
         _events = null;
         WriteCount = 0;
         WrittenBytes = 0;
+        OversizedMemberBytes = 0;
         Entry = null;
     }
 

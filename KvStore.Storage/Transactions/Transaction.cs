@@ -23,7 +23,7 @@ namespace KvStore.Storage.Transactions;
 internal sealed partial class Transaction(KeySource source, bool isSingleKey = false)
 {
     /// <summary>
-    /// The limit on <see cref="WrittenBytes"/>. It fits the largest member of a sorted set, which is stored twice.
+    /// The limit on <see cref="WrittenBytes"/>. It fits the largest value twice, as when a job is stored and queued.
     /// </summary>
     public const int MaxWrittenBytes = Limits.MaxRequestBytes + Limits.MaxValueBytes;
 
@@ -96,7 +96,10 @@ internal sealed partial class Transaction(KeySource source, bool isSingleKey = f
     /// Whether the read or the write limit was exceeded. From then on, reads from the store find nothing and writes are
     /// dropped, so the caller must discard the result.
     /// </summary>
-    public bool IsTooLarge => RemainingReadBytes < 0 || ExceedsWriteLimit;
+    public bool IsTooLarge => RemainingReadBytes < 0 || ExceedsWriteLimit || OversizedMemberBytes > 0;
+
+    /// <summary>The length of a written member that exceeds <see cref="Limits.MaxMemberBytes"/>; otherwise 0.</summary>
+    public int OversizedMemberBytes { get; private set; }
 
     /// <summary>Whether the writes exceed <see cref="MaxWrittenBytes"/> or <see cref="MaxWrites"/>.</summary>
     public bool ExceedsWriteLimit => WrittenBytes > MaxWrittenBytes || WriteCount > MaxWrites;

@@ -176,6 +176,7 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 
     private void Write(ReadOnlyMemory<byte> name, ReadOnlyMemory<byte> value, long expiresAtMs, Row? previous)
     {
+        txn.CheckMemberLength(name.Length);
         if (HasSequences || (collection.Count == 0 && txn.Format >= InsertionOrder.MinFormat))
         {
             // As in Redis, a field keeps its position unless its expiry changes.

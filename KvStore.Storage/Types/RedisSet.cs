@@ -94,6 +94,7 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
     /// <summary>Adds a member that the caller knows to be absent, which saves a read.</summary>
     public void AddNew(ReadOnlyMemory<byte> member)
     {
+        txn.CheckMemberLength(member.Length);
         var slotElement = GetSlotElement(Count);
         var hasSequence = Count < InsertionOrder.MaxSetMembers
             && txn.Format >= InsertionOrder.MinFormat

@@ -110,6 +110,7 @@ internal sealed class RedisSortedSet(StoredCollection collection) : IScoredSet
     /// <param name="oldScore">The member's current score, or null if it is not a member.</param>
     public void Put(ReadOnlySpan<byte> member, double score, double? oldScore)
     {
+        Collection.CheckMemberLength(member.Length);
         if (Count == 0)
         {
             Metadata.ScoreLowerBound = UnsafeByteOperations.UnsafeWrap(ScoreRows.Start);

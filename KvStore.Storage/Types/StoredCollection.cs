@@ -60,6 +60,9 @@ internal sealed class StoredCollection(
     public static StoredCollection FindOrCreate(Transaction txn, ReadOnlyMemory<byte> key, DataType type) =>
         Find(txn, key, type) ?? Create(txn, key, type);
 
+    /// <inheritdoc cref="Transaction.CheckMemberLength"/>
+    public void CheckMemberLength(int length) => txn.CheckMemberLength(length);
+
     /// <summary>Creates an empty collection that replaces the key's current value when it is flushed.</summary>
     /// <param name="expiresAtMs">The key's expiry in cluster time, or 0 for no TTL.</param>
     public static StoredCollection Create(

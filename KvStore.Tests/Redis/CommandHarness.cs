@@ -209,7 +209,7 @@ internal sealed class CommandHarness : IDisposable
 
     public void Dispose() => _store.Dispose();
 
-    // Requests go through the RESP parser so that its limits apply.
+    // Requests go through the RESP parser like those of a client.
     private static Arguments CreateRequest(byte[][] arguments)
     {
         var input = new ReadOnlySequence<byte>(RequestReaderTests.Encode(arguments));

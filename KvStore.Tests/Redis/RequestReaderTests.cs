@@ -24,7 +24,7 @@ public sealed class RequestReaderTests
     [InlineData("SET  a\t\"two words\" ''\r\n", "SET|a|two words|")]
     [InlineData("*2\r\n$4\r\nECHO\r\n$4\r\n\r\n\r\n\r\n", "ECHO|\r\n\r\n")]
     [InlineData("*x\r\n", "Protocol error: invalid multibulk length")]
-    [InlineData("*100001\r\n", "Protocol error: invalid multibulk length")]
+    [InlineData("*2147483648\r\n", "Protocol error: invalid multibulk length")]
     [InlineData("*1\r\nPING\r\n", "Protocol error: expected '$', got 'P'")]
     [InlineData("*01\r\n$1\r\na\r\n", "Protocol error: invalid multibulk length")]
     [InlineData("*1\r\n$01\r\na\r\n", "Protocol error: invalid bulk length")]

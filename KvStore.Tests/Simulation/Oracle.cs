@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
+using Google.Protobuf;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -154,6 +155,12 @@ internal sealed partial class Oracle(World world)
     private void OnEntryDurable(Machine machine, Entry entry, long previousTerm)
     {
         var position = new LogPosition(entry.Term, entry.Index);
+        if (entry.Fragment is { } fragment)
+        {
+            world.Count($"fragment {fragment.Type}");
+            entry.PackedRows = fragment.Type == Fragment.Types.Kind.Last ? JoinFragments(entry) : ByteString.Empty;
+        }
+
         if (!_entries.TryGetValue(position, out var known))
         {
             var previous = new LogPosition(previousTerm, entry.Index - 1);
@@ -169,6 +176,17 @@ internal sealed partial class Oracle(World world)
         }
 
         _holders[position].Add(machine.Name);
+    }
+
+    private ByteString JoinFragments(Entry last)
+    {
+        var rows = new List<byte>();
+        for (var index = last.Fragment.FirstIndex; index < last.Index; index++)
+        {
+            rows.AddRange(_entries[new LogPosition(last.Term, index)].Entry.Fragment?.Data ?? ByteString.Empty);
+        }
+
+        return ByteString.CopyFrom([.. rows]);
     }
 
     // An installed snapshot covers entries that were never in this machine's log.

@@ -19,6 +19,7 @@ internal sealed class Scenario
     /// <param name="format">The latest format that the nodes can read.</param>
     /// <param name="retainedLogBytes">The size of the log that compaction leaves in place.</param>
     /// <param name="cacheBytes">The size of each node's cache.</param>
+    /// <param name="limits">Replaces all limits, including <paramref name="retainedLogBytes"/>.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
@@ -26,7 +27,8 @@ internal sealed class Scenario
         int seed = 1,
         int format = FormatVersions.Latest,
         int retainedLogBytes = 4_000,
-        long cacheBytes = NodeStore.DefaultCacheBytes)
+        long cacheBytes = NodeStore.DefaultCacheBytes,
+        RaftLimits? limits = null)
     {
         World = new World(seed, isTracing: true) { CacheBytes = cacheBytes };
         World.Options = World.Options with
@@ -37,7 +39,7 @@ internal sealed class Scenario
             WriteTimeout = TimeSpan.FromSeconds(60),
 
             // One batch per message, so that a filter can drop individual entries.
-            Limits = World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = retainedLogBytes },
+            Limits = limits ?? World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = retainedLogBytes },
         };
         if (restored is not null)
         {

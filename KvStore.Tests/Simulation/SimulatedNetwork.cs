@@ -6,6 +6,7 @@ namespace KvStore.Tests.Simulation;
 /// </summary>
 internal sealed class SimulatedNetwork(World world)
 {
+    private readonly TimeSpan[] _uplinkFreeAt = new TimeSpan[World.MachineCount];
     private readonly Link[,] _links = new Link[World.MachineCount, World.MachineCount];
 
     /// <summary>The probability that a message is lost.</summary>
@@ -16,6 +17,9 @@ internal sealed class SimulatedNetwork(World world)
 
     /// <summary>The maximum latency of a message.</summary>
     public double MaxDelayMs { get; set; } = 1;
+
+    /// <summary>The bandwidth that all messages from one machine share; null for no limit.</summary>
+    public double? UplinkBytesPerSecond { get; set; }
 
     /// <summary>Called with the sender, the receiver and each message; returns false to drop the message.</summary>
     public Func<string, string, Message, bool>? Filter { get; set; }
@@ -121,6 +125,7 @@ internal sealed class SimulatedNetwork(World world)
             return;
         }
 
+        sendDelay = WaitForUplink(sender, message, sendDelay);
         var arrivalAt = world.Time.Now + sendDelay + TimeSpan.FromMilliseconds(world.Random.NextDouble() * MaxDelayMs);
         if (arrivalAt > link.LastArrivalAt)
         {
@@ -155,6 +160,20 @@ internal sealed class SimulatedNetwork(World world)
             world.GetMachine(a).Post(replica => replica.SetConnected(b, false));
             world.GetMachine(b).Post(replica => replica.SetConnected(a, false));
         }
+    }
+
+    // Returns how much later the last byte of a message leaves its sender.
+    private TimeSpan WaitForUplink(Machine sender, Message message, TimeSpan sendDelay)
+    {
+        if (UplinkBytesPerSecond is not { } bandwidth)
+        {
+            return sendDelay;
+        }
+
+        var bytes = (message.Payload as Google.Protobuf.IMessage)?.CalculateSize() ?? 0;
+        var startTicks = Math.Max(_uplinkFreeAt[sender.Index].Ticks, (world.Time.Now + sendDelay).Ticks);
+        _uplinkFreeAt[sender.Index] = TimeSpan.FromTicks(startTicks) + TimeSpan.FromSeconds(bytes / bandwidth);
+        return _uplinkFreeAt[sender.Index] - world.Time.Now;
     }
 
     private void Deliver(Machine sender, Machine receiver, Message message, bool isDuplicate)

@@ -94,6 +94,12 @@ internal static class Simulation
         };
         world.KeyCount = world.Pick(1, 5, 30);
         world.MemberBytes = world.Pick(1, 1, 120);
+        if (world.MemberBytes > 1)
+        {
+            // The changes to sorted sets become large writes.
+            world.Options = world.Options with { Limits = world.Options.Limits with { MaxEntryBytes = 400 } };
+        }
+
         world.CacheBytes = world.Pick(1_000, 4_000, 12_000); // A cached key takes about 400 bytes.
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);

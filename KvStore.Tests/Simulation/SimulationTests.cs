@@ -38,6 +38,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "row loaded",
         "settings changed",
         "long-running command",
+        "fragment Last",
+        "fragment Cancel",
         "crash",
         "crash during fsync",
         "wipe",

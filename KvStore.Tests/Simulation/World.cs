@@ -59,6 +59,8 @@ internal sealed class World
             MaxInflightBytes = 1_500,
             MaxMessageBytes = 400,
             RetainedLogBytes = 4_000,
+            FragmentBytes = 100,
+            MaxInflightFragments = 2,
         },
     };
 

@@ -564,7 +564,7 @@ public sealed class NodeStoreTests : IDisposable
 
     private static void Append(NodeStore store, params Entry[] entries)
     {
-        Array.ForEach(entries, store.Add);
+        Array.ForEach(entries, entry => store.Add(entry));
         store.AppendRow(
             new LogSlice(entries[0].Index, entries.Length, new EntryBatch { Entries = { entries } }.ToByteString()));
         store.Commit(null);

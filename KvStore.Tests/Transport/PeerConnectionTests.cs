@@ -14,9 +14,9 @@ public sealed class PeerConnectionTests
         connection = new PeerConnection(
             new StreamPipe(stream), (_, _) => { }, onWritable: () => connection.Flush(), TimeProvider.System);
 
-        connection.Publish([1]);
+        connection.Publish(new byte[] { 1 });
         connection.Flush();
-        connection.Publish([2]);
+        connection.Publish(new byte[] { 2 });
         connection.Flush();
         Assert.Equal([[1]], stream.Writes);
 

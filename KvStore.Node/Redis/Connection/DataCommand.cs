@@ -1,6 +1,7 @@
 using KvStore.Node.Redis.Metadata;
 using KvStore.Resp;
 using KvStore.Scripting;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Node.Redis.Connection;
@@ -96,6 +97,9 @@ internal class DataCommand : ExecutableCommand
     /// <summary>Returns whether a follower can execute a request, as long as no script in it tries to write.</summary>
     public virtual bool RunsOnFollower(Arguments request) => !IsWrite;
 
+    /// <summary>Returns how many bytes a handler has read within <see cref="RunWithinLimits"/>.</summary>
+    public static long GetReadBytes(Transaction txn) => MaxReadBytes - txn.RemainingReadBytes;
+
     /// <summary>Executes a request inside <c>EXEC</c> or a script, where commands never block.</summary>
     public virtual Reply ExecuteNested(Transaction txn, Arguments request) => Handler(txn, request);
 
@@ -138,6 +142,12 @@ internal class DataCommand : ExecutableCommand
                 + "the upgrade. Start all nodes with the new version.";
         }
 
+        if (txn.OversizedMemberBytes > 0)
+        {
+            return CommandException.DescribeLimit(
+                "ERR the member or field name is too long", txn.OversizedMemberBytes, Limits.MaxMemberBytes);
+        }
+
         // The command stops at a limit, so it is unknown how much more it would have needed.
         const string TooManyWrites = "ERR the transaction writes too much";
         if (txn.WriteCount > Transaction.MaxWrites)
@@ -145,10 +155,9 @@ internal class DataCommand : ExecutableCommand
             return CommandException.DescribeLimit(TooManyWrites, txn.WriteCount, Transaction.MaxWrites, "rows or more");
         }
 
-        var readBytes = MaxReadBytes - txn.RemainingReadBytes;
         var (problem, bytes, limit) = txn.ExceedsWriteLimit
             ? (TooManyWrites, txn.WrittenBytes, Transaction.MaxWrittenBytes)
-            : ("ERR the command reads too much", readBytes, MaxReadBytes);
+            : ("ERR the command reads too much", GetReadBytes(txn), MaxReadBytes);
         return CommandException.DescribeLimit(problem, bytes, limit, "bytes or more");
     }
 

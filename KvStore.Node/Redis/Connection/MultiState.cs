@@ -31,8 +31,11 @@ internal sealed class MultiState
 
     public int Count => _queued.Count + _deferred.Count;
 
-    /// <summary>Whether there are so many commands that they must execute on a dedicated thread.</summary>
-    public bool IsLongRunning => Count > LongRunningThreshold;
+    /// <summary>Whether the commands are so many or so large that they must execute on a dedicated thread.</summary>
+    public bool IsLongRunning => Count > LongRunningThreshold || _receivedBytes > Limits.LargeBytes;
+
+    /// <summary>The size of the requests so far.</summary>
+    public long ReceivedBytes => _receivedBytes;
 
     /// <summary>Whether a command was rejected instead of queued, in which case <c>EXEC</c> must abort.</summary>
     public bool HasErrors => _receivedCount > Count;
@@ -77,6 +80,9 @@ internal sealed class MultiState
         }
     }
 
+    /// <summary>Records a request that was rejected before it reached <see cref="Enqueue"/>.</summary>
+    public void OnRejected() => _receivedCount++;
+
     /// <summary>Validates and queues a request.</summary>
     /// <exception cref="CommandException">The request is rejected, which also sets <see cref="HasErrors"/>.</exception>
     public Reply Enqueue(Arguments request, IRedisCaller caller)
@@ -91,6 +97,11 @@ internal sealed class MultiState
             "ERR Command not allowed inside a transaction");
         CommandException.ThrowIfOverLimit(TooLarge, _receivedCount, MaxCommands, "commands");
         CommandException.ThrowIfOverLimit(TooLarge, _receivedBytes, Limits.MaxRequestBytes);
+        if (_receivedCount > Count + 1)
+        {
+            return Reply.Status("QUEUED"); // EXEC is going to abort, so the request need not be kept.
+        }
+
         if (command is DataCommand dataCommand)
         {
             _queued.Add((dataCommand, request.Copy()));

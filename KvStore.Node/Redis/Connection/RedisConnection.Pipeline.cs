@@ -29,7 +29,7 @@ internal sealed partial class RedisConnection
     private static readonly TimeSpan SendTimeout = TimeSpan.FromMinutes(1);
 
     private readonly PipeReader _input = transport.Transport.Input;
-    private readonly RequestReader _requestReader = new();
+    private readonly RequestReader _requestReader = new() { IsFromClient = true };
 
     private TaskCompletionSource? _wakeWhileBlocked;
     private PipeWriter _output = transport.Transport.Output;
@@ -132,7 +132,9 @@ internal sealed partial class RedisConnection
         {
             await SendReadyAsync();
             Replies.WakeWhenReady();
+            _requestMemory?.IdleSince = listener.Loop.Timestamp;
             var received = await _input.ReadAsync();
+            _requestMemory?.IdleSince = null;
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
             isLastRead = isInputComplete || _isCloseRequested;
@@ -188,6 +190,11 @@ internal sealed partial class RedisConnection
 
                 FinishRequest(request);
                 Relay?.OnRequest(_requestEnd - requestStart);
+                if (_requestMemory is not null || GetUnreservedMultiBytes() > Limits.LargeBytes)
+                {
+                    await SettleRequestMemoryAsync();
+                }
+
                 if (Replies.IsFull || _output.UnflushedBytes > FlushThresholdBytes)
                 {
                     await DrainRepliesAsync(drainAll: false);
@@ -204,7 +211,15 @@ internal sealed partial class RedisConnection
             Calls.Flush();
             listener.Statistics.Add(Counter.BytesIn, received.Buffer.Length - unread.Length);
             _consumedBytes += received.Buffer.Length - unread.Length;
-            _input.AdvanceTo(unread.Start, unread.End);
+            var isSuspended = _requestReader.IsSuspended;
+            _input.AdvanceTo(unread.Start, isSuspended ? unread.Start : unread.End);
+            if (isSuspended)
+            {
+                await ResumeReaderAsync();
+                isInputComplete = false; // The rest of the input is read next.
+                isLastRead = _isCloseRequested;
+            }
+
             isLastRead |= _isClosing || Relay?.HasRestoreFailed == true || (shouldCheckLeader && !KnowsNodeIsLeader);
         }
 
@@ -263,6 +278,7 @@ internal sealed partial class RedisConnection
     // On the thread pool every request may read from disk, while other work is waiting for the thread.
     private bool ShouldYieldBefore(Arguments request) =>
         request.Count > MaxKeysPerYield
+        || request.OwnsMemory
         || (Thread.CurrentThread.IsThreadPoolThread && ++_threadPoolRequestCount % MaxKeysPerYield == 0);
 
     private ValueTask DispatchAsync(Arguments request)
@@ -382,6 +398,7 @@ internal sealed partial class RedisConnection
         }
 
         listener.Statistics.Add(Counter.BytesOut, _output.UnflushedBytes);
+        OnFlushing(_output.UnflushedBytes);
         var flush = _output.FlushAsync();
         var result = flush.IsCompletedSuccessfully ? flush.Result : await flush.AsTask().WaitAsync(SendTimeout);
         if (result.IsCompleted)

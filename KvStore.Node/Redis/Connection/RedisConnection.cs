@@ -3,6 +3,7 @@ using KvStore.Node.Redis.Metadata;
 using KvStore.Node.Redis.PubSub;
 using KvStore.Node.Redis.Tracking;
 using KvStore.Resp;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 using Microsoft.AspNetCore.Connections;
 
@@ -138,7 +139,8 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     {
         txn.Caller = this;
         txn.Select(database);
-        return DataCommand.RunWithinLimits(handler, txn, request);
+        var reply = DataCommand.RunWithinLimits(handler, txn, request);
+        return DataCommand.GetReadBytes(txn) > Limits.LargeBytes ? AdmitReply(txn, reply) : reply;
     }
 
     /// <summary>
@@ -242,6 +244,7 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     /// </summary>
     public async ValueTask DisposeAsync()
     {
+        ReleaseRequestMemory();
         Invalidations.Close();
         Subscriber?.Changed = null;
         UnsubscribeAll();

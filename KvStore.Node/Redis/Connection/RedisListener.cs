@@ -11,6 +11,7 @@ using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Resp;
+using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Redis.Connection;
@@ -64,6 +65,16 @@ internal sealed class RedisListener(
     public LocalScriptCache LocalScripts { get; } = new();
 
     public InlineReadTransactions InlineReads { get; } = new(loop);
+
+    /// <summary>The memory for large requests. Unread large replies can take as much again.</summary>
+    public LargeRequestBudget RequestBudget { get; } =
+        new(Math.Max(Limits.MaxRequestBytes, options.CacheBytes / 2), TimeProvider.System);
+
+    /// <summary>Makes checking for room for a large reply, and taking it, one step.</summary>
+    public Lock ReplyAdmissionGate { get; } = new();
+
+    /// <summary>A token that is canceled when the node begins to shut down.</summary>
+    public CancellationToken Stopping => lifetime.ApplicationStopping;
 
     public InfoReport Info => field ??= new(this);
 

@@ -47,6 +47,7 @@ internal sealed class SubmittedCommand : IPendingReply
         {
             Execute = Execute,
             IsReadOnly = !isWrite,
+            IsLongRunning = request.ByteCount > Limits.LargeBytes,
             Pipeline = connection.Replies.Pipeline,
             Trace = _span?.Context ?? default,
             RequiresCommit = true, // A Redis reply cannot express that a write is not yet committed.

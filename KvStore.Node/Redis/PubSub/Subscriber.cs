@@ -1,3 +1,4 @@
+using KvStore.Resp;
 using KvStore.Storage;
 
 namespace KvStore.Node.Redis.PubSub;
@@ -26,6 +27,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
 
     private List<ReadOnlyMemory<byte>> _buffered = [];
     private long _bufferedBytes;
+    private bool _hasLargeMessage; // One large message does not count toward _bufferedBytes.
 
     /// <summary>Called with each subscription that is added (true) or removed (false).</summary>
     public Action<ChannelKind, ByteString, bool>? Changed { get; set; }
@@ -80,7 +82,9 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
             }
 
             _buffered.Add(message);
-            _bufferedBytes += message.Length + MessageOverheadBytes;
+            var isExempt = message.Length > Limits.LargeBytes && !_hasLargeMessage;
+            _hasLargeMessage |= isExempt;
+            _bufferedBytes += isExempt ? 0 : message.Length + MessageOverheadBytes;
             isOverLimit = _bufferedBytes > MaxBufferedBytes;
             if (_buffered.Count > 1 && !isOverLimit)
             {
@@ -104,14 +108,19 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
         // A push differs from a RESP2 array only in its first byte. A MONITOR line is a simple string in both versions.
         foreach (var message in DequeueAll())
         {
-            var buffer = output.GetSpan(message.Length);
-            message.Span.CopyTo(buffer);
+            var copiedBytes = message.Length > Limits.LargeBytes ? 1 : message.Length;
+            var buffer = output.GetSpan(copiedBytes);
+            message.Span[..copiedBytes].CopyTo(buffer);
             if (!isResp3 && buffer[0] == '>')
             {
                 buffer[0] = (byte)'*';
             }
 
-            output.Advance(message.Length);
+            output.Advance(copiedBytes);
+            if (copiedBytes < message.Length)
+            {
+                ReplyWriter.WriteLarge(output, message[copiedBytes..]);
+            }
         }
     }
 
@@ -128,6 +137,7 @@ internal sealed class Subscriber(Action scheduleWrite, Action abortConnection)
             var messages = _buffered;
             _buffered = [];
             _bufferedBytes = 0;
+            _hasLargeMessage = false;
             return messages;
         }
     }

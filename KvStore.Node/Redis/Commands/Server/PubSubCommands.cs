@@ -16,11 +16,7 @@ internal static class PubSubCommands
 
     private const CommandFlags Common = CommandFlags.PubSub | Loading | Stale;
     private const CommandFlags Subscription = Common | NoScript | AllowedWhileSubscribed | Sentinel;
-
-    private static readonly string TooManySubscriptions =
-        $"ERR a client can subscribe to at most {MaxChannels} channels and {MaxPatterns} patterns";
-
-    private static readonly string NameTooLong = $"ERR a channel name can have at most {Limits.MaxNameBytes} bytes";
+    private const string NameTooLong = "ERR the channel name is too long";
 
     public static ExecutableCommand[] All { get; } =
     [
@@ -76,8 +72,9 @@ internal static class PubSubCommands
     // A handler may run more than once, so it only attaches the message to its reply. The reply queue publishes it.
     private static Reply Publish(Arguments request, PublicationKind kind)
     {
-        CommandException.ThrowIf(request[1].Length > Limits.MaxNameBytes, NameTooLong);
-        var publication = new Publication(kind, request[1].ToArray(), request[2].ToArray());
+        CommandException.ThrowIfOverLimit(NameTooLong, request[1].Length, Limits.MaxNameBytes);
+        var body = request.OwnsMemory ? request[2] : request[2].ToArray();
+        var publication = new Publication(kind, request[1].ToArray(), body);
         return new Reply(ReplyKind.ReceiverCount) { Publications = [publication] };
     }
 
@@ -85,8 +82,9 @@ internal static class PubSubCommands
     {
         var maxCount = kind == ChannelKind.Pattern ? MaxPatterns : MaxChannels;
         var newCount = connection.CountSubscriptions(kind) + request.Count - 1;
-        CommandException.ThrowIf(newCount > maxCount, TooManySubscriptions);
-        CommandException.ThrowIf(request.Rest.Any(name => name.Length > Limits.MaxNameBytes), NameTooLong);
+        var unit = kind == ChannelKind.Pattern ? "patterns" : "channels";
+        CommandException.ThrowIfOverLimit("ERR too many subscriptions", newCount, maxCount, unit);
+        CommandException.ThrowIfOverLimit(NameTooLong, request.Rest.Max(name => name.Length), Limits.MaxNameBytes);
 
         var subscriber = connection.GetOrCreateSubscriber();
         var confirmations = new List<Reply>();

@@ -122,9 +122,10 @@ internal static class TrackingCommands
             .Where(option => option.Name == "PREFIX")
             .Select(option => request[option.ArgumentIndex])
             .ToList();
-        CommandException.ThrowIf(
-            existing.Count + added.Count > MaxPrefixes || added.Exists(prefix => prefix.Length > Limits.MaxNameBytes),
-            $"ERR a client can have at most {MaxPrefixes} prefixes, each of up to {Limits.MaxNameBytes} bytes");
+        CommandException.ThrowIfOverLimit(
+            "ERR too many prefixes", existing.Count + added.Count, MaxPrefixes, "prefixes");
+        added.ForEach(prefix =>
+            CommandException.ThrowIfOverLimit("ERR a prefix is too long", prefix.Length, Limits.MaxNameBytes));
         if (added.Count == 0 && existing.Count == 0)
         {
             return [ByteString.Empty]; // The empty prefix matches every key.

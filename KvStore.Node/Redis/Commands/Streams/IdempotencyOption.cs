@@ -23,9 +23,10 @@ internal readonly record struct IdempotencyOption(ReadOnlyMemory<byte> ProducerI
         CommandException.ThrowIf(producerId.IsEmpty, $"ERR syntax error, {keyword} requires a non-empty producer ID");
         CommandException.ThrowIf(
             idempotentId?.IsEmpty == true, $"ERR syntax error, {keyword} requires a non-empty idempotent ID");
-        CommandException.ThrowIf(
-            producerId.Length > Limits.MaxNameBytes || idempotentId?.Length > Limits.MaxNameBytes,
-            $"ERR producer IDs and idempotent IDs are limited to {Limits.MaxNameBytes} bytes");
+        CommandException.ThrowIfOverLimit(
+            "ERR the producer ID or idempotent ID is too long",
+            Math.Max(producerId.Length, idempotentId?.Length ?? 0),
+            Limits.MaxNameBytes);
         return new IdempotencyOption(producerId, idempotentId);
     }
 

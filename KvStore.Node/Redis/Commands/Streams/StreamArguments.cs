@@ -67,9 +67,7 @@ internal static class StreamArguments
     /// <exception cref="CommandException">The name is too long.</exception>
     public static void ValidateName(ReadOnlyMemory<byte> name)
     {
-        if (name.Length > Limits.MaxNameBytes)
-        {
-            throw new CommandException($"ERR group and consumer names are limited to {Limits.MaxNameBytes} bytes");
-        }
+        CommandException.ThrowIfOverLimit(
+            "ERR the group or consumer name is too long", name.Length, Limits.MaxNameBytes);
     }
 }

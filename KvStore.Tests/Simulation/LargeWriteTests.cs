@@ -1,0 +1,125 @@
+using KvStore.Node.Replication;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>
+/// Scenarios with a large write on a slow link (Rule 18). All sizes are scaled down: the write has 60 fragments, and
+/// the leader needs 30 s to send it to five followers, which is far longer than any timeout.
+/// </summary>
+public sealed class LargeWriteTests
+{
+    private const double TransferSeconds = 30;
+
+    private readonly Scenario _cluster = new(writeQuorum: 3, limits: new RaftLimits
+    {
+        MaxEntryBytes = 2_000,
+        FragmentBytes = 1_000,
+        MaxInflightFragments = 2,
+        MaxMessageBytes = 1_000,
+        MaxInflightBytes = 2_000,
+        RetainedLogBytes = 4_000,
+    });
+
+    private readonly Dictionary<ulong, WriteResult> _results = [];
+    private ulong _lastId = 1_000;
+
+    public LargeWriteTests() => _cluster.World.Network.UplinkBytesPerSecond = 10_000;
+
+    [Fact]
+    public void Small_writes_continue_and_no_election_starts_during_a_large_write()
+    {
+        var term = _cluster.GetRaft("leader").Term;
+        var large = SubmitLarge("large");
+        for (var i = 0; i < 10; i++)
+        {
+            var small = Submit("small", KeyOperation.Put);
+            _cluster.Wait(2);
+            Assert.IsType<WriteResult.Success>(_results[small]);
+        }
+
+        Assert.DoesNotContain(large, _results.Keys);
+        _cluster.Wait(TransferSeconds);
+        Assert.IsType<WriteResult.Success>(_results[large]);
+        Assert.All(_cluster.World.Machines, machine => Assert.Equal(term, machine.Replica!.Raft.Term));
+        Simulation.AssertConvergence(_cluster.World);
+    }
+
+    [Fact]
+    public void A_large_write_to_a_key_that_keeps_changing_succeeds()
+    {
+        var large = SubmitLarge("hot");
+        for (var i = 0; i < 2 * TransferSeconds; i++)
+        {
+            _cluster.Wait(1);
+            Submit("hot", KeyOperation.ChangeScores);
+        }
+
+        _cluster.Wait(TransferSeconds);
+        Assert.Contains(large, _results.Keys);
+        Assert.All(_results.Values, result => Assert.IsType<WriteResult.Success>(result));
+        Simulation.AssertConvergence(_cluster.World);
+    }
+
+    [Fact]
+    public void Large_writes_take_turns_and_survive_the_deletion_of_all_keys()
+    {
+        ulong[] large = [SubmitLarge("a"), SubmitLarge("b")];
+        _cluster.Wait(5);
+        Submit("any", KeyOperation.DeleteAll);
+        _cluster.Wait(3 * TransferSeconds);
+
+        Assert.All(large, id => Assert.IsType<WriteResult.Success>(_results[id]));
+        Simulation.AssertConvergence(_cluster.World);
+    }
+
+    [Fact]
+    public void A_large_write_that_loses_its_leader_is_rejected_and_has_no_effect()
+    {
+        var large = SubmitLarge("large");
+        _cluster.Wait(10);
+        _cluster.Partition("follower1 follower2 follower3 follower4 follower5");
+        _cluster.Wait(10);
+        _cluster.AssertWritesResume();
+        _cluster.Heal();
+
+        Assert.IsType<WriteResult.Rejected>(_results[large]);
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Null(_cluster.World.Leader!.Store!.LogTail.Read("large"u8).Value);
+    }
+
+    [Fact]
+    public void Followers_that_restart_or_lose_their_disk_get_a_large_write_from_the_log_or_a_snapshot()
+    {
+        var large = SubmitLarge("large");
+        _cluster.Wait(10);
+        _cluster.Crash("follower1");
+        _cluster.Start("follower1");
+        _cluster.Wait(TransferSeconds);
+        Assert.IsType<WriteResult.Success>(_results[large]);
+
+        _cluster.Write("leader", count: 200); // These push the large write out of the log.
+        var largestChunkBytes = 0;
+        _cluster.World.Network.Filter = (_, _, message) =>
+        {
+            var bytes = (message.Payload as SnapshotChunk)?.CalculateSize() ?? 0;
+            largestChunkBytes = Math.Max(largestChunkBytes, bytes);
+            return true;
+        };
+        _cluster.RestartWithEmptyDisk("follower2");
+
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.InRange(largestChunkBytes, 1_000, 4_000);
+    }
+
+    // Three members of a sorted set, each of which is stored twice.
+    private ulong SubmitLarge(string key) => Submit(key, KeyOperation.ChangeScores, memberBytes: 10_000);
+
+    private ulong Submit(string key, KeyOperation operation, int memberBytes = 1)
+    {
+        var id = ++_lastId;
+        var command = new SimulatedCommand(id, [(key, operation)], RequiresCommit: true, MemberBytes: memberBytes);
+        _cluster.Submit("leader", command, result => _results[id] = result);
+        return id;
+    }
+}

@@ -7,12 +7,15 @@ using KvStore.Tests.Redis;
 
 namespace KvStore.SystemTests.Comparison;
 
-/// <summary>Sends the same random requests to a Redis server and to KvStore, and compares the replies.</summary>
+/// <summary>Sends the same random requests to a Redis server and to KvStore, and compares replies and events.</summary>
 internal sealed class ServerComparison : IDisposable
 {
     private const int StepsPerSeed = 60;
     private const int MaxPrintedWordLength = 100;
     private const string EndMarker = "the end of the replies";
+
+    // This lacks "expired", which Redis also publishes when a read finds an expired key.
+    private const string KeyspaceEvents = "ESg$lshztnoc";
 
     // These change a setting, can allocate without bound, depend on the process, or treat invalid input differently.
     private static readonly string[] ExcludedLuaFunctions =
@@ -34,11 +37,13 @@ internal sealed class ServerComparison : IDisposable
     private readonly TcpClient _client;
     private readonly BufferedStream _stream;
     private readonly RandomRequests _generator;
+    private readonly RedisEventRecorder _events;
 
     public ServerComparison(int port)
     {
         _client = new TcpClient("127.0.0.1", port);
         _stream = new BufferedStream(_client.GetStream());
+        _events = new RedisEventRecorder(port);
         var docs = Execute("COMMAND", "DOCS");
         var functions = Execute("EVAL", RandomScripts.ListFunctions, "0").Items
             .Select(name => name.Text!)
@@ -58,6 +63,7 @@ internal sealed class ServerComparison : IDisposable
     {
         var requests = _generator.Generate(seed, StepsPerSeed);
         var isResp3 = seed % 2 == 1;
+        var events = seed % 4 < 2 ? KeyspaceEvents : "";
         if (FindDifference(requests) is not { } last)
         {
             return null;
@@ -89,12 +95,12 @@ internal sealed class ServerComparison : IDisposable
 
         int? FindDifference(List<string[][]> steps)
         {
-            if (RunOnRedis(steps, isResp3) is not { } expected)
+            if (RunOnRedis(steps, isResp3, events) is not { } expected)
             {
                 return null;
             }
 
-            var actual = RunOnKvStore(steps, isResp3);
+            var actual = RunOnKvStore(steps, isResp3, events);
             var compactSteps = steps.TakeWhile(step => !KnownDifferences.HasLongElement(step)).Count();
             var index = Enumerable.Range(0, steps.Count).FirstOrDefault(
                 i => Normalize(steps[i], expected[i], i < compactSteps)
@@ -108,20 +114,24 @@ internal sealed class ServerComparison : IDisposable
 
         string Describe()
         {
-            var expected = RunOnRedis(requests, isResp3)![^1];
-            var actual = RunOnKvStore(requests, isResp3)[^1];
+            var expected = RunOnRedis(requests, isResp3, events)![^1];
+            var actual = RunOnKvStore(requests, isResp3, events)[^1];
             var lines = requests.Select(step =>
                 string.Join(" ; ", step.Select(request => string.Join(' ', request.Select(Quote)))));
             return $"""
                 Seed {seed}, {(isResp3 ? "RESP3" : "RESP2")}:
                   {string.Join(Environment.NewLine + "  ", lines)}
-                    Redis:   {expected}
-                    KvStore: {actual}
+                    Redis:   {expected} {expected.Events}
+                    KvStore: {actual} {actual.Events}
                 """;
         }
     }
 
-    public void Dispose() => _client.Dispose();
+    public void Dispose()
+    {
+        _client.Dispose();
+        _events.Dispose();
+    }
 
     // Blocking commands run in a transaction, where they do not block.
     private static bool RunsInTransaction(string[][] step) =>
@@ -130,8 +140,8 @@ internal sealed class ServerComparison : IDisposable
     private static string Normalize(string[][] step, ServerReply reply, bool hasListpacks)
     {
         var replies = RunsInTransaction(step) && reply.Items.Count == step.Length ? reply.Items : [reply];
-        return string.Join(
-            ' ', step.Zip(replies, (request, item) => KnownDifferences.Normalize(request, item, hasListpacks)));
+        var normalized = step.Zip(replies, (request, item) => KnownDifferences.Normalize(request, item, hasListpacks));
+        return string.Join(' ', normalized.Append(reply.Events));
     }
 
     private static string Quote(string word)
@@ -146,16 +156,20 @@ internal sealed class ServerComparison : IDisposable
             : $"\"{PrintableText.Escape(RandomKeyspace.ToBytes([word])[0])}\"";
     }
 
-    private static List<ServerReply> RunOnKvStore(List<string[][]> steps, bool isResp3)
+    private static List<ServerReply> RunOnKvStore(List<string[][]> steps, bool isResp3, string events)
     {
         using var store = new CommandHarness { NowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() };
+        store.SetKeyspaceEvents(events);
         return steps.ConvertAll(step =>
         {
             var output = new ArrayBufferWriter<byte>();
             var requests = Array.ConvertAll(step, RandomKeyspace.ToBytes);
             (RunsInTransaction(step) ? store.ExecuteTransaction(requests) : store.Execute(requests[0]))
                 .WriteTo(output, isResp3);
-            return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray()));
+            return ServerReply.Read(new MemoryStream(output.WrittenSpan.ToArray())) with
+            {
+                Events = store.DequeueEvents(),
+            };
         });
     }
 
@@ -167,14 +181,16 @@ internal sealed class ServerComparison : IDisposable
     }
 
     // Returns null if Redis replied twice to a request, because replies can then no longer be matched to requests.
-    private List<ServerReply>? RunOnRedis(List<string[][]> steps, bool isResp3)
+    private List<ServerReply>? RunOnRedis(List<string[][]> steps, bool isResp3, string events)
     {
         Execute("FLUSHALL");
         Execute("SELECT", "0");
         Execute("HELLO", isResp3 ? "3" : "2");
+        Execute("CONFIG", "SET", "notify-keyspace-events", events);
         foreach (var step in steps)
         {
-            string[][] sent = !RunsInTransaction(step) ? step : [["MULTI"], .. step, ["EXEC"]];
+            string[][] requests = !RunsInTransaction(step) ? step : [["MULTI"], .. step, ["EXEC"]];
+            string[][] sent = [.. requests, RedisEventRecorder.Separator];
             Array.ForEach(sent, request => _stream.Write(RequestReaderTests.Encode(RandomKeyspace.ToBytes(request))));
         }
 
@@ -188,7 +204,9 @@ internal sealed class ServerComparison : IDisposable
                 ServerReply.Read(_stream);
             }
 
-            return ServerReply.Read(_stream);
+            var reply = ServerReply.Read(_stream);
+            ServerReply.Read(_stream); // The reply to the separator.
+            return reply with { Events = _events.ReadGroup() };
         });
         while (ServerReply.Read(_stream).Text != EndMarker)
         {

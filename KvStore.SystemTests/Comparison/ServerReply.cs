@@ -6,6 +6,9 @@ namespace KvStore.SystemTests.Comparison;
 /// <param name="Items">The elements of an array or set, or the alternating keys and values of a map.</param>
 internal sealed record ServerReply(char Kind, string? Text, IReadOnlyList<ServerReply> Items)
 {
+    /// <summary>The keyspace events that the request caused.</summary>
+    public string Events { get; init; } = "";
+
     /// <summary>Reads one reply.</summary>
     /// <exception cref="EndOfStreamException">The server closed the connection.</exception>
     public static ServerReply Read(Stream input)

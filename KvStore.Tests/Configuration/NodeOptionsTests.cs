@@ -70,7 +70,7 @@ public sealed class NodeOptionsTests
     [InlineData("REDIS_PORT", "65536")]
     [InlineData("REDIS_PUBLIC_PORT", "0")]
     [InlineData("ALLOW_FLUSH", "yes")]
-    [InlineData("NOTIFY_KEYSPACE_EVENTS", "all")]
+    [InlineData("NOTIFY_KEYSPACE_EVENTS", "true")]
     [InlineData("CACHE_SIZE_MB", "15")]
     [InlineData("CACHE_SIZE_MB", "1G")]
     [InlineData("SOCKETS", "epoll")]

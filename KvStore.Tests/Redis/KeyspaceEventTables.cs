@@ -355,7 +355,7 @@ public static class KeyspaceEventTables
             HINCRBY h bc 1 → subkeyspace@0__:h hincrby|2:bc
             HSETEX h EX 100 FIELDS 1 d 1 → subkeyspace@0__:h hset|1:d, subkeyspace@0__:h hexpire|1:d
             HPERSIST h FIELDS 2 d e → subkeyspace@0__:h hpersist|1:d
-            HSETEX h PXAT 1 FIELDS 1 d 1 → subkeyspace@0__:h hset|1:d, subkeyspace@0__:h hdel|1:d
+            HSETEX h PXAT 1 FIELDS 2 d 1 d 2 → subkeyspace@0__:h hset|1:d,1:d, subkeyspace@0__:h hdel|1:d,1:d
             HPEXPIRE h 50 FIELDS 2 e x; (wait) → subkeyspace@0__:h hexpire|1:e
             (sweep) → subkeyspace@0__:h hexpired|1:e
             HPEXPIRE h 50 FIELDS 1 bc; (wait) → subkeyspace@0__:h hexpire|2:bc

@@ -127,7 +127,14 @@ internal static class FieldExpiryCommands
         hash.Collection.Notify(expiry.ExpiresAtMs == 0 || isPast ? ["hset"] : ["hset", "hexpire"]);
         if (isPast)
         {
-            Array.ForEach(fieldIndexes, index => hash.Remove(request[index]));
+            foreach (var index in fieldIndexes)
+            {
+                if (!hash.Remove(request[index]))
+                {
+                    hash.Collection.TrackField(request[index]); // Redis's event repeats a field that is named twice.
+                }
+            }
+
             hash.Collection.Notify("hdel");
         }
 

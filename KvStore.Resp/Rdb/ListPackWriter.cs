@@ -52,7 +52,7 @@ internal sealed class ListPackWriter
     {
         _count++;
         _elements.Write(encoding);
-        _elements.Write(data);
+        _elements.WriteWithSpareRoom(data);
 
         // The trailing "backlen" lets Redis traverse backward. It has 7 bits per byte, most significant first, and
         // every byte but the first has its high bit set.

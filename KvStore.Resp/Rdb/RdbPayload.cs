@@ -92,7 +92,7 @@ internal static class RdbPayload
 
     /// <summary>Builds a payload from an already serialized value, such as one copied from an RDB file.</summary>
     public static byte[] Wrap(byte type, ReadOnlySpan<byte> value, ushort version) =>
-        AppendFooter([type, .. value], version);
+        Join([type], value, version);
 
     /// <summary>Extracts the source code of each library from a <c>FUNCTION DUMP</c> payload.</summary>
     /// <param name="maxBytes">The limit on the memory that compressed sources may expand to.</param>
@@ -120,14 +120,16 @@ internal static class RdbPayload
             WriteString(output, source.Span);
         }
 
-        return AppendFooter(output.WrittenSpan, FunctionVersion);
+        return Join([], output.WrittenSpan, FunctionVersion);
     }
 
-    private static byte[] AppendFooter(ReadOnlySpan<byte> content, ushort version)
+    // Joins a header, the content and the footer.
+    private static byte[] Join(ReadOnlySpan<byte> header, ReadOnlySpan<byte> content, ushort version)
     {
-        var payload = new byte[content.Length + FooterBytes];
-        content.CopyTo(payload);
-        BinaryPrimitives.WriteUInt16LittleEndian(payload.AsSpan(content.Length), version);
+        var payload = new byte[header.Length + content.Length + FooterBytes];
+        header.CopyTo(payload);
+        content.CopyTo(payload.AsSpan(header.Length));
+        BinaryPrimitives.WriteUInt16LittleEndian(payload.AsSpan(^FooterBytes), version);
         var checksumOffset = payload.Length - sizeof(ulong);
         var checksum = Crc64.HashToUInt64(Checksum, payload.AsSpan(0, checksumOffset));
         BinaryPrimitives.WriteUInt64LittleEndian(payload.AsSpan(checksumOffset), checksum);
@@ -157,7 +159,7 @@ internal static class RdbPayload
     private static void WriteString(ArrayBufferWriter<byte> output, ReadOnlySpan<byte> text)
     {
         WriteLength(output, (ulong)text.Length);
-        output.Write(text);
+        output.WriteWithSpareRoom(text);
     }
 
     private static void WriteScore(ArrayBufferWriter<byte> output, double score)

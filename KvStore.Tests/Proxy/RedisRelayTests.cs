@@ -124,6 +124,11 @@ public sealed class RedisRelayTests
         {
             Assert.EndsWith($" {padding}{i}", await client.ReadReplyAsync(), StringComparison.Ordinal);
         }
+
+        // One value that is larger than the proxy's request log.
+        var value = new string('y', 17 << 20);
+        Assert.Equal("+OK", await client.ExecuteAsync($"SET large {value}"));
+        Assert.True(await client.ExecuteAsync("GET large") == $"${value.Length} {value}");
     }
 
     [Fact]

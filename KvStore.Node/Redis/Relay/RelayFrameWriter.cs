@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Relay;
 
@@ -6,7 +7,7 @@ namespace KvStore.Node.Redis.Relay;
 /// Wraps everything that is written to it in <see cref="RelayFrame.Data"/> frames. It leaves room for the header in
 /// front of each buffer that it hands out, so nothing is copied.
 /// </summary>
-internal sealed class RelayFrameWriter(PipeWriter output) : PipeWriter
+internal sealed class RelayFrameWriter(PipeWriter output) : PipeWriter, ISharingWriter
 {
     private Memory<byte> _frame;
 
@@ -24,6 +25,14 @@ internal sealed class RelayFrameWriter(PipeWriter output) : PipeWriter
         payload.CopyTo(buffer[RelayProtocol.HeaderBytes..]);
         output.Advance(RelayProtocol.HeaderBytes + payload.Length);
         NeedsCheckpoint = kind != RelayFrame.Checkpoint;
+    }
+
+    public void WriteShared(ReadOnlyMemory<byte> bytes)
+    {
+        RelayProtocol.WriteHeader(output.GetSpan(RelayProtocol.HeaderBytes), RelayFrame.Data, bytes.Length);
+        output.Advance(RelayProtocol.HeaderBytes);
+        ReplyWriter.WriteLarge(output, bytes);
+        NeedsCheckpoint = true;
     }
 
     public override Memory<byte> GetMemory(int sizeHint = 0)

@@ -20,6 +20,8 @@ internal struct RowCursor(OrderedRows rows, Transaction txn, KeyRange range, boo
 
     public readonly Row Current => _leaf![_position];
 
+    public readonly RowLocation Location => new(_leaf!, _position);
+
     readonly object IEnumerator.Current => Current;
 
     public readonly RowCursor GetEnumerator() => this;

@@ -1,3 +1,6 @@
+using KvStore.Storage.Transactions;
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage.Types;
 
 /// <summary>
@@ -25,6 +28,43 @@ internal static class InsertionOrder
     /// <summary>Redis's default <c>hash-max-listpack-value</c>, and the same setting of sets and sorted sets.</summary>
     public const int MaxListpackValueBytes = 64;
 
+    /// <summary>Orders the rows of a small collection by their sequence numbers.</summary>
+    /// <param name="offset">Where the sequence number starts in a row's value.</param>
+    /// <param name="withValues">Whether the values count toward the read limit.</param>
+    /// <returns>The rows, among gaps that have no leaf; or null if a row has no sequence number.</returns>
+    public static RowLocation[]? Sort(RowCursor rows, StoredCollection collection, int offset, bool withValues)
+    {
+        var metadata = collection.Metadata;
+
+        // Unless most of the numbers have fallen out of use, they serve as positions, and nothing needs comparing.
+        var isDense = metadata.LastSequence <= 4 * metadata.Count;
+        var sorted = new RowLocation[isDense ? metadata.LastSequence : metadata.Count];
+        Span<long> sequences = stackalloc long[isDense ? 0 : sorted.Length];
+        for (var i = 0; rows.MoveNext(); i++)
+        {
+            var location = rows.Location;
+            if (!withValues)
+            {
+                collection.IgnoreValue(location.Row);
+            }
+
+            var sequence = Decode(location.ValueAndExpiry[offset..], out _);
+            if (sequence == 0)
+            {
+                return null;
+            }
+
+            sorted[isDense ? sequence - 1 : i] = location;
+            if (!isDense)
+            {
+                sequences[i] = sequence;
+            }
+        }
+
+        sequences.Sort(sorted.AsSpan(0, sequences.Length));
+        return sorted;
+    }
+
     /// <summary>Returns a sequence number as a varint, with other bytes before and after it.</summary>
     public static byte[] Encode(ReadOnlySpan<byte> before, long sequence, ReadOnlySpan<byte> after)
     {
@@ -43,6 +83,12 @@ internal static class InsertionOrder
     /// <param name="length">The number of bytes that it occupies.</param>
     public static long Decode(ReadOnlySpan<byte> bytes, out int length)
     {
+        if (bytes is [< 0x80 and var small, ..])
+        {
+            length = 1;
+            return small;
+        }
+
         var rest = bytes;
         var sequence = CollectionMetadata.ReadVarint(ref rest);
         length = bytes.Length - rest.Length;

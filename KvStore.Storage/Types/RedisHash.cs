@@ -40,8 +40,15 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
     /// then the others in insertion order. Any other hash is enumerated lazily, in byte order.
     /// </summary>
     /// <param name="withValues">Whether the values count toward the read limit.</param>
-    public IEnumerable<Row> Fields(bool withValues = true) =>
-        HasSequences && collection.Count <= InsertionOrder.MaxHashFields ? ReadInOrder(withValues) : Scan(withValues);
+    public IEnumerable<Row> Fields(bool withValues = true)
+    {
+        if (!HasSequences || collection.Count > InsertionOrder.MaxHashFields)
+        {
+            return Scan(withValues);
+        }
+
+        return Metadata.NextFieldExpiryMs == 0 ? ReadInInsertionOrder(withValues) : ReadInExpiryOrder(withValues);
+    }
 
     /// <summary>Lazily enumerates the fields that have not expired, in byte order.</summary>
     /// <param name="withValues">Whether the values count toward the read limit.</param>
@@ -134,22 +141,23 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
 
     private RowCursor ScanStored() => collection.Rows.Scan(KeyRange.All, limit: collection.Count);
 
-    private ArraySegment<Row> ReadInOrder(bool withValues)
+    private IEnumerable<Row> ReadInInsertionOrder(bool withValues)
+    {
+        var sorted = InsertionOrder.Sort(ScanStored(), collection, offset: 0, withValues);
+        foreach (var location in sorted!)
+        {
+            if (location.Leaf is not null)
+            {
+                InsertionOrder.Decode(location.ValueAndExpiry, out var length);
+                var stored = location.Row;
+                yield return new Row(stored.Key, stored.Value[length..]);
+            }
+        }
+    }
+
+    private ArraySegment<Row> ReadInExpiryOrder(bool withValues)
     {
         var fields = new Row[collection.Count];
-        if (Metadata.LastSequence == fields.Length && Metadata.NextFieldExpiryMs == 0)
-        {
-            // No field was ever deleted or moved, so the sequence numbers are the positions.
-            foreach (var stored in ScanStored())
-            {
-                collection.IgnoreValue(withValues ? default : stored);
-                var field = Decode(stored, out var sequence);
-                fields[sequence - 1] = field;
-            }
-
-            return fields;
-        }
-
         var sortKeys = new (long ExpiresAtMs, long Sequence)[fields.Length];
         var count = 0;
         foreach (var stored in ScanStored())

@@ -52,10 +52,18 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
     /// <summary>
     /// Enumerates the members. A small set has Redis's order. Any other set is enumerated lazily, in byte order.
     /// </summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Enumerate() =>
-        Count <= (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers)
-            ? ReadInOrder()
-            : Scan();
+    public IEnumerable<ReadOnlyMemory<byte>> Enumerate()
+    {
+        if (Count > (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers))
+        {
+            return Scan();
+        }
+
+        var rows = Collection.Rows.Scan(MemberRows, limit: Count);
+        return HasSequences && InsertionOrder.Sort(rows, Collection, SlotElementBytes, withValues: true) is { } sorted
+            ? GetMembers(sorted)
+            : ReadInOrder();
+    }
 
     /// <summary>Lazily enumerates the members in byte order.</summary>
     /// <inheritdoc cref="OrderedRows.Scan"/>
@@ -137,6 +145,17 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
         element[0] = SlotTag;
         BinaryPrimitives.WriteInt64BigEndian(element.AsSpan(1), slot);
         return element;
+    }
+
+    private static IEnumerable<ReadOnlyMemory<byte>> GetMembers(RowLocation[] locations)
+    {
+        foreach (var location in locations)
+        {
+            if (location.Leaf is not null)
+            {
+                yield return GetMember(location.Row);
+            }
+        }
     }
 
     private static long GetSequence(ReadOnlyMemory<byte> memberValue) =>

@@ -81,6 +81,24 @@ public sealed class ElementOrderTests
     }
 
     [Fact]
+    public void The_order_survives_many_deletions()
+    {
+        using var store = new CommandHarness();
+        store.Run("HSET", "h", "z", "v", "m", "v");
+        store.Run("SADD", "s", "z", "m");
+        for (var i = 0; i < 200; i++)
+        {
+            store.Run("HDEL", "h", "a");
+            store.Run("HSET", "h", "a", "v");
+            store.Run("SREM", "s", "a");
+            store.Run("SADD", "s", "a");
+        }
+
+        Assert.Equal(["z", "v", "m", "v", "a", "v"], store.Execute("HGETALL", "h").AsStrings());
+        Assert.Equal(["z", "m", "a"], store.Execute("SMEMBERS", "s").AsStrings());
+    }
+
+    [Fact]
     public void Dump_and_restore_keep_the_order()
     {
         using var store = new CommandHarness();

@@ -11,6 +11,7 @@ internal static class SuiteCommand
     private const int MaxOutputLength = 600;
 
     // The test files that cover what applications use and can run on an external server, by row of the table.
+    // The tracking tests are left out: one late invalidation shifts the replies that all later tests read.
     private static readonly string[][] Rows =
     [
         ["type/string", "type/incr", "keyspace", "expire", "scan"],
@@ -18,7 +19,7 @@ internal static class SuiteCommand
         ["type/stream", "type/stream-cgroups"],
         ["bitops", "bitfield", "geo", "hyperloglog"],
         ["scripting", "functions", "multi"],
-        ["pubsub", "tracking"],
+        ["pubsub"],
         ["dump", "protocol", "quit", "other"],
     ];
 

@@ -74,7 +74,8 @@ internal sealed class Importer
         var copied = Copy(replication?.Snapshot.ReadKeys() ?? Scan(source, sizes), () => keyCount);
         if (replication is not null)
         {
-            replication.StartForwarding(new WriteForwarder(_target, _databases, _cancellationToken));
+            var streamDatabase = replication.Snapshot.StreamDatabase;
+            replication.StartForwarding(new WriteForwarder(_target, _databases, streamDatabase, _cancellationToken));
             StreamWrites(replication, source, stopStreaming);
         }
 

@@ -11,8 +11,7 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
 
     private RespClient? _leader;
 
-    /// <summary>The database in which <see cref="Send"/> starts, also after a reconnection.</summary>
-    /// <remarks>A pipeline that contains <c>SELECT</c> must end by selecting this database again.</remarks>
+    /// <summary>The database of the commands. <see cref="Send"/> sends none until the target selects it.</summary>
     public int Database { get; set; }
 
     /// <summary>Sends a pipeline of commands and returns one reply for each.</summary>

@@ -8,23 +8,29 @@ namespace KvStore.Cli.Import;
 /// thread-safe, except for <see cref="DeferredCount"/>.
 /// </summary>
 /// <remarks>
+/// <para>
+/// Each database has a pipeline of its own, because the writes behind a pipelined <c>SELECT</c> that fails would land
+/// in another database. Writes to different databases commute; a command that spans databases is sent on its own.
+/// </para>
+/// <para>
 /// A command that brings data in from a database that is not copied cannot be replayed, because the target does not
 /// have that data. It is deferred to verification, which copies whatever the target lacks.
+/// </para>
 /// </remarks>
-internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases, CancellationToken cancellationToken)
-    : IDisposable
+/// <param name="streamDatabase">The source's database at the start of the stream.</param>
+internal sealed class WriteForwarder(
+    ImportTarget target, DatabaseMap databases, int streamDatabase, CancellationToken cancellationToken) : IDisposable
 {
     private const int MaxBatchCommands = 1_000;
     private const int MaxBatchBytes = 1 << 20;
 
     private readonly TargetConnection _connection = new(target, cancellationToken);
-    private readonly ArrayBufferWriter<byte> _batch = new();
-    private int _batchCount;
-    private int _batchDatabase; // The target's database at the end of the batch.
-    private int? _selected = databases.ToTarget(0); // The target's database for the one that the stream has selected.
+    private readonly List<(int Database, byte[] Encoded)> _batch = [];
+    private long _batchBytes;
+    private int? _selected = databases.ToTarget(streamDatabase); // The target's database for the stream's current one.
     private int _deferredCount;
 
-    public bool IsBatchFull => _batchCount >= MaxBatchCommands || _batch.WrittenCount > MaxBatchBytes;
+    public bool IsBatchFull => _batch.Count >= MaxBatchCommands || _batchBytes > MaxBatchBytes;
 
     /// <summary>How many commands have been deferred to verification so far.</summary>
     public int DeferredCount => Volatile.Read(ref _deferredCount);
@@ -41,7 +47,7 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
                 _selected = ToTarget(command[1]);
                 break;
             case "FUNCTION" or "SCRIPT": // These belong to no database.
-                Append(_batchDatabase, command);
+                Execute(database: 0, command);
                 break;
             case "MOVE":
                 Move(command);
@@ -59,9 +65,7 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
                 Clear(database);
                 break;
             case var _ when _selected is { } database:
-                SelectInBatch(database);
-                _batch.Write(encoded);
-                _batchCount++;
+                AppendEncoded(database, encoded);
                 break;
         }
     }
@@ -69,13 +73,15 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
     /// <summary>Sends the batch, and waits for its replies. Verification finds the effects of any errors.</summary>
     public void Flush()
     {
-        if (_batchCount > 0)
+        foreach (var writes in _batch.GroupBy(write => write.Database, write => write.Encoded))
         {
-            SelectInBatch(_connection.Database);
-            _connection.Send(_batchCount, client => client.EnqueueRaw(_batch.WrittenSpan));
-            _batch.ResetWrittenCount();
-            _batchCount = 0;
+            var pipeline = writes.ToList();
+            _connection.Database = writes.Key;
+            _connection.Send(pipeline.Count, client => pipeline.ForEach(encoded => client.EnqueueRaw(encoded)));
         }
+
+        _batch.Clear();
+        _batchBytes = 0;
     }
 
     public void Dispose() => _connection.Dispose();
@@ -91,7 +97,7 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
         switch (_selected, ToTarget(command[2]))
         {
             case ({ } from, { } to):
-                Append(from, command[0], command[1], RdbReader.FormatInteger(to));
+                Execute(from, command[0], command[1], RdbReader.FormatInteger(to));
                 break;
             case ({ } from, null):
                 Append(from, Encode("DEL"), command[1]);
@@ -117,8 +123,11 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
 
         switch (_selected, destination)
         {
-            case ({ } from, not null):
+            case ({ } from, { } to) when from == to:
                 Append(from, command);
+                break;
+            case ({ } from, not null):
+                Execute(from, command);
                 break;
             case (null, not null):
                 Defer();
@@ -191,24 +200,19 @@ internal sealed class WriteForwarder(ImportTarget target, DatabaseMap databases,
     {
         Flush();
         _connection.Database = database;
-        _batchDatabase = database;
         return _connection.Send(1, client => client.Enqueue(command))[0];
     }
 
     private void Append(int database, params ReadOnlySpan<ReadOnlyMemory<byte>> command)
     {
-        SelectInBatch(database);
-        RespClient.WriteCommand(_batch, command);
-        _batchCount++;
+        var encoded = new ArrayBufferWriter<byte>();
+        RespClient.WriteCommand(encoded, command);
+        AppendEncoded(database, encoded.WrittenSpan);
     }
 
-    // SELECT is pipelined, because a stream can alternate between databases with every command.
-    private void SelectInBatch(int database)
+    private void AppendEncoded(int database, ReadOnlySpan<byte> encoded)
     {
-        if (database != _batchDatabase)
-        {
-            _batchDatabase = database;
-            Append(database, Encode("SELECT"), RdbReader.FormatInteger(database));
-        }
+        _batch.Add((database, encoded.ToArray()));
+        _batchBytes += encoded.Length;
     }
 }

@@ -11,6 +11,12 @@ internal sealed class RdbFile(RdbReader input)
     /// <summary>The file's hint at the number of keys in the databases reached so far, or 0 if it has none.</summary>
     public long EstimatedKeyCount { get; private set; }
 
+    /// <summary>
+    /// The database in which the replication stream continues after this snapshot. A replica passes its master's stream
+    /// on unchanged, so no <c>SELECT</c> may ever name that database.
+    /// </summary>
+    public int StreamDatabase { get; private set; }
+
     /// <summary>The source code of each function library.</summary>
     public List<ReadOnlyMemory<byte>> Functions { get; } = [];
 
@@ -39,9 +45,8 @@ internal sealed class RdbFile(RdbReader input)
                     EstimatedKeyCount += (long)input.ReadLength();
                     input.ReadLength(); // The number of keys with a TTL.
                     break;
-                case RdbOpcode.Aux: // A name and a value, such as the server's version.
-                    input.ReadString();
-                    input.ReadString();
+                case RdbOpcode.Aux:
+                    ReadAuxField();
                     break;
                 case RdbOpcode.LfuFrequency:
                     input.ReadByte();
@@ -75,6 +80,18 @@ internal sealed class RdbFile(RdbReader input)
 
     // Redis takes -1 for no TTL, and any other time up to 0 for a time that has passed.
     private static long ToExpiry(long timeMs) => timeMs == -1 ? 0 : Math.Max(1, timeMs);
+
+    // A name and a value, such as the server's version.
+    private void ReadAuxField()
+    {
+        var isStreamDatabase = input.ReadString().Span.SequenceEqual("repl-stream-db"u8);
+        var value = input.ReadString();
+        if (isStreamDatabase
+            && int.TryParse(value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var number))
+        {
+            StreamDatabase = number;
+        }
+    }
 
     // The header is nine bytes: "REDIS" and four digits, or "VALKEY" and three.
     private ushort ReadVersion()

@@ -132,6 +132,30 @@ public sealed class ImportTests(FlushableCluster cluster)
     }
 
     [Fact]
+    public async Task The_stream_of_a_replica_continues_in_the_database_that_its_master_had_selected()
+    {
+        await using var master =
+            await RedisServer.StartAsync(Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0");
+        await using var replica = await RedisServer.StartAsync(
+            Prerequisites.RedisServer, "--repl-diskless-sync-delay", "0", "--replicaof", $"127.0.0.1 {master.Port}");
+        await FlushClusterAsync();
+        using var writer = await RedisClient.ConnectAsync(master.Port);
+        using var source = await RedisClient.ConnectAsync(replica.Port);
+        using var target = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await Eventually.IsTrueAsync("the replica to be online", () => HasOnlineReplicaAsync(writer));
+        await RunAsync(writer, "SELECT 3; SET early 1; WAIT 1 0");
+        using var interrupt = new CancellationTokenSource();
+        var import = KvStoreCli.RunAsync(["import", GetAddress(replica.Port), "--to", Target], [], interrupt.Token);
+        await Eventually.IsTrueAsync("the snapshot to be sent", () => HasOnlineReplicaAsync(source));
+
+        await RunAsync(writer, "SET late 1; WAIT 1 0");
+        await interrupt.CancelAsync();
+
+        (await import).AssertSuccess();
+        Assert.Equal("0 0 0 2 0 0 0 0", await GetSizesAsync(target));
+    }
+
+    [Fact]
     public async Task An_import_continues_after_the_leader_that_it_was_given_stops()
     {
         await using var server =

@@ -1,3 +1,4 @@
+using KvStore.Cli.Import;
 using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
@@ -156,6 +157,30 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         var rejected = await KvStoreCli.RunAsync(["import", Target, "--to", $"rediss://:guess@{address}"], environment);
         rejected.AssertError(1, "WRONGPASS");
         Assert.DoesNotContain("guess", rejected.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Streamed_writes_wait_while_the_target_refuses_to_select_their_database()
+    {
+        // The ACL stands in for a new leader whose release has only database 0.
+        await ExecuteOnTargetAsync("ACL SETUSER importer reset on >pw ~* +@all");
+        var address = new Uri($"redis://importer:pw@127.0.0.1:{cluster.GetRedisPort("leader")}");
+        var target = new ImportTarget(new RedisEndpoint(address, Certificates: null));
+        var databases = new DatabaseMap(namedSource: null, namedTarget: null, target, CancellationToken.None);
+        using var forwarder = new WriteForwarder(target, databases, streamDatabase: 1, CancellationToken.None);
+        forwarder.Add(["SET"u8.ToArray(), "k"u8.ToArray(), "v"u8.ToArray()], RedisClient.Encode("SET k v"));
+        await ExecuteOnTargetAsync("ACL SETUSER importer -select");
+
+        var flush = Task.Run(forwarder.Flush);
+        await Eventually.IsTrueAsync(
+            "SELECT to be refused",
+            async () => (await ExecuteOnTargetAsync("ACL LOG")).Contains("importer", StringComparison.Ordinal));
+        await ExecuteOnTargetAsync("ACL SETUSER importer +select");
+        await flush;
+
+        await ExecuteOnTargetAsync("ACL DELUSER importer");
+        Assert.Equal(":0", await ExecuteOnTargetAsync("EXISTS k"));
+        Assert.Equal(":1", await ExecuteOnTargetAsync("EXISTS k", database: 1));
     }
 
     [Fact]

@@ -50,6 +50,8 @@ public abstract class DatabaseScenarios : IAsyncLifetime
     [InlineData("*-1", "SET missing 1")]
     [InlineData("*1 +OK", "SELECT 2", "SET missing 1")]
     [InlineData("*-1", "SELECT 1", "SET missing 1", "SWAPDB 0 1")]
+    [InlineData("*-1", "SET missing 1", "SWAPDB 0 1")]
+    [InlineData("*-1", "SELECT 1", "SET other 1", "SELECT 0", "SET missing 1", "FLUSHDB")]
     [InlineData("*1 +OK", "SWAPDB 0 1")]
     [InlineData("*1 +OK", "FLUSHDB")]
     public async Task A_watch_stays_with_its_database(string reply, params string[] interference)

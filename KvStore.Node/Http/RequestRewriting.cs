@@ -21,7 +21,9 @@ internal static class RequestRewriting
     public static IApplicationBuilder UseRequestRewriting(this IApplicationBuilder app) => app.Use(RewriteAsync);
 
     /// <summary>Returns the decoded key of a request to <c>/keys/{key}</c>.</summary>
-    public static byte[] GetKey(this HttpContext context) => (byte[])context.Items[KeyItem]!;
+    /// <exception cref="ApiException">404: the request names no key.</exception>
+    public static byte[] GetKey(this HttpContext context) =>
+        (byte[]?)context.Items[KeyItem] ?? throw new ApiException(ReadEndpoints.KeyNotFound);
 
     /// <summary>Finds the percent-encoded key in the raw request target.</summary>
     /// <returns>False if the raw path does not start with <c>/keys/</c>.</returns>
@@ -72,7 +74,8 @@ internal static class RequestRewriting
             return matchesKeyRoute ? LeaderRouting.NotFound.ExecuteAsync(context) : next(context);
         }
 
-        context.Items[KeyItem] = DecodeKey(encodedKey);
+        // A script with an unset variable in /keys/$name must not delete the empty key of a Redis client.
+        context.Items[KeyItem] = encodedKey.IsEmpty ? null : DecodeKey(encodedKey);
         request.Path = PlaceholderPath;
         return next(context);
     }

@@ -83,6 +83,18 @@ public sealed class BinaryKeyTests(FlushableCluster cluster)
         }
     }
 
+    [Fact]
+    public async Task A_path_without_a_key_does_not_name_the_empty_key()
+    {
+        using var redis = await ConnectToEmptyDatabaseAsync(0);
+        await WriteKeysAsync(redis);
+
+        (await Client.FetchAsync("/keys/")).AssertKeyNotFound();
+        (await Client.RequestAsync(HttpMethod.Delete, "/keys/")).AssertKeyNotFound();
+
+        (await Client.FetchAsync("/keys/?key_base64=")).AssertOk();
+    }
+
     [Theory]
     [InlineData("++++")]
     [InlineData("----")]

@@ -118,6 +118,9 @@ public sealed class DatabaseTests
             LRANGE "" 0 -1 → *2 $1 1 $1 2
             DEL k l → :2
             RANDOMKEY → $0
+            DEL "" → :1
+            XGROUP CREATE "" "" 0 MKSTREAM → +OK
+            XREADGROUP GROUP "" "" STREAMS "" > → *-1
             """
         },
     };

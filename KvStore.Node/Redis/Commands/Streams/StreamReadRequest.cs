@@ -30,6 +30,8 @@ internal sealed record StreamReadRequest(
     private static readonly string[] ReadOptions = ["COUNT 1", "BLOCK 1"];
     private static readonly string[] GroupReadOptions = ["COUNT 1", "BLOCK 1", "GROUP 2", "NOACK", "CLAIM 1"];
 
+    private bool IsGroupRead { get; init; }
+
     /// <summary>Returns the keys, which are the first half of the arguments after <c>STREAMS</c>.</summary>
     public static IEnumerable<ReadOnlyMemory<byte>> FindKeys(Arguments request, bool isGroup)
     {
@@ -53,7 +55,7 @@ internal sealed record StreamReadRequest(
         var (keyCount, remainder) = Math.DivRem(request.Count - firstKey, 2);
         CommandException.ThrowIf(keyCount == 0 || remainder != 0, isGroup ? UnbalancedGroupRead : UnbalancedRead);
         var group = options["GROUP"].GetValueOrDefault();
-        CommandException.ThrowIf(isGroup && group.IsEmpty, "ERR Missing GROUP option for XREADGROUP");
+        CommandException.ThrowIf(isGroup && !options.Has("GROUP"), "ERR Missing GROUP option for XREADGROUP");
         var consumer = isGroup ? request[options.ArgumentIndex("GROUP") + 1] : default;
         var streams = new List<(ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Id)>(keyCount);
         for (var i = firstKey; i < firstKey + keyCount; i++)
@@ -66,7 +68,10 @@ internal sealed record StreamReadRequest(
         var claimMinIdleMs = options.GetInteger("CLAIM", "ERR min-idle-time is not an integer or out of range");
         CommandException.ThrowIf(claimMinIdleMs < 0, "ERR min-idle-time must be a positive integer");
         return new StreamReadRequest(
-            blockMs, count > 0 ? count : long.MaxValue, group, consumer, options.Has("NOACK"), streams, claimMinIdleMs);
+            blockMs, count > 0 ? count : long.MaxValue, group, consumer, options.Has("NOACK"), streams, claimMinIdleMs)
+        {
+            IsGroupRead = isGroup,
+        };
     }
 
     /// <summary>Describes what the client waits for, or returns null if the request has no <c>BLOCK</c>.</summary>
@@ -85,7 +90,7 @@ internal sealed record StreamReadRequest(
         }
 
         // A group read wakes on any change to the key, because deleting the stream must fail it with NOGROUP.
-        var awaitedType = Group.IsEmpty ? DataType.Stream : (DataType?)null;
+        var awaitedType = IsGroupRead ? (DataType?)null : DataType.Stream;
         var keys = Streams.Select(stream => stream.Key);
         return new KeyWait(awaitedType, keys, KeyWait.ToTimeout(timeoutMs / 1_000.0)) { Handler = handler };
     }

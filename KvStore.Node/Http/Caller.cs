@@ -61,7 +61,7 @@ internal sealed class Caller
 
     /// <summary>
     /// Returns the database that the parameter <c>db</c> names, or 0 by default. Any other database needs the
-    /// permission for <c>SELECT</c>, whose denial is how an ACL confines a user to database 0.
+    /// permission for <c>SELECT</c>, as it does for a Redis client.
     /// </summary>
     /// <exception cref="ApiException">422: there is no such database. 403: the ACL denies <c>SELECT</c>.</exception>
     public int SelectDatabase()

@@ -49,6 +49,7 @@ internal sealed partial class PeerConnectionManager(
         ConnectTimeout = ConnectTimeout,
         ActivityHeadersPropagator = null,
         UseProxy = false,
+        PooledConnectionLifetime = TimeSpan.Zero, // A refused connection would keep presenting a replaced certificate.
         ConnectCallback = (context, cancellationToken) => OpenStreamAsync(options, loop, context, cancellationToken),
     });
 

@@ -89,6 +89,25 @@ public sealed class TlsTests : IDisposable
         await cluster.WaitUntilHealthyAsync();
     }
 
+    [Fact]
+    public async Task A_node_that_was_refused_as_the_TLS_client_presents_its_replaced_certificate()
+    {
+        using var untrusted = new TestCertificateAuthority("untrusted authority");
+        var settings = untrusted.IssueNodeSettings(Host);
+        settings["TLS_CA_CERT_FILE"] = _authority.CaCertificateFile;
+        await using var cluster = await TestCluster.StartAsync(CreateCluster(size: 2));
+        await cluster.StopNodeAsync("leader");
+        var refused = await cluster.StartNodeAsync("leader", settings);
+        await Eventually.IsTrueAsync(
+            "the node is refused",
+            async () => (await refused.Client.FetchAsync("/replication")).Text
+                .Contains("was not issued by a trusted CA", StringComparison.Ordinal));
+
+        _authority.WriteCertificate(settings["TLS_CERT_FILE"], Host);
+
+        await cluster.WaitUntilHealthyAsync();
+    }
+
     private TestCluster CreateCluster(int size) =>
         new() { Size = size, Scheme = "https", Settings = _authority.IssueNodeSettings(Host) };
 }

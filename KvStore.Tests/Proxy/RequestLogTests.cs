@@ -8,6 +8,7 @@ public sealed class RequestLogTests
     [InlineData("", "GET a\r\nPING\r\nSUBSCRIBE c\r\n", true)]
     [InlineData("", "GET a\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n", false)]
     [InlineData("", "GET a\r\nincr a\r\n", false)]
+    [InlineData("", "GET a\r\n\r\n", true)]
     [InlineData("", "PUBLISH c m\r\n", false)]
     [InlineData("", "EVAL script 0\r\n", false)]
     [InlineData("", "CLIENT KILL ID 1\r\n", false)]

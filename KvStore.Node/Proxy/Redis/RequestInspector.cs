@@ -37,20 +37,20 @@ internal static class RequestInspector
         }
     }
 
-    // Whatever the reader stops at counts as a write. It need not be incomplete: it can also be too large to examine.
+    // Whatever the reader stops at counts as a write. Empty lines, which get no reply, are skipped.
     private static bool AreRepeatable(ReadOnlyMemory<byte> bytes)
     {
         var reader = new RequestReader();
         var input = new ReadOnlySequence<byte>(bytes);
-        while (!input.IsEmpty)
+        while (reader.TryRead(ref input, out var request))
         {
-            if (!reader.TryRead(ref input, out var request) || !IsRepeatable(request))
+            if (!IsRepeatable(request))
             {
                 return false;
             }
         }
 
-        return true;
+        return input.IsEmpty;
     }
 
     private static bool IsRepeatable(Arguments request) => BuiltInCommands.Table.Find(request[0].Span) switch

@@ -12,7 +12,11 @@ namespace KvStore.Node.Proxy;
 /// be able to send the body again, and the target contains a key whose every byte counts.
 /// </remarks>
 internal sealed class HttpRelay(
-    ProxyOptions options, LeaderTracker tracker, IHostApplicationLifetime lifetime, TimeProvider time) : IDisposable
+    ProxyOptions options,
+    LeaderTracker tracker,
+    ProxyMetrics metrics,
+    IHostApplicationLifetime lifetime,
+    TimeProvider time) : IDisposable
 {
     /// <summary>How long a probe waits for a leader. Orchestrators give up after a few seconds.</summary>
     public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(1);
@@ -52,6 +56,11 @@ internal sealed class HttpRelay(
 
             tracker.ReportFailure(leader);
             remaining = timeout - time.GetElapsedTime(startedAt);
+        }
+
+        if (!isProbe)
+        {
+            metrics.RecordHttpTimeout();
         }
 
         await (isProbe ? Unhealthy() : NoLeader()).ExecuteAsync(context);
@@ -104,6 +113,7 @@ internal sealed class HttpRelay(
             }
 
             tracker.ReportFailure(leader);
+            metrics.RecordHttpUnknownOutcome();
             await UnknownOutcome(leader).ExecuteAsync(context);
             return true;
         }

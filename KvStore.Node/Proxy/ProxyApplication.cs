@@ -26,6 +26,7 @@ internal static class ProxyApplication
         builder.Services.AddSingleton(options);
         builder.Services.AddSingleton(TimeProvider.System);
         builder.Services.AddSingleton(_ => new SocketThreads(!options.UsesRuntimeSockets));
+        builder.Services.AddSingleton<ProxyMetrics>();
         builder.Services.AddSingleton<LeaderTracker>();
         builder.Services.AddHostedService(provider => provider.GetRequiredService<LeaderTracker>());
         builder.Services.AddSingleton<RedisBinding>();

@@ -46,6 +46,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         var response = await _proxy.Client.RequestAsync(HttpMethod.Parse(method), "/keys/city");
 
         AssertUnknownOutcome(response);
+        await _proxy.WaitForMetricAsync("unknown_outcomes.*http", 1);
     }
 
     [Fact]
@@ -131,6 +132,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         Assert.Equal("unhealthy", (await health).AssertJson(HttpStatusCode.ServiceUnavailable).GetString("status"));
         (await readiness).AssertJson(HttpStatusCode.ServiceUnavailable);
         Assert.Equal(0, _requestCount);
+        await proxy.WaitForMetricAsync("leader_timeouts.*http", 1);
     }
 
     private void AssertUnknownOutcome(ApiResponse response)

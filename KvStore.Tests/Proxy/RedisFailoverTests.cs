@@ -1,3 +1,4 @@
+using System.Net.Security;
 using KvStore.Node.Replication;
 using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
@@ -161,6 +162,67 @@ public sealed class RedisFailoverTests
         Assert.Null(await committer.ReadReplyAsync());
         Assert.Null(await worker.ReadReplyAsync());
         Assert.Equal("$1 2", await reader.ExecuteAsync("GET n"));
+        await test.Proxy.WaitForMetricAsync("unknown_outcomes.*redis", 3);
+        await test.Proxy.WaitForMetricAsync("redis_moves", 1);
+        await test.Proxy.WaitForMetricAsync("redis_clients", 1);
+    }
+
+    [Fact]
+    public async Task A_busy_subscriber_is_answered_after_the_proxy_has_retired_a_leader_that_still_leads()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var subscriber = await test.ConnectAsync("SUBSCRIBE news");
+        var publisher = await test.ConnectToNodeAsync("leader");
+        var retired = test.Proxy.Tracker.Current!.Retired;
+        test.Link.HidesRedisListener = true;
+        await Eventually.IsTrueAsync("a poll", () => PublishAndCheckAsync(() => retired.IsCancellationRequested));
+        test.Link.HidesRedisListener = false;
+
+        await subscriber.SendAsync(RedisClient.Encode("PING"));
+
+        var pong = SkipMessagesAsync();
+        await Eventually.IsTrueAsync("the reply", () => PublishAndCheckAsync(() => pong.IsCompleted));
+        Assert.Contains("pong", await pong, StringComparison.Ordinal);
+
+        async Task<bool> PublishAndCheckAsync(Func<bool> condition)
+        {
+            await publisher.ExecuteAsync("PUBLISH news hello");
+            return condition();
+        }
+
+        async Task<string?> SkipMessagesAsync()
+        {
+            var reply = await subscriber.ReadReplyAsync();
+            return reply?.EndsWith(" hello", StringComparison.Ordinal) == true ? await SkipMessagesAsync() : reply;
+        }
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("runtime")]
+    public async Task Sessions_move_over_TLS(string sockets)
+    {
+        using var authority = new TestCertificateAuthority("trusted authority");
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+        await using var proxy = await TestProxy.StartAsync(cluster, new() { ["SOCKETS"] = sockets });
+        var tls = new SslClientAuthenticationOptions
+        {
+            TargetHost = "127.0.0.1",
+            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+        };
+        using var worker = await RedisClient.ConnectAsync(proxy.RedisPort, tls);
+        using var client = await RedisClient.ConnectAsync(proxy.RedisPort, tls);
+        Assert.Equal("+OK", await worker.ExecuteAsync("SELECT 1"));
+        Assert.Equal("+OK", await client.ExecuteAsync("SELECT 1"));
+        await worker.SendAsync(RedisClient.Encode("BRPOP jobs 0"));
+
+        await cluster.Leader.Services.GetRequiredService<ReplicationLoop>()
+            .ResignLeadershipAsync(TimeSpan.FromSeconds(60));
+
+        await proxy.WaitForMetricAsync("redis_moves", 2);
+        Assert.Equal(":1", await client.ExecuteAsync("LPUSH jobs job"));
+        Assert.Equal("*2 $4 jobs $3 job", await worker.ReadReplyAsync());
     }
 
     [Fact]
@@ -203,6 +265,7 @@ public sealed class RedisFailoverTests
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Equal(Error, await client.ReadReplyAsync());
         Assert.Null(await client.ReadReplyAsync());
+        await test.Proxy.WaitForMetricAsync("leader_timeouts.*redis", 1);
 
         await test.TransferLeadershipAsync("follower1");
         await Eventually.IsTrueAsync("the idle client to move", async () =>

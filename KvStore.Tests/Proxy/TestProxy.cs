@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using KvStore.Node.Proxy;
 using KvStore.Tests.Api;
 using Microsoft.AspNetCore.Builder;
@@ -70,6 +71,12 @@ public sealed class TestProxy : IAsyncDisposable
             throw;
         }
     }
+
+    /// <summary>Waits until <c>/metrics</c> has a value for a series, which is given as a regular expression.</summary>
+    public Task WaitForMetricAsync(string series, int value) => Eventually.IsTrueAsync(
+        $"{series} to be {value}",
+        async () => Regex.IsMatch(
+            await Client.GetStringAsync("/metrics"), $@"(?m)^kvstore_proxy_{series}\S* {value}\b"));
 
     public async ValueTask DisposeAsync()
     {

@@ -14,33 +14,25 @@ internal sealed partial class ClientSession
     private const int MaxRestoreAttempts = 10;
 
     private static readonly TimeSpan AttachTimeout = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan MinRetryDelay = TimeSpan.FromMilliseconds(10);
-    private static readonly TimeSpan MaxRetryDelay = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(250);
 
     private int _remainingRestoreAttempts;
+
+    private static bool IsAttachFailure(Exception e) => IsConnectionFailure(e) || e is AuthenticationException;
 
     // Returns null if the client must be disconnected. An idle client waits indefinitely.
     private async Task<LeaderConnection?> AttachAsync()
     {
         _remainingRestoreAttempts = MaxRestoreAttempts;
-
-        // The first attempt ignores a client that has closed its side, because such a client can still read replies.
-        var leader = endpoint.Tracker.Current;
-        if (leader is not null && await TryAttachAsync(leader, endpoint.Stopping) is { } connection)
-        {
-            return connection;
-        }
-
-        // A client that gives up while it waits may retry elsewhere, so its requests must not be executed later.
-        using var deadline =
-            CancellationTokenSource.CreateLinkedTokenSource(client.ConnectionClosed, endpoint.Stopping);
         _shouldStopReading = false;
-        var timing = StartTimeoutAtFirstRequestAsync(deadline);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(endpoint.Stopping);
+        using var urgent = new CancellationTokenSource();
+        var timing = StartTimeoutAtFirstRequestAsync(deadline, urgent);
         try
         {
-            return await RetryAttachAsync(leader, deadline.Token);
+            return await RetryAttachAsync(_state.HasSubscriptions ? new(canceled: true) : urgent.Token, deadline.Token);
         }
-        catch (OperationCanceledException) when (deadline.IsCancellationRequested)
+        catch (OperationCanceledException)
         {
             // The waiting requests are rejected below, when nothing else reads the input.
         }
@@ -50,73 +42,96 @@ internal sealed partial class ClientSession
             await timing;
         }
 
-        RejectWaitingRequests();
+        if (deadline.IsCancellationRequested && !endpoint.Stopping.IsCancellationRequested && !_isClientDone)
+        {
+            endpoint.Metrics.RecordRedisTimeout();
+        }
+
+        RejectWaitingRequests(hasTimedOut: deadline.IsCancellationRequested);
         return null;
     }
 
-    private async Task<LeaderConnection?> RetryAttachAsync(Leader? failedLeader, CancellationToken deadline)
+    private async Task<LeaderConnection?> RetryAttachAsync(CancellationToken urgent, CancellationToken deadline)
     {
-        var delay = MinRetryDelay;
-        while (_remainingRestoreAttempts > 0)
+        // The first attempt ignores a client that has closed its side, because such a client can still read replies.
+        var connection = endpoint.Tracker.Current is { } known ? await TryAttachAsync(known, urgent, deadline) : null;
+        if (connection is not null)
         {
-            if (failedLeader is not null)
-            {
-                await Task.Delay(delay, failedLeader.Retired).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                delay = delay * 2 < MaxRetryDelay ? delay * 2 : MaxRetryDelay;
-            }
-
-            deadline.ThrowIfCancellationRequested();
-            var leader = await endpoint.Tracker.WaitForLeaderAsync(endpoint.Options.LeaderTimeout, deadline);
-            if (leader is not null && await TryAttachAsync(leader, deadline) is { } connection)
-            {
-                return connection;
-            }
-
-            failedLeader = leader;
+            return connection;
         }
 
-        return null;
+        // A client that gives up while it waits may retry elsewhere, so its requests must not be executed later.
+        using var waiting = CancellationTokenSource.CreateLinkedTokenSource(client.ConnectionClosed, deadline);
+        while (connection is null && _remainingRestoreAttempts > 0)
+        {
+            waiting.Token.ThrowIfCancellationRequested();
+            var leader = await endpoint.Tracker.WaitForLeaderAsync(endpoint.Options.LeaderTimeout, waiting.Token);
+            connection = leader is null ? null : await TryAttachAsync(leader, urgent, waiting.Token);
+        }
+
+        return connection;
     }
 
-    private async Task<LeaderConnection?> TryAttachAsync(Leader leader, CancellationToken cancellationToken)
+    // After a failure, this returns only when another attempt makes sense.
+    private async Task<LeaderConnection?> TryAttachAsync(
+        Leader leader, CancellationToken urgent, CancellationToken cancellationToken)
     {
-        if (leader.RedisEndPoint is null)
-        {
-            return null;
-        }
-
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
-        timeout.CancelAfter(AttachTimeout);
-        Exception? failure = null;
+        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(leader.Retired, cancellationToken);
         try
         {
-            await (_state.HasSubscriptions ? Task.CompletedTask : endpoint.WaitForSubscribersAsync(leader));
-            foreach (var address in await endpoint.ResolveAsync(leader).WaitAsync(timeout.Token))
+            if (leader.RedisEndPoint is not null)
             {
+                await (_state.HasSubscriptions ? Task.CompletedTask : endpoint.WaitForSubscribersAsync(leader));
+                using var turn = await endpoint.AttachQueue.WaitForTurnAsync(urgent, attempt.Token);
                 try
                 {
-                    return await TryAttachAsync(leader, address, timeout.Token);
+                    if (await ConnectAsync(leader, attempt.Token) is { } connection)
+                    {
+                        return connection;
+                    }
                 }
-                catch (Exception e) when (IsConnectionFailure(e) || e is AuthenticationException)
+                catch (Exception e) when (IsAttachFailure(e) && !attempt.IsCancellationRequested)
                 {
-                    failure ??= e;
+                    // Keeping the turn paces all sessions together, however many wait for a leader that refuses them.
+                    endpoint.ReportFailure(leader, e);
+                    await Task.Delay(RetryDelay, attempt.Token);
+                    return null;
                 }
             }
-        }
-        catch (Exception e) when (IsConnectionFailure(e))
-        {
-            failure = e;
-        }
 
-        if (!cancellationToken.IsCancellationRequested)
+            await Task.Delay(_remainingRestoreAttempts > 0 ? RetryDelay : TimeSpan.Zero, attempt.Token);
+        }
+        catch (Exception e) when (IsAttachFailure(e))
         {
-            endpoint.ReportFailure(leader, failure);
+            // The leader has retired, or the client waits no longer.
         }
 
         return null;
     }
 
-    private async Task<LeaderConnection?> TryAttachAsync(Leader leader, IPAddress address, CancellationToken timeout)
+    // Returns null if the leader works, but does not take this session.
+    private async Task<LeaderConnection?> ConnectAsync(Leader leader, CancellationToken cancellationToken)
+    {
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        timeout.CancelAfter(AttachTimeout);
+        Exception? failure = null;
+        foreach (var address in await endpoint.ResolveAsync(leader).WaitAsync(timeout.Token))
+        {
+            try
+            {
+                return await ConnectAsync(leader, address, timeout.Token);
+            }
+            catch (Exception e) when (IsAttachFailure(e))
+            {
+                failure ??= e;
+            }
+        }
+
+        timeout.Token.ThrowIfCancellationRequested();
+        throw new IOException(failure?.Message, failure);
+    }
+
+    private async Task<LeaderConnection?> ConnectAsync(Leader leader, IPAddress address, CancellationToken timeout)
     {
         var poller = client.Features.Get<SocketConnection>()?.Poller;
         var certificates = leader.RedisUsesTls ? endpoint.TrustedCertificates : null;
@@ -157,8 +172,7 @@ internal sealed partial class ClientSession
                 connection.Input.AdvanceTo(response.GetPosition(RelayProtocol.HeaderBytes));
                 return true;
             case RelayFrame.Detached:
-                endpoint.Tracker.ReportFailure(connection.Leader);
-                return false;
+                throw new IOException("The node no longer leads, or reaches too few followers.");
             case (RelayFrame)ReplyKind.Error:
                 // The node has too many clients, or another secret. The error is short, and is sent in one piece.
                 _output.Write(response.ToArray());
@@ -170,7 +184,7 @@ internal sealed partial class ClientSession
         }
     }
 
-    private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline)
+    private async Task StartTimeoutAtFirstRequestAsync(CancellationTokenSource deadline, CancellationTokenSource urgent)
     {
         var hasRequest = !_state.Requests.Unanswered.IsEmpty;
         try
@@ -182,17 +196,22 @@ internal sealed partial class ClientSession
                 _input.AdvanceTo(received.Buffer.Start);
             }
 
-            deadline.CancelAfter(endpoint.Options.LeaderTimeout);
+            if (hasRequest)
+            {
+                deadline.CancelAfter(endpoint.Options.LeaderTimeout);
+                await urgent.CancelAsync();
+            }
         }
         catch (Exception e) when (IsConnectionFailure(e))
         {
+            _isClientDone = true;
             deadline.CancelAfter(TimeSpan.Zero);
         }
     }
 
     // The connection closes afterwards. If it stayed open, the requests behind a rejected SELECT or MULTI could be
     // executed without it.
-    private void RejectWaitingRequests()
+    private void RejectWaitingRequests(bool hasTimedOut)
     {
         byte[] waiting = [.. _state.Requests.Unanswered.Span];
         if (_input.TryRead(out var received))
@@ -203,22 +222,27 @@ internal sealed partial class ClientSession
 
         // The workers of job queues exit on an error reply to their blocking command, but reconnect without one.
         var count = RequestInspector.Parse(waiting).TakeWhile(request => !RequestInspector.IsBlocking(request)).Count();
-        var error = Reply.Error($"TRYAGAIN {DescribeUnavailability()} Nothing was written.");
+        var error = Reply.Error($"TRYAGAIN {DescribeUnavailability(hasTimedOut)} Nothing was written.");
         for (var i = 0; i < count; i++)
         {
             error.WriteTo(_output, isResp3: false);
         }
     }
 
-    private string DescribeUnavailability()
+    private string DescribeUnavailability(bool hasTimedOut)
     {
         if (endpoint.Stopping.IsCancellationRequested)
         {
             return "The proxy is stopping.";
         }
 
-        return endpoint.Tracker.Current is { RedisEndPoint: null } leader
-            ? $"The leader, {leader.NodeId}, has no REDIS_PORT or runs a release that predates the primary endpoint."
-            : $"No leader could be reached for {endpoint.Options.LeaderTimeout.TotalSeconds} s.";
+        if (endpoint.Tracker.Current is { RedisEndPoint: null, NodeId: var leaderId })
+        {
+            return $"The leader, {leaderId}, has no REDIS_PORT or runs a release that predates the primary endpoint.";
+        }
+
+        return hasTimedOut
+            ? $"No leader could be reached for {endpoint.Options.LeaderTimeout.TotalSeconds} s."
+            : "No leader can be reached, and a client that has closed its side does not wait for one.";
     }
 }

@@ -47,19 +47,27 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
                     return;
                 }
 
+                if (_leader is not null)
+                {
+                    endpoint.Metrics.RecordRedisMove();
+                }
+
                 _leader = connection.Leader;
                 finalFrame = await RelayAsync(connection);
             }
 
-            if (_isClientDone || finalFrame is not (null or RelayFrame.Detached))
+            if (_isClientDone || finalFrame is not (null or RelayFrame.Detached or RelayFrame.InDoubt))
             {
                 return;
             }
 
             // Without a final frame, the node may have executed any of the unanswered requests.
             endpoint.Tracker.ReportFailure(connection.Leader);
-            if (!_state.CanMove || (finalFrame is null && !RequestInspector.CanRepeat(_state.Requests)))
+            if (!_state.CanMove
+                || finalFrame is RelayFrame.InDoubt
+                || (finalFrame is null && !RequestInspector.CanRepeat(_state.Requests)))
             {
+                endpoint.Metrics.RecordRedisUnknownOutcome();
                 return;
             }
 
@@ -90,7 +98,7 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         await using var stopping = endpoint.Stopping.Register(_input.CancelPendingRead);
         _shouldStopReading = false;
         var sending = SendRequestsAsync(connection);
-        var watching = AbortIfRetiredAndSilentAsync(connection, finished.Token);
+        var watching = LeaveRetiredLeaderAsync(connection, sending, finished.Token);
         try
         {
             return await ReceiveRepliesAsync(connection);
@@ -198,8 +206,10 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         return result;
     }
 
-    // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection.
-    private async Task AbortIfRetiredAndSilentAsync(LeaderConnection connection, CancellationToken finished)
+    // A leader that is partitioned from the proxy, or whose machine has failed, never closes the connection. Nor does
+    // one that still leads, and was retired only because it could not be polled: it may keep sending a subscriber its
+    // messages, while the subscriber's next request waits for the move.
+    private async Task LeaveRetiredLeaderAsync(LeaderConnection connection, Task sending, CancellationToken finished)
     {
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
         using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Leader.Retired, finished);
@@ -208,7 +218,8 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         {
             _isLeaderSilent = true;
             await Task.Delay(RetirementTimeout, finished).ConfigureAwait(Quietly);
-            if (!_isWaitingForClient && _isLeaderSilent)
+            var isClientHeldUp = sending.IsCompleted && !_state.Requests.HasUnanswered;
+            if (!_isWaitingForClient && (_isLeaderSilent || isClientHeldUp))
             {
                 connection.Abort();
             }

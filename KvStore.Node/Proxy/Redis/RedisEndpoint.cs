@@ -14,9 +14,10 @@ internal sealed class RedisEndpoint(
     ProxyOptions options,
     LeaderTracker tracker,
     RedisBinding binding,
+    ProxyMetrics metrics,
     TimeProvider time,
     IHostApplicationLifetime lifetime,
-    ILogger<RedisEndpoint> logger) : IHostedService
+    ILogger<RedisEndpoint> logger) : IHostedService, IDisposable
 {
     // A client that reads slowly holds up its own connection to the leader, which buffers far more.
     private const int MaxUnsentBytes = 256 << 10;
@@ -45,6 +46,10 @@ internal sealed class RedisEndpoint(
 
     public LeaderTracker Tracker => tracker;
 
+    public ProxyMetrics Metrics => metrics;
+
+    public AttachQueue AttachQueue { get; } = new();
+
     public CancellationToken Stopping => lifetime.ApplicationStopping;
 
     /// <summary>Validates the nodes' certificates, against the system's CAs unless others are configured.</summary>
@@ -62,6 +67,8 @@ internal sealed class RedisEndpoint(
 
     /// <summary>Waits until the requests in flight have their replies and every connection has closed.</summary>
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
+
+    public void Dispose() => AttachQueue.Dispose();
 
     /// <summary>Returns the addresses of a leader's host. All sessions share one DNS lookup.</summary>
     public Task<IPAddress[]> ResolveAsync(Leader leader)
@@ -109,14 +116,14 @@ internal sealed class RedisEndpoint(
     }
 
     /// <summary>Reports that a leader's Redis listener could not be reached. A repeated cause is logged once.</summary>
-    public void ReportFailure(Leader leader, Exception? failure)
+    public void ReportFailure(Leader leader, Exception failure)
     {
         tracker.ReportFailure(leader);
         lock (_gate)
         {
             _addresses = default;
-            var cause = failure is OperationCanceledException ? "The connection timed out." : failure?.Message;
-            if (cause is not null && (leader, cause) != _lastFailure && !leader.Retired.IsCancellationRequested)
+            var cause = failure is OperationCanceledException ? "The connection timed out." : failure.Message;
+            if ((leader, cause) != _lastFailure && !leader.Retired.IsCancellationRequested)
             {
                 _lastFailure = (leader, cause);
                 logger.RedisListenerUnreachable(leader.NodeId, cause);
@@ -159,6 +166,7 @@ internal sealed class RedisEndpoint(
 
     private async Task ServeAsync(ClientSession session, ConnectionContext client)
     {
+        metrics.AddRedisClients(1);
         await using (session)
         {
             try
@@ -185,5 +193,6 @@ internal sealed class RedisEndpoint(
         }
 
         _sessions.TryRemove(session, out _);
+        metrics.AddRedisClients(-1);
     }
 }

@@ -32,6 +32,9 @@ internal sealed class RequestLog : IDisposable
     /// <summary>Whether no byte from <see cref="ReplayPosition"/> on has been dropped.</summary>
     public bool IsComplete => _endPosition - _count <= ReplayPosition;
 
+    /// <summary>Whether any byte follows <see cref="AnsweredPosition"/>, even one that has been dropped.</summary>
+    public bool HasUnanswered => _endPosition > AnsweredPosition;
+
     /// <summary>The requests to replay. Valid only if <see cref="IsComplete"/>, and until the log changes.</summary>
     public ReadOnlyMemory<byte> Answered => _buffer.AsMemory(_offset, (int)(AnsweredPosition - ReplayPosition));
 

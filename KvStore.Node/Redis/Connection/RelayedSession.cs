@@ -48,7 +48,11 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
     /// <returns>False if the reply must be dropped, because the client has already received it.</returns>
     public bool OnReply(in Reply reply)
     {
-        HasUnansweredWrite = false;
+        // A push answers nothing, and can be written while a blocked command completes on another thread.
+        if (reply.Kind != ReplyKind.Push)
+        {
+            HasUnansweredWrite = false;
+        }
 
         // An error within a replayed MULTI only makes its EXEC abort.
         HasRestoreFailed |= IsRestoring && reply.Kind == ReplyKind.Error && connection.Multi is null;
@@ -129,7 +133,8 @@ internal sealed class RelayedSession(RedisConnection connection, RelayFrameWrite
     public void End(bool disconnectsClient)
     {
         WriteCheckpoint();
-        var frame = disconnectsClient || HasUnansweredWrite ? RelayFrame.Closed : RelayFrame.Detached;
+        var handover = HasUnansweredWrite ? RelayFrame.InDoubt : RelayFrame.Detached;
+        var frame = disconnectsClient ? RelayFrame.Closed : handover;
         output.WriteFrame(HasRestoreFailed ? RelayFrame.NotRestored : frame);
     }
 

@@ -27,6 +27,9 @@ internal enum RelayFrame : byte
     /// <summary>Final: the node does not lead, and no request after the last checkpoint has taken effect.</summary>
     Detached = (byte)'X',
 
+    /// <summary>Final: the node does not lead, and a write after the last checkpoint may take effect.</summary>
+    InDoubt = (byte)'?',
+
     /// <summary>Final: a command that restores the session has failed, for example because of a new password.</summary>
     NotRestored = (byte)'F',
 

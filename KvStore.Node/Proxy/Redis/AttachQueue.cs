@@ -1,0 +1,36 @@
+using System.Threading.RateLimiting;
+
+namespace KvStore.Node.Proxy.Redis;
+
+/// <summary>
+/// Limits how many sessions connect to the leader at once. Thousands of simultaneous attempts would overflow the
+/// node's listen backlog, which costs each of them seconds, and their TLS handshakes would all time out together. This
+/// class is thread-safe.
+/// </summary>
+internal sealed class AttachQueue : IDisposable
+{
+    /// <summary>The limit for the sessions whose clients are waiting, and separately for the idle ones.</summary>
+    public const int MaxAttempts = 32;
+
+    private readonly ConcurrencyLimiter _urgent = CreateLimiter();
+    private readonly ConcurrencyLimiter _idle = CreateLimiter();
+
+    /// <summary>Waits for a session's turn, which lasts until the result is disposed.</summary>
+    /// <param name="urgent">Canceled once the client is waiting. The session then overtakes the idle ones.</param>
+    public async Task<IDisposable> WaitForTurnAsync(CancellationToken urgent, CancellationToken cancellationToken)
+    {
+        using var idling = CancellationTokenSource.CreateLinkedTokenSource(urgent, cancellationToken);
+        var waiting = _idle.AcquireAsync(permitCount: 1, idling.Token).AsTask();
+        await ((Task)waiting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return waiting.IsCompletedSuccessfully ? await waiting : await _urgent.AcquireAsync(1, cancellationToken);
+    }
+
+    public void Dispose()
+    {
+        _urgent.Dispose();
+        _idle.Dispose();
+    }
+
+    private static ConcurrencyLimiter CreateLimiter() =>
+        new(new() { PermitLimit = MaxAttempts, QueueLimit = int.MaxValue });
+}

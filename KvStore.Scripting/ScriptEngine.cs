@@ -173,6 +173,11 @@ internal sealed class ScriptEngine
             ExceptionDispatchInfo.Throw(Unwrap(e));
             throw;
         }
+        finally
+        {
+            // Lua-CSharp's pools keep the last closure alive, and through its globals a possibly large ARGV.
+            context.Globals.Clear();
+        }
     }
 
     // Lua-CSharp wraps the exception that aborts a script, and ScriptContext wraps a StorageException.

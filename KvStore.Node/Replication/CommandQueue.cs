@@ -16,6 +16,7 @@ internal sealed class CommandQueue(
     private readonly ConcurrentQueue<PendingCommand> _queue = new();
     private readonly GroupCommit _groupCommit = new();
     private List<PendingCommand> _completed = [];
+    private PendingCommand? _oldest; // Taken from _queue, but still counted as queued.
     private long _queuedBytes;
     private int _queuedCount; // Cheaper than _queue.Count. It lags behind an enqueue, so it can briefly be negative.
     private int _unfinishedCount; // Submitted commands whose result has not been published, including blocked ones.
@@ -86,12 +87,15 @@ internal sealed class CommandQueue(
     /// <returns>Null if the queue is empty or starts with a settings change that is not allowed.</returns>
     public PendingCommand? Dequeue(bool allowSettingsChange)
     {
-        if (!_queue.TryPeek(out var command) || (command.UpdateSettings is not null && !allowSettingsChange))
+        // After a TryPeek, a ConcurrentQueue would keep its next 32 commands alive, however large their requests are.
+        if ((_oldest is null && !_queue.TryDequeue(out _oldest))
+            || (_oldest.UpdateSettings is not null && !allowSettingsChange))
         {
             return null;
         }
 
-        _queue.TryDequeue(out _);
+        var command = _oldest;
+        _oldest = null;
         Interlocked.Decrement(ref _queuedCount);
         Interlocked.Add(ref _queuedBytes, -GetQueuedBytes(command));
         return command;

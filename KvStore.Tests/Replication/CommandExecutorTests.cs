@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using KvStore.Node.Redis.Connection;
 using KvStore.Node.Replication;
@@ -28,6 +29,23 @@ public sealed class CommandExecutorTests : IDisposable
     }
 
     public void Dispose() => _store.Dispose();
+
+    [Fact]
+    public void The_queue_does_not_keep_a_dequeued_command_alive()
+    {
+        var command = EnqueueAndDequeue();
+
+        GC.Collect();
+
+        Assert.False(command.IsAlive);
+
+        [MethodImpl(MethodImplOptions.NoInlining)]
+        WeakReference EnqueueAndDequeue()
+        {
+            _queue.Enqueue(new PendingCommand([], arrivedAt: 1));
+            return new WeakReference(_queue.Dequeue(allowSettingsChange: true));
+        }
+    }
 
     [Fact]
     public async Task A_command_within_the_step_budget_runs_inline()

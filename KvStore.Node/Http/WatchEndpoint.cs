@@ -11,6 +11,7 @@ namespace KvStore.Node.Http;
 /// waits indefinitely for a client that stops reading.
 /// </remarks>
 internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifetime lifetime, TimeProvider time)
+    : IDisposable
 {
     public const string EventStreamMediaType = "text/event-stream";
 
@@ -24,6 +25,10 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private readonly Lock _sharedReadLock = new();
     private Task<List<EntryEvents>?>? _sharedRead;
     private long _sharedReadIndex;
+
+    // Watchers reach a large write at different times, and a copy for each of them would exhaust the memory.
+    private readonly SemaphoreSlim _largeWriteGate = new(1);
+    private readonly WeakReference<EntryEvents?> _largeWrite = new(null);
 
     private int _watcherCount;
 
@@ -40,6 +45,8 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             "The `id` of the last event received. The stream resumes with the change after it.")
         .Produces<KeyInfo>(contentType: EventStreamMediaType);
 
+    public void Dispose() => _largeWriteGate.Dispose();
+
     private static Task HandleAsync(
         HttpContext context,
         string? prefix,
@@ -48,12 +55,13 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         WatchEndpoint endpoint) =>
         endpoint.WatchAsync(context, KeyEncoding.ParsePrefix(prefix, prefixBase64), from);
 
-    private static List<WatchEvent> CreateEvents(Entry entry) =>
-    [
-        .. ChunkRow.AssembleWrites(entry)
+    private static EntryEvents CreateEvents(Entry entry) => new(
+        new LogPosition(entry.Term, entry.Index),
+        entry.GetReplacedDatabases(),
+        ChunkRow.AssembleWrites(entry)
             .Where(write => !ElementRow.IsElementKey(write.Key.Span))
-            .Select(CreateEvent),
-    ];
+            .Select(CreateEvent)
+            .ToList());
 
     private static WatchEvent CreateEvent(Entry write)
     {
@@ -244,10 +252,44 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             KeepAliveInterval,
             replica => replica.CreateChangeReader(fromIndex));
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
-        return readChanges()?
-            .Select(entry => new EntryEvents(
-                new LogPosition(entry.Term, entry.Index), entry.GetReplacedDatabases(), CreateEvents(entry)))
-            .ToList();
+        if (readChanges() is not { } entries)
+        {
+            return null;
+        }
+
+        var result = new List<EntryEvents>(entries.Count);
+        foreach (var entry in entries)
+        {
+            var isLarge = entry is { IsWrite: true, Fragment: not null };
+            if ((isLarge ? await ReadLargeWriteAsync(entry) : CreateEvents(entry)) is not { } events)
+            {
+                return null;
+            }
+
+            result.Add(events);
+        }
+
+        return result;
+    }
+
+    // Returns null if the fragments have been compacted.
+    private async Task<EntryEvents?> ReadLargeWriteAsync(Entry entry)
+    {
+        await _largeWriteGate.WaitAsync();
+        try
+        {
+            if (!_largeWrite.TryGetTarget(out var events) || events.Position.Index != entry.Index)
+            {
+                events = loop.TryReadFragments(entry) ? CreateEvents(entry) : null;
+                _largeWrite.SetTarget(events);
+            }
+
+            return events;
+        }
+        finally
+        {
+            _largeWriteGate.Release();
+        }
     }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>

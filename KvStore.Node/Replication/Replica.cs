@@ -162,6 +162,7 @@ internal sealed partial class Replica
     /// </summary>
     /// <returns>
     /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
+    /// A large write lacks its rows until it is passed to <see cref="NodeStore.TryReadFragments"/>.
     /// </returns>
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
@@ -177,11 +178,7 @@ internal sealed partial class Replica
         }
 
         var read = _store.PrepareEntryRead(from);
-        return () =>
-        {
-            var entries = read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
-            return entries?.TrueForAll(_store.TryReadFragments) == true ? entries : null;
-        };
+        return () => read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
     }
 
     /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>

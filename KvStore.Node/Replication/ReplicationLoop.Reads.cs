@@ -115,6 +115,9 @@ internal sealed partial class ReplicationLoop
         RunOnLoopAsync<T>(
             (replica, complete) => replica.WaitUntil(condition, timeout, () => complete(() => read(replica))));
 
+    /// <inheritdoc cref="NodeStore.TryReadFragments"/>
+    public bool TryReadFragments(Entry entry) => _store.TryReadFragments(entry);
+
     /// <inheritdoc cref="LoopOutput.TryAcquireDiskReadPermit"/>
     public DiskReadPermit TryAcquireDiskReadPermit() => _output.TryAcquireDiskReadPermit();
 

@@ -22,11 +22,14 @@ internal static class KeyspaceNotifications
 
             // Entries that have been compacted away are skipped, as pub/sub delivers at most once.
             nextIndex = entries is [.., var last] ? last.Index + 1 : long.MaxValue;
-            foreach (var publication in (entries ?? []).SelectMany(GetPublications))
+            foreach (var publication in (entries ?? []).Where(TryReadEvents).SelectMany(GetPublications))
             {
                 broker.DeliverLocally(publication);
             }
         }
+
+        // The fragments of a large write are worth reading only if its events are among them.
+        bool TryReadEvents(Entry entry) => entry.Fragment is not { EventsBytes: > 0 } || loop.TryReadFragments(entry);
 
         // Without subscribers, nextIndex skips every entry, so a later subscriber does not receive old events.
         bool HasNewEvents(RaftNode raft)

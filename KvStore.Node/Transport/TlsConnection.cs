@@ -11,6 +11,12 @@ namespace KvStore.Node.Transport;
 /// </remarks>
 internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISendProgress
 {
+    /// <summary>
+    /// The limit on unsent bytes that the underlying connection should have. What it buffers counts as
+    /// <see cref="SentBytes"/>, so the backlog of a slow client must stay in this class.
+    /// </summary>
+    public const int SocketBytes = 256 << 10;
+
     private const int MaxUnreadBytes = 64 << 10;
     private const int MaxSendBatchBytes = 1 << 20; // The pipe frees its memory only between batches.
 

@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Connection;
+using Microsoft.Extensions.Time.Testing;
 using static KvStore.Node.Redis.Connection.LargeRequestBudget;
 
 namespace KvStore.Tests.Redis;
@@ -6,7 +7,10 @@ namespace KvStore.Tests.Redis;
 /// <summary>Tests how clients share the memory for large requests.</summary>
 public sealed class LargeRequestBudgetTests
 {
-    private readonly LargeRequestBudget _budget = new(budgetBytes: 100, TimeProvider.System);
+    private readonly FakeTimeProvider _time = new();
+    private readonly LargeRequestBudget _budget;
+
+    public LargeRequestBudgetTests() => _budget = new(budgetBytes: 100, _time);
 
     [Fact]
     public async Task Clients_wait_for_memory_in_order_of_arrival()
@@ -38,16 +42,27 @@ public sealed class LargeRequestBudgetTests
         Assert.True(await newerGrows);
     }
 
-    [Fact]
-    public async Task A_client_that_has_stopped_sending_is_disconnected_once_another_waits()
+    [Theory]
+    [InlineData(0, true)]
+    [InlineData(1_000, true)]
+    [InlineData(MinProgressBytes / 5, false)]
+    public async Task A_client_that_sends_too_slowly_is_disconnected_once_another_waits(
+        int bytesPerSecond, bool isExpected)
     {
-        Account stalled = null!;
-        stalled = new Account(() => _budget.Release(stalled));
-        await ReserveAsync(stalled, 100);
-        stalled.IdleSince = TimeProvider.System.GetTimestamp()
-            - (long)(2 * StallTimeout.TotalSeconds * TimeProvider.System.TimestampFrequency);
+        var isDisconnected = false;
+        var holder = new Account(() => isDisconnected = true);
+        await ReserveAsync(holder, 100);
+        for (var second = 0; second < 2 * StallTimeout.TotalSeconds; second++)
+        {
+            _budget.OnIdle(holder, receivedBytes: second * bytesPerSecond);
+            _time.Advance(TimeSpan.FromSeconds(1));
+        }
 
-        Assert.True(await ReserveAsync(new Account(() => { }), 1));
+        var wait = ReserveAsync(new Account(() => { }), 1);
+
+        Assert.Equal(isExpected, isDisconnected);
+        _budget.Release(holder);
+        Assert.True(await wait);
     }
 
     private Task<bool> ReserveAsync(Account account, long bytes) =>

@@ -1,3 +1,5 @@
+using KvStore.Storage;
+
 namespace KvStore.Node.Redis.Connection;
 
 /// <summary>
@@ -10,7 +12,10 @@ namespace KvStore.Node.Redis.Connection;
 /// </remarks>
 internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
 {
-    /// <summary>How long a client can hold memory without sending anything while others wait for memory.</summary>
+    /// <summary>What a client that holds memory must transfer within each <see cref="StallTimeout"/>.</summary>
+    public const int MinProgressBytes = Limits.LargeBytes;
+
+    /// <summary>How long a client can hold memory without making progress while others wait for memory.</summary>
     public static readonly TimeSpan StallTimeout = TimeSpan.FromSeconds(10);
 
     private static readonly TimeSpan WaitTimeout = TimeSpan.FromMinutes(1);
@@ -53,6 +58,21 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
         }
     }
 
+    /// <summary>Notes that the node is waiting for a client that holds memory.</summary>
+    /// <param name="receivedBytes">All that the client has sent since it connected.</param>
+    public void OnIdle(Account account, long receivedBytes)
+    {
+        lock (_gate)
+        {
+            if (account.Progress is not { } progress || receivedBytes - progress.ReceivedBytes >= MinProgressBytes)
+            {
+                account.Progress = (receivedBytes, time.GetTimestamp());
+            }
+
+            account.IsIdle = true;
+        }
+    }
+
     /// <summary>Returns everything that a client holds.</summary>
     public void Release(Account account)
     {
@@ -85,7 +105,7 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
             }
 
             account.Bytes += waiter.Bytes;
-            account.IdleSince = null;
+            account.Progress = null; // The wait for memory does not count against the client.
             _usedBytes += waiter.Bytes;
             _waiters.Remove(waiter);
             waiter.Granted.SetResult();
@@ -97,8 +117,8 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
         List<Account> stalled;
         lock (_gate)
         {
-            stalled = _holders.FindAll(
-                holder => holder.IdleSince is { } since && time.GetElapsedTime(since) > StallTimeout);
+            stalled = _holders.FindAll(holder => holder is { IsIdle: true, Progress: { } progress }
+                && time.GetElapsedTime(progress.Timestamp) > StallTimeout);
         }
 
         stalled.ForEach(holder => holder.Disconnect());
@@ -108,15 +128,16 @@ internal sealed class LargeRequestBudget(long budgetBytes, TimeProvider time)
     /// <param name="disconnect">Closes the client's connection, which then releases the memory.</param>
     public sealed class Account(Action disconnect)
     {
-        private long _idleSince;
-
         public long Bytes { get; set; }
 
-        /// <summary>The timestamp since which the node has been waiting for the client; null if it is not.</summary>
-        public long? IdleSince
+        /// <summary>When the client last completed <see cref="MinProgressBytes"/>, and its input by then.</summary>
+        public (long ReceivedBytes, long Timestamp)? Progress { get; set; }
+
+        /// <summary>Whether the node is waiting for the client, rather than executing its command.</summary>
+        public bool IsIdle
         {
-            get => Volatile.Read(ref _idleSince) is not 0 and var timestamp ? timestamp : null;
-            set => Volatile.Write(ref _idleSince, value ?? 0);
+            get => Volatile.Read(ref field);
+            set => Volatile.Write(ref field, value);
         }
 
         public void Disconnect() => disconnect();

@@ -11,6 +11,10 @@ namespace KvStore.Node.Redis.Connection;
 /// </content>
 internal sealed partial class RedisConnection
 {
+    // Deferred commands execute after later ones. The replies of those stay below this limit, because they fill the
+    // reply queue, so a command never waits for replies that can only be sent after its own.
+    private const int MaxPipelinedReplyBytes = ReplyQueue.MaxPendingBytes + Limits.MaxRequestBytes;
+
     private static readonly TimeSpan ReplyPollInterval = TimeSpan.FromMilliseconds(5);
 
     // Longer than the stall timeout, so that the wait outlasts a client that has just stopped reading.
@@ -21,10 +25,27 @@ internal sealed partial class RedisConnection
     private long _admittedReplyBytes; // A large reply that is not in the output yet.
     private ReadProgress? _readProgress;
 
-    // Zero with the runtime's sockets, which do not report what they have sent.
-    private long UnsentBytes => transport is ISendProgress progress
-        ? Volatile.Read(ref _flushedBytes) - progress.SentBytes + Volatile.Read(ref _admittedReplyBytes)
+    /// <summary>The size of the replies that the node holds for this client. Thread-safe.</summary>
+    /// <remarks>It is zero with the runtime's sockets, which do not report what they have sent.</remarks>
+    public long UnsentBytes => transport is ISendProgress progress
+        ? Volatile.Read(ref _flushedBytes) - progress.SentBytes + UnwrittenBytes
         : 0;
+
+    private long UnwrittenBytes => Math.Max(Volatile.Read(ref _admittedReplyBytes), Replies.LargeReplyBytes);
+
+    // The node has nothing to do for the client until it sends more, or until its blocking command is served.
+    private void OnIdle()
+    {
+        if (_requestMemory is { } account)
+        {
+            listener.RequestBudget.OnIdle(account, _consumedBytes);
+        }
+
+        if (!Replies.HasPending)
+        {
+            Volatile.Write(ref _admittedReplyBytes, 0); // CLIENT REPLY may have suppressed the reply.
+        }
+    }
 
     /// <summary>Answers a discarded request, or gets the memory for which the request reader waits.</summary>
     private async ValueTask ResumeReaderAsync()
@@ -111,13 +132,14 @@ internal sealed partial class RedisConnection
         return reply;
     }
 
-    // The client's own backlog does not count, because the transport limits that.
+    // The client's own output does not count, because the transport limits that.
     private bool TryAdmitReply(long bytes)
     {
         lock (listener.ReplyAdmissionGate)
         {
             var usedBytes = listener.Connections.Where(other => other != this).Sum(other => other.UnsentBytes);
-            var fits = usedBytes <= Limits.LargeBytes || usedBytes + bytes <= listener.RequestBudget.BudgetBytes;
+            var fits = Replies.LargeReplyBytes <= MaxPipelinedReplyBytes
+                && (usedBytes <= Limits.LargeBytes || usedBytes + bytes <= listener.RequestBudget.BudgetBytes);
             Volatile.Write(ref _admittedReplyBytes, fits ? bytes : 0);
             return fits;
         }
@@ -141,7 +163,7 @@ internal sealed partial class RedisConnection
             return false;
         }
 
-        if (_readProgress is not { } progress || progress.SentBytes != sentBytes)
+        if (_readProgress is not { } progress || sentBytes - progress.SentBytes >= LargeRequestBudget.MinProgressBytes)
         {
             _readProgress = new ReadProgress(sentBytes, listener.Loop.Timestamp);
             return false;
@@ -151,7 +173,7 @@ internal sealed partial class RedisConnection
     }
 
     private string DescribeMissingMemory(string subject, long bytes) =>
-        $"TRYAGAIN The command needs {bytes} bytes, but other clients' large {subject} fill the limit of "
+        $"TRYAGAIN The command needs {bytes} bytes, but other large {subject} fill the limit of "
         + $"{listener.RequestBudget.BudgetBytes}. Nothing was written.";
 
     private sealed record ReadProgress(long SentBytes, long SeenAt);

@@ -93,6 +93,7 @@ internal sealed partial class RedisConnection
             await FlushAsync();
             if (Calls.Current?.Has(CommandFlags.Blocking) == true)
             {
+                OnIdle();
                 await PushUntilAsync(reply);
             }
         }
@@ -132,9 +133,9 @@ internal sealed partial class RedisConnection
         {
             await SendReadyAsync();
             Replies.WakeWhenReady();
-            _requestMemory?.IdleSince = listener.Loop.Timestamp;
+            OnIdle();
             var received = await _input.ReadAsync();
-            _requestMemory?.IdleSince = null;
+            _requestMemory?.IsIdle = false;
             var unread = received.Buffer;
             isInputComplete = received.IsCompleted;
             isLastRead = isInputComplete || _isCloseRequested;

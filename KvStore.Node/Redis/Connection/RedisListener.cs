@@ -95,7 +95,8 @@ internal sealed class RedisListener(
             return;
         }
 
-        var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
+        var socketBytes = options.Certificates?.LocalCertificate is null ? MaxUnsentBytes : TlsConnection.SocketBytes;
+        var listener = await binding.BindAsync(port, options.UsesRuntimeSockets, socketBytes, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
         loop.RedisPort = ((IPEndPoint)listener.EndPoint).Port;
         _runTask = RunAsync(listener);

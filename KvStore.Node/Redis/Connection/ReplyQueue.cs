@@ -20,8 +20,10 @@ internal sealed class ReplyQueue(
     /// </summary>
     public const int EstimatedReadBytes = 64 << 10;
 
+    /// <summary>The size of the pending requests and replies above which the queue <see cref="IsFull"/>.</summary>
+    public const int MaxPendingBytes = 4 << 20;
+
     private const int MaxPendingCount = 1_000;
-    private const int MaxPendingBytes = 4 << 20;
     private const int SuppressForever = int.MaxValue;
 
     private readonly Queue<PendingReply> _pending = new();
@@ -30,6 +32,7 @@ internal sealed class ReplyQueue(
     private Task? _awaitedCompletion;
     private SubmittedCommand? _lastSubmitted;
     private long _pendingBytes;
+    private long _largeReplyBytes;
     private int _submittedCount;
     private int _suppressedCommands; // How many commands get no reply, counting the current one (CLIENT REPLY).
 
@@ -50,8 +53,11 @@ internal sealed class ReplyQueue(
     /// </summary>
     public bool IsFull => _pending.Count > 0
         && (_pending.Count >= MaxPendingCount
-            || _pendingBytes > MaxPendingBytes
+            || _pendingBytes + LargeReplyBytes > MaxPendingBytes
             || _lastSubmitted?.IsLongRunning == true);
+
+    /// <summary>The size of the large replies that in-flight commands hold. Thread-safe.</summary>
+    public long LargeReplyBytes => Volatile.Read(ref _largeReplyBytes);
 
     /// <summary>Whether the oldest pending reply can be written.</summary>
     public bool HasReady => _pending.Count > 0 && OldestCompletion.IsCompleted;
@@ -78,6 +84,9 @@ internal sealed class ReplyQueue(
         _relay = relay;
         _output = framedOutput;
     }
+
+    /// <summary>Changes <see cref="LargeReplyBytes"/>. Thread-safe.</summary>
+    public void AddLargeReplyBytes(long bytes) => Interlocked.Add(ref _largeReplyBytes, bytes);
 
     /// <summary>Resumes replying, for <c>CLIENT REPLY ON</c>.</summary>
     public void EnableReplies() => _suppressedCommands = 0;
@@ -135,6 +144,11 @@ internal sealed class ReplyQueue(
         var (command, reply, isSuppressed, bytes) = _pending.Dequeue();
         _pendingBytes -= bytes;
         _submittedCount -= command is SubmittedCommand ? 1 : 0;
+        if (command == _lastSubmitted)
+        {
+            _lastSubmitted = null; // An idle connection must not keep its last request and reply alive.
+        }
+
         try
         {
             reply = command is null ? reply : await command.GetReplyAsync();

@@ -21,6 +21,7 @@ internal sealed class SubmittedCommand : IPendingReply
     private readonly Activity? _span;
     private readonly PendingCommand _pending;
     private Reply _reply; // From the most recent execution.
+    private long _largeReplyBytes;
     private Reply? _unblockReply;
     private volatile bool _isUnblocked;
 
@@ -118,6 +119,7 @@ internal sealed class SubmittedCommand : IPendingReply
     public async ValueTask<Reply> GetReplyAsync()
     {
         var result = await _pending.Completion;
+        SetLargeReplyBytes(0);
         if (_isWrite)
         {
             RecordWrite(result);
@@ -156,10 +158,22 @@ internal sealed class SubmittedCommand : IPendingReply
 
     private void Execute(Transaction txn)
     {
+        _reply = default;
+        SetLargeReplyBytes(0);
         _reply = _connection.RunHandler(_handler, txn, _request, _database);
+        SetLargeReplyBytes(DataCommand.GetReadBytes(txn) > Limits.LargeBytes ? _reply.CountTextBytes() : 0);
         _connection.Listener.Statistics.RecordLookups(_isWrite || txn.HasCacheMiss ? default : txn.Lookups);
         _pending.HasEmptyResult = _reply.Kind is ReplyKind.Null or ReplyKind.NullArray;
         _pending.HasShortReply = _isWrite && _reply.Kind is ReplyKind.Status or ReplyKind.Integer or ReplyKind.Null;
+    }
+
+    private void SetLargeReplyBytes(long bytes)
+    {
+        if (bytes != _largeReplyBytes)
+        {
+            _connection.Replies.AddLargeReplyBytes(bytes - _largeReplyBytes);
+            _largeReplyBytes = bytes;
+        }
     }
 
     // A failover leaves an unknown outcome as a lost connection, not as an error reply: that is how Redis fails, and

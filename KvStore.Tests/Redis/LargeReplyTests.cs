@@ -1,0 +1,95 @@
+using System.Net.Security;
+using System.Runtime.CompilerServices;
+using KvStore.Node.Redis.Connection;
+using KvStore.Resp;
+using KvStore.Storage.Transactions;
+using KvStore.Tests.Api;
+using Microsoft.Extensions.DependencyInjection;
+
+namespace KvStore.Tests.Redis;
+
+/// <summary>Tests that a node accounts for the memory of large replies, and releases it.</summary>
+public sealed class LargeReplyTests
+{
+    private const int ValueBytes = 32 << 20;
+
+    [Fact]
+    public async Task A_reply_that_a_TLS_client_does_not_read_counts_towards_the_budget()
+    {
+        using var authority = new TestCertificateAuthority("authority");
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+        var tls = new SslClientAuthenticationOptions
+        {
+            TargetHost = "127.0.0.1",
+            RemoteCertificateValidationCallback = static (_, certificate, _, _) => certificate is not null,
+        };
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"), tls);
+
+        var connection = await SendWithoutReadingAsync(cluster, client, "GET zeros");
+
+        Assert.InRange(connection.UnsentBytes, ValueBytes / 2, 2 * ValueBytes);
+        Assert.StartsWith($"${ValueBytes} ", await client.ReadReplyAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_suppressed_reply_does_not_count_towards_the_budget()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+
+        var connection = await SendWithoutReadingAsync(cluster, client, "CLIENT REPLY OFF", "GET zeros");
+
+        await Eventually.IsTrueAsync("the budget to be free", () => Task.FromResult(connection.UnsentBytes == 0));
+    }
+
+    [Fact]
+    public async Task A_large_reply_holds_up_its_pipeline_and_is_not_kept_once_it_is_sent()
+    {
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2 });
+        using var client = await RedisClient.ConnectAsync(cluster.GetRedisPort("leader"));
+        await client.ExecuteAsync("PING");
+        var connection = GetConnection(cluster);
+        connection.Replies.DisableReplies();
+
+        var command = SubmitLargeRead(connection);
+        await connection.Replies.OldestCompletion;
+        Assert.True(connection.Replies.IsFull);
+        await connection.Replies.WriteOldestAsync();
+
+        await Eventually.IsTrueAsync("the command to be collected", () =>
+        {
+            GC.Collect();
+            return Task.FromResult(!command.IsAlive);
+        });
+    }
+
+    private static RedisConnection GetConnection(TestCluster cluster) =>
+        cluster.Leader.Services.GetRequiredService<RedisListener>().Connections.Single();
+
+    // Returns once the node has executed the commands.
+    private static async Task<RedisConnection> SendWithoutReadingAsync(
+        TestCluster cluster, RedisClient client, params string[] commands)
+    {
+        Assert.Equal($":{ValueBytes}", await client.ExecuteAsync($"SETRANGE zeros {ValueBytes - 1} x"));
+        await client.SendAsync(commands.Append("CLIENT SETNAME done").SelectMany(RedisClient.Encode).ToArray());
+        var connection = GetConnection(cluster);
+        await Eventually.IsTrueAsync("the last command to run", () => Task.FromResult(connection.Name == "done"));
+        return connection;
+    }
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private static WeakReference SubmitLargeRead(RedisConnection connection)
+    {
+        var command = new SubmittedCommand(connection, "get", isWrite: false, key: default, Read, request: default);
+        Assert.True(connection.Replies.SubmitAsync(command).AsTask().IsCompleted);
+        return new WeakReference(command);
+
+        static Reply Read(Transaction txn, Arguments request)
+        {
+            var value = new byte[ReplyQueue.MaxPendingBytes + 1];
+            txn.ChargeRead(value.Length);
+            return value;
+        }
+    }
+}

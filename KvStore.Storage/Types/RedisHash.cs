@@ -40,14 +40,20 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
     /// then the others in insertion order. Any other hash is enumerated lazily, in byte order.
     /// </summary>
     /// <param name="withValues">Whether the values count toward the read limit.</param>
-    public IEnumerable<Row> Fields(bool withValues = true)
+    public ElementCursor Fields(bool withValues = true)
     {
         if (!HasSequences || collection.Count > InsertionOrder.MaxHashFields)
         {
-            return Scan(withValues);
+            return new ElementCursor(Scan(withValues));
         }
 
-        return Metadata.NextFieldExpiryMs == 0 ? ReadInInsertionOrder(withValues) : ReadInExpiryOrder(withValues);
+        if (Metadata.NextFieldExpiryMs != 0)
+        {
+            return new ElementCursor(ReadInExpiryOrder(withValues));
+        }
+
+        var sorted = InsertionOrder.Sort(ScanStored(), collection, offset: 0, withValues);
+        return new ElementCursor(sorted!, skipsSequence: true);
     }
 
     /// <summary>Lazily enumerates the fields that have not expired, in byte order.</summary>
@@ -140,20 +146,6 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
     }
 
     private RowCursor ScanStored() => collection.Rows.Scan(KeyRange.All, limit: collection.Count);
-
-    private IEnumerable<Row> ReadInInsertionOrder(bool withValues)
-    {
-        var sorted = InsertionOrder.Sort(ScanStored(), collection, offset: 0, withValues);
-        foreach (var location in sorted!)
-        {
-            if (location.Leaf is not null)
-            {
-                InsertionOrder.Decode(location.ValueAndExpiry, out var length);
-                var stored = location.Row;
-                yield return new Row(stored.Key, stored.Value[length..]);
-            }
-        }
-    }
 
     private ArraySegment<Row> ReadInExpiryOrder(bool withValues)
     {

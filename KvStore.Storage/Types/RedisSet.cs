@@ -49,20 +49,24 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
 
     public IEnumerable<ScoredMember> Members() => Enumerate().Select(member => new ScoredMember(member, 1));
 
+    /// <summary>Enumerates the members, in the order of <see cref="EnumerateRows"/>.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Enumerate() => EnumerateRows().Select(GetMember);
+
     /// <summary>
-    /// Enumerates the members. A small set has Redis's order. Any other set is enumerated lazily, in byte order.
+    /// Enumerates the rows for <see cref="GetMember"/>. A small set has Redis's order. Any other set is enumerated
+    /// lazily, in byte order.
     /// </summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Enumerate()
+    public ElementCursor EnumerateRows()
     {
+        var rows = Collection.Rows.Scan(MemberRows, limit: Count);
         if (Count > (HasSequences ? InsertionOrder.MaxSetMembers : InsertionOrder.MaxIntegerSetMembers))
         {
-            return Scan();
+            return new ElementCursor(rows);
         }
 
-        var rows = Collection.Rows.Scan(MemberRows, limit: Count);
         return HasSequences && InsertionOrder.Sort(rows, Collection, SlotElementBytes, withValues: true) is { } sorted
-            ? GetMembers(sorted)
-            : ReadInOrder();
+            ? new ElementCursor(sorted, skipsSequence: false)
+            : new ElementCursor(ReadInOrder());
     }
 
     /// <summary>Lazily enumerates the members in byte order.</summary>
@@ -147,37 +151,26 @@ internal sealed class RedisSet(Transaction txn, StoredCollection collection) : I
         return element;
     }
 
-    private static IEnumerable<ReadOnlyMemory<byte>> GetMembers(RowLocation[] locations)
-    {
-        foreach (var location in locations)
-        {
-            if (location.Leaf is not null)
-            {
-                yield return GetMember(location.Row);
-            }
-        }
-    }
-
     private static long GetSequence(ReadOnlyMemory<byte> memberValue) =>
         memberValue.Length > SlotElementBytes ? InsertionOrder.Decode(memberValue.Span[SlotElementBytes..], out _) : 0;
 
     // Members without a sequence number come first: integers by value, then any others in byte order.
-    private ArraySegment<ReadOnlyMemory<byte>> ReadInOrder()
+    private ArraySegment<Row> ReadInOrder()
     {
-        var members = new ReadOnlyMemory<byte>[Count];
+        var members = new Row[Count];
         var sortKeys = new (long Group, long Value)[members.Length];
         var count = 0;
         foreach (var row in Collection.Rows.Scan(MemberRows, limit: Count))
         {
-            members[count] = GetMember(row);
+            members[count] = row;
             sortKeys[count] = GetSequence(row.Value) is > 0 and var sequence ? (2, sequence)
-                : IntegerText.TryParse(members[count].Span, out var number) ? (0, number)
+                : IntegerText.TryParse(GetMember(row).Span, out var number) ? (0, number)
                 : (1, count);
             count++;
         }
 
         Array.Sort(sortKeys, members, 0, count);
-        return new ArraySegment<ReadOnlyMemory<byte>>(members, 0, count);
+        return new ArraySegment<Row>(members, 0, count);
     }
 
     private void AssignSlot(ReadOnlyMemory<byte> member, ReadOnlyMemory<byte> slotElement, long sequence)

@@ -64,9 +64,9 @@ internal static class SetCommands
         }
 
         var reply = new BulkArrayBuilder();
-        foreach (var member in set.Enumerate())
+        foreach (var row in set.EnumerateRows())
         {
-            reply.Add(member);
+            reply.Add(RedisSet.GetMember(row));
         }
 
         return reply.Build(ReplyKind.Set);

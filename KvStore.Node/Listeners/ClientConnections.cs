@@ -46,15 +46,11 @@ internal sealed class ClientConnections
     public static int MaxOpenFiles { get; } = ReadOpenFileLimit();
 
     /// <summary>The maximum number of concurrent client connections, for both listeners together.</summary>
-    public static int MaxClients { get; } = GetMaxClients(filesPerClient: 1);
+    public static int MaxClients { get; } = Math.Min(MaxClientsCeiling, MaxOpenFiles - ReservedFiles);
 
     /// <summary>The error message for a client that exceeds <see cref="MaxClients"/>.</summary>
     public static string LimitMessage { get; } =
         $"This node has reached its maximum of {MaxClients} clients; check its limit of open files (ulimit -n).";
-
-    /// <summary>Returns how many clients the process's limit of open files allows, up to a ceiling.</summary>
-    public static int GetMaxClients(int filesPerClient) =>
-        Math.Min(MaxClientsCeiling, (MaxOpenFiles - ReservedFiles) / filesPerClient);
 
     /// <summary>
     /// Accepts connections until the listener is closed or <paramref name="stopping"/> is canceled. A failure affects

@@ -61,6 +61,9 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         }
     }
 
+    /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>
+    public void Abort() => connection.Abort();
+
     public override ValueTask<int> ReadAsync(Memory<byte> buffer, CancellationToken cancellationToken = default) =>
         _input.ReadAsync(buffer, cancellationToken);
 

@@ -11,6 +11,9 @@ internal static unsafe partial class Linux
     /// <summary><c>EAGAIN</c>: the call would block. An epoll event follows when the socket is ready.</summary>
     public const int WouldBlock = 11;
 
+    /// <summary><c>EPIPE</c>: the connection is closed.</summary>
+    public const int BrokenPipe = 32;
+
     /// <summary><c>EINTR</c>: a signal interrupted the call.</summary>
     public const int Interrupted = 4;
 

@@ -1,5 +1,6 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
+using System.Runtime.InteropServices;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Transport;
@@ -8,7 +9,8 @@ namespace KvStore.Node.Transport;
 /// A connection of the epoll transport. Its socket is read on its poller's thread and written on the thread that
 /// flushes, without an intermediate pipe.
 /// </summary>
-internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, IThreadPoolWorkItem, ISendProgress
+internal sealed class SocketConnection
+    : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
 {
     private static long _lastId;
 
@@ -58,10 +60,6 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
     /// </summary>
     public long Id { get; } = Interlocked.Increment(ref _lastId);
 
-    /// <summary>
-    /// Whether the calling thread can process this connection's input. The thread of a different poller cannot: it came
-    /// here only to write a reply, and its own sockets are waiting.
-    /// </summary>
     public bool CanContinueInline => Poller.Current is not { } current || current == _poller;
 
     /// <summary>The poller whose thread reads this connection.</summary>
@@ -75,11 +73,13 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         poller.Add(this);
     }
 
-    /// <summary>Makes the poller's thread try to complete the pending read.</summary>
     public void ScheduleRead() => Post(this);
 
-    /// <summary>Queues work to run on the thread that reads this connection. Thread-safe.</summary>
     public void Post(IThreadPoolWorkItem work) => _poller.Post(work);
+
+    public int Receive(Span<byte> buffer) => CountOrError(Linux.Receive(FileDescriptor, buffer));
+
+    public int Send(ReadOnlySpan<byte> bytes) => CountOrError(Linux.Send(FileDescriptor, bytes));
 
     void IThreadPoolWorkItem.Execute() => _input.TryCompleteRead();
 
@@ -114,20 +114,6 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         }
     }
 
-    /// <summary>Sends the end of the stream after all written data. The input stays open.</summary>
-    public async Task ShutdownSendAsync()
-    {
-        _output.Complete();
-        await _output.Drained;
-        lock (_closed)
-        {
-            if (_isClosed == 0)
-            {
-                Shutdown(SocketShutdown.Send);
-            }
-        }
-    }
-
     /// <summary>Closes the connection after all written data has been sent.</summary>
     public override async ValueTask DisposeAsync()
     {
@@ -151,11 +137,13 @@ internal sealed class SocketConnection : DefaultConnectionContext, IDuplexPipe, 
         await base.DisposeAsync();
     }
 
-    private void Shutdown(SocketShutdown direction = SocketShutdown.Both)
+    private static int CountOrError(int result) => result >= 0 ? result : -Marshal.GetLastPInvokeError();
+
+    private void Shutdown()
     {
         try
         {
-            _socket.Shutdown(direction);
+            _socket.Shutdown(SocketShutdown.Both);
         }
         catch (SocketException)
         {

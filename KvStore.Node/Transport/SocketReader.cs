@@ -10,7 +10,7 @@ namespace KvStore.Node.Transport;
 /// It receives only while a read is pending, and calls <c>recv</c> once per read so that the poller's other sockets are
 /// not starved. The pooled buffer is held only while it contains data, so an idle connection has none.
 /// </remarks>
-internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValueTaskSource<ReadResult>
+internal sealed class SocketReader(INonBlockingSocket socket) : PipeReader, IValueTaskSource<ReadResult>
 {
     private const int BufferBytes = 16 << 10;
 
@@ -32,7 +32,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
     // Whether a read can complete without receiving from the socket.
     private bool HasResult => _hasUnexaminedData || _isCanceled || _isCompleted;
 
-    /// <summary>Handles an epoll event for the socket.</summary>
+    /// <summary>Handles the news that the socket may have data.</summary>
     public void OnReadable(bool isHungUp)
     {
         lock (_gate)
@@ -195,7 +195,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
         }
 
         EnsureBufferSpace();
-        var count = Linux.Receive(socket.FileDescriptor, _buffer.AsSpan(_end));
+        var count = socket.Receive(_buffer.AsSpan(_end));
         if (count > 0)
         {
             _end += count;
@@ -206,7 +206,7 @@ internal sealed class SocketReader(SocketConnection socket) : PipeReader, IValue
             return true;
         }
 
-        var error = count < 0 ? Marshal.GetLastPInvokeError() : 0;
+        var error = -count;
         _isReadable = error == Linux.Interrupted;
         if (_start == _end)
         {

@@ -1,5 +1,4 @@
 using System.IO.Pipelines;
-using System.Runtime.InteropServices;
 using System.Threading.Tasks.Sources;
 using KvStore.Resp;
 
@@ -12,7 +11,7 @@ namespace KvStore.Node.Transport;
 /// <param name="maxUnsentBytes">
 /// The number of queued bytes above which a flush waits. It resumes when the queue has drained to half of that.
 /// </param>
-internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
+internal sealed class SocketWriter(INonBlockingSocket socket, int maxUnsentBytes)
     : PipeWriter, IValueTaskSource<FlushResult>, ISharingWriter
 {
     private const int BufferBytes = 4 << 10;
@@ -224,11 +223,11 @@ internal sealed class SocketWriter(SocketConnection socket, int maxUnsentBytes)
         while (!_isBroken && _unsent.TryPeek(out var first))
         {
             var remaining = first.Bytes.Span[_firstSegmentOffset..];
-            var count = remaining.IsEmpty ? 0 : Linux.Send(socket.FileDescriptor, remaining);
+            var count = remaining.IsEmpty ? 0 : socket.Send(remaining);
             _sentBytes += Math.Max(count, 0);
             if (count < 0)
             {
-                var error = Marshal.GetLastPInvokeError();
+                var error = -count;
                 if (error == Linux.WouldBlock)
                 {
                     return;

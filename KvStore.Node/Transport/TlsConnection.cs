@@ -48,6 +48,7 @@ internal sealed class TlsConnection : DefaultConnectionContext, IDuplexPipe, ISe
         ConnectionClosed = connection.ConnectionClosed;
         LocalEndPoint = connection.LocalEndPoint;
         RemoteEndPoint = connection.RemoteEndPoint;
+        Features.Set(connection.Features.Get<SocketConnection>());
         _sending = HandshakeAndSendAsync(certificate, plaintextError);
     }
 

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
+using KvStore.Node.Transport.Tunnels;
 using KvStore.Tests.Api;
 using KvStore.Tests.Redis;
 
@@ -86,10 +87,37 @@ public sealed class RedisRelayTests
         using var refused = await RedisClient.ConnectAsync(impostor.RedisPort);
 
         Assert.Matches("^-ERR unknown command", await client.ExecuteAsync("RELAY/1 x 1 10.0.0.1:1 0 0"));
+        Assert.Matches("^-ERR unknown command", await client.ExecuteAsync("TUNNEL/1"));
         Assert.Matches("^-NOAUTH", await client.ExecuteAsync("GET city"));
         Assert.Equal("+OK", await client.ExecuteAsync("AUTH password"));
         Assert.Equal("$-1", await client.ExecuteAsync("GET city"));
         Assert.Matches("^-ERR .* same CLUSTER_SECRET", await refused.ReadReplyAsync());
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData("runtime")]
+    public async Task A_stream_of_a_tunnel_must_authenticate_and_cannot_become_a_tunnel(string sockets)
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 2, Settings = { ["REDIS_PASSWORD"] = "password", ["SOCKETS"] = sockets } });
+        using var client = new TcpClient();
+        await client.ConnectAsync(IPAddress.Loopback, cluster.GetRedisPort("leader"));
+        var connection = client.GetStream();
+        await connection.WriteAsync("TUNNEL/1\r\n"u8.ToArray());
+        await connection.ReadExactlyAsync(new byte["+OK\r\n".Length]);
+        var tunnel = new Tunnel(new TunnelLink(connection, connection, client.Dispose), maxUnsentBytes: 1_000);
+        var running = tunnel.RunAsync();
+        await using var stream = tunnel.Open();
+        using var replies = new StreamReader(stream.Input.AsStream());
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(90));
+
+        await stream.Output.WriteAsync("TUNNEL/1\r\nGET city\r\n"u8.ToArray());
+
+        Assert.Matches("^-ERR unknown command", await replies.ReadLineAsync(deadline.Token));
+        Assert.Matches("^-NOAUTH", await replies.ReadLineAsync(deadline.Token));
+        tunnel.Link.Abort();
+        await running;
     }
 
     [Theory]

@@ -3,9 +3,8 @@ using System.Threading.RateLimiting;
 namespace KvStore.Node.Proxy.Redis;
 
 /// <summary>
-/// Limits how many sessions connect to the leader at once. Thousands of simultaneous attempts would overflow the
-/// node's listen backlog, which costs each of them seconds, and their TLS handshakes would all time out together. This
-/// class is thread-safe.
+/// Limits how many sessions attach to the leader at once. Otherwise thousands of idle sessions would delay those whose
+/// clients are waiting, and their retries would flood a leader that refuses them. This class is thread-safe.
 /// </summary>
 internal sealed class AttachQueue : IDisposable
 {

@@ -114,32 +114,13 @@ internal sealed partial class ClientSession
     {
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         timeout.CancelAfter(AttachTimeout);
-        Exception? failure = null;
-        foreach (var address in await endpoint.ResolveAsync(leader).WaitAsync(timeout.Token))
-        {
-            try
-            {
-                return await ConnectAsync(leader, address, timeout.Token);
-            }
-            catch (Exception e) when (IsAttachFailure(e))
-            {
-                failure ??= e;
-            }
-        }
-
-        timeout.Token.ThrowIfCancellationRequested();
-        throw new IOException(failure?.Message, failure);
-    }
-
-    private async Task<LeaderConnection?> ConnectAsync(Leader leader, IPAddress address, CancellationToken timeout)
-    {
         var poller = client.Features.Get<SocketConnection>()?.Poller;
-        var certificates = leader.RedisUsesTls ? endpoint.TrustedCertificates : null;
-        var connection = await LeaderConnection.OpenAsync(leader, address, poller, certificates, timeout);
+        var tunnel = await endpoint.Tunnels.GetAsync(leader, poller).WaitAsync(timeout.Token);
+        var connection = new LeaderConnection(leader, tunnel.Open());
         var isAttached = false;
         try
         {
-            await using (timeout.Register(connection.Abort))
+            await using (timeout.Token.Register(connection.Abort))
             {
                 var secret = endpoint.Options.ClusterSecret ?? "";
                 var handshake = new RelayHandshake(secret, id, (IPEndPoint)client.RemoteEndPoint!, 0, 0);
@@ -151,8 +132,18 @@ internal sealed partial class ClientSession
             isAttached &= !timeout.IsCancellationRequested;
             return isAttached ? connection : null;
         }
+        catch (IOException) when (timeout.IsCancellationRequested)
+        {
+            throw new OperationCanceledException(timeout.Token);
+        }
         finally
         {
+            // The tunnel may have died silently. If it is only slow, the sessions that use it lose nothing.
+            if (timeout.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
+            {
+                tunnel.Drain();
+            }
+
             await (isAttached ? ValueTask.CompletedTask : connection.DisposeAsync());
         }
     }

@@ -1,10 +1,7 @@
-using System.Net;
-using System.Net.Sockets;
 using KvStore.Node.Listeners;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
 using KvStore.Resp;
-using KvStore.ServiceDefaults.Configuration;
 using Microsoft.AspNetCore.Connections;
 
 namespace KvStore.Node.Proxy.Redis;
@@ -19,7 +16,7 @@ internal sealed class RedisEndpoint(
     IHostApplicationLifetime lifetime,
     ILogger<RedisEndpoint> logger) : IHostedService, IDisposable
 {
-    // A client that reads slowly holds up its own connection to the leader, which buffers far more.
+    // A client that reads slowly holds up its own stream from the leader, which buffers far more.
     private const int MaxUnsentBytes = 256 << 10;
 
     private const int MaxClientIdPrefix = 1 << 20; // Keeps IDs below 2^53, which JavaScript and Lua represent exactly.
@@ -32,15 +29,11 @@ internal sealed class RedisEndpoint(
     private readonly ConcurrentDictionary<ClientSession, Task> _sessions = [];
     private readonly Lock _gate = new();
     private (Leader? Leader, Task Task) _subscribersMoved;
-    private (Leader? Leader, Task<IPAddress[]> Task) _addresses;
     private (Leader? Leader, string Cause) _lastFailure;
     private Task _runTask = Task.CompletedTask;
 
     // The random upper half separates these IDs from those of other proxies and of the nodes' direct clients.
     private long _lastClientId = (long)Random.Shared.Next(1, MaxClientIdPrefix) << 32;
-
-    /// <summary>The maximum number of concurrent Redis clients. Each takes two file descriptors.</summary>
-    public static int MaxClients { get; } = ClientConnections.GetMaxClients(filesPerClient: 2);
 
     public ProxyOptions Options => options;
 
@@ -50,10 +43,10 @@ internal sealed class RedisEndpoint(
 
     public AttachQueue AttachQueue { get; } = new();
 
-    public CancellationToken Stopping => lifetime.ApplicationStopping;
+    /// <remarks>The nodes' certificates are validated against the system's CAs, unless others are configured.</remarks>
+    public LeaderTunnels Tunnels { get; } = new(options.Certificates ?? new(null, null, null, time), logger);
 
-    /// <summary>Validates the nodes' certificates, against the system's CAs unless others are configured.</summary>
-    public Certificates TrustedCertificates { get; } = options.Certificates ?? new(null, null, null, time);
+    public CancellationToken Stopping => lifetime.ApplicationStopping;
 
     /// <exception cref="IOException">The port cannot be bound.</exception>
     public async Task StartAsync(CancellationToken cancellationToken)
@@ -61,7 +54,7 @@ internal sealed class RedisEndpoint(
         var listener =
             await binding.BindAsync(options.RedisPort, options.UsesRuntimeSockets, MaxUnsentBytes, cancellationToken);
         logger.ListeningForRedis($"{listener.EndPoint}");
-        logger.ClientLimit(MaxClients, ClientConnections.MaxOpenFiles);
+        logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
         _runTask = RunAsync(listener);
     }
 
@@ -69,24 +62,6 @@ internal sealed class RedisEndpoint(
     public Task StopAsync(CancellationToken cancellationToken) => _runTask;
 
     public void Dispose() => AttachQueue.Dispose();
-
-    /// <summary>Returns the addresses of a leader's host. All sessions share one DNS lookup.</summary>
-    public Task<IPAddress[]> ResolveAsync(Leader leader)
-    {
-        lock (_gate)
-        {
-            if (_addresses.Leader != leader)
-            {
-                _addresses = (leader, LookUpAsync(leader.RedisEndPoint!.Host));
-            }
-
-            return _addresses.Task;
-        }
-
-        // A node that is configured for localhost accepts Redis clients only over IPv4.
-        static async Task<IPAddress[]> LookUpAsync(string host) =>
-            [.. (await Dns.GetHostAddressesAsync(host)).OrderBy(ip => ip.AddressFamily != AddressFamily.InterNetwork)];
-    }
 
     /// <summary>
     /// Waits, briefly, until this proxy's subscribers have moved to a new leader. The other clients move after them, so
@@ -121,7 +96,6 @@ internal sealed class RedisEndpoint(
         tracker.ReportFailure(leader);
         lock (_gate)
         {
-            _addresses = default;
             var cause = failure is OperationCanceledException ? "The connection timed out." : failure.Message;
             if ((leader, cause) != _lastFailure && !leader.Retired.IsCancellationRequested)
             {
@@ -146,6 +120,7 @@ internal sealed class RedisEndpoint(
             }
 
             await Task.WhenAll(_sessions.Values).WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
+            await Tunnels.CloseAsync().WaitAsync(ShutdownTimeout, time).ConfigureAwait(Quietly);
         }
     }
 
@@ -155,7 +130,6 @@ internal sealed class RedisEndpoint(
         if (options.Certificates?.LocalCertificate is { } certificate)
         {
             client = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
-            client.Features.Set(transport.Features.Get<SocketConnection>());
         }
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first.
@@ -171,13 +145,14 @@ internal sealed class RedisEndpoint(
         {
             try
             {
-                if (_sessions.Count <= MaxClients)
+                if (_sessions.Count <= ClientConnections.MaxClients)
                 {
                     await session.RunAsync();
                 }
                 else
                 {
-                    var error = Reply.Error($"ERR max number of clients reached. This proxy accepts {MaxClients}.");
+                    var error = Reply.Error(
+                        $"ERR max number of clients reached. This proxy accepts {ClientConnections.MaxClients}.");
                     error.WriteTo(client.Transport.Output, isResp3: false);
                 }
             }

@@ -164,6 +164,11 @@ internal sealed partial class RedisConnection
                     continue;
                 }
 
+                if (requestStart == 0 && TryAcceptTunnel(request))
+                {
+                    continue;
+                }
+
                 if (MustDetach)
                 {
                     await DrainRepliesAsync(drainAll: true);
@@ -251,7 +256,7 @@ internal sealed partial class RedisConnection
     // the messages that all of them publish reach a subscriber in one packet.
     private void ScheduleWake()
     {
-        if (transport is SocketConnection socket)
+        if (transport is INonBlockingSocket socket)
         {
             socket.Post(this);
         }

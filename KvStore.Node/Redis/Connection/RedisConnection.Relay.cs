@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using KvStore.Node.Redis.Relay;
+using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Connection;
@@ -21,6 +22,9 @@ internal sealed partial class RedisConnection
     /// </summary>
     public bool RequiresLeader => Relay is not null;
 
+    /// <summary>Whether the client has asked to use the connection as a <see cref="Tunnel"/>.</summary>
+    public bool BecomesTunnel { get; private set; }
+
     private bool MustDetach => Relay is { } relay && (relay.HasRestoreFailed || !listener.Loop.Status.IsWritableLeader);
 
     /// <exception cref="LeadershipLostException">The client <see cref="RequiresLeader"/>.</exception>
@@ -30,6 +34,18 @@ internal sealed partial class RedisConnection
         {
             throw new LeadershipLostException();
         }
+    }
+
+    // This needs no authentication, because each stream is a new client that has yet to authenticate.
+    private bool TryAcceptTunnel(Arguments request)
+    {
+        BecomesTunnel = transport is not TunnelStream && Ascii.Equals(request[0].Span, Tunnel.Command);
+        if (BecomesTunnel)
+        {
+            Replies.Add(CloseAfter(Reply.Ok));
+        }
+
+        return BecomesTunnel;
     }
 
     private void AcceptRelay(Arguments request)
@@ -67,7 +83,7 @@ internal sealed partial class RedisConnection
         Relay.OnRequest(bytes: 0);
     }
 
-    // Closing a socket that has unread input resets the connection, which could discard the final frames. So the proxy
+    // A node that stops aborts its tunnels after the last client, which could discard the final frames. So the proxy
     // closes first.
     private async Task EndRelayAsync(RelayedSession relay, bool disconnectsClient)
     {

@@ -10,6 +10,7 @@ using KvStore.Node.Redis.Tracking;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
 using KvStore.Node.Transport;
+using KvStore.Node.Transport.Tunnels;
 using KvStore.Resp;
 using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
@@ -40,6 +41,9 @@ internal sealed class RedisListener(
 
     // Each open connection, with the task that serves it.
     private readonly ConcurrentDictionary<RedisConnection, Task> _connections = [];
+
+    // Each open tunnel, with the task that moves its data. Its streams are among the connections; it is not.
+    private readonly ConcurrentDictionary<Tunnel, Task> _tunnels = [];
     private Task _runTask = Task.CompletedTask;
     private int _lastClientId;
 
@@ -137,6 +141,13 @@ internal sealed class RedisListener(
             .WaitAsync(options.WriteTimeout)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
+        foreach (var tunnel in _tunnels.Keys)
+        {
+            tunnel.Link.Abort();
+        }
+
+        await Task.WhenAll(_tunnels.Values).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
         // Every write has its reply by now, so the remaining clients are not reading.
         foreach (var connection in Connections)
         {
@@ -153,7 +164,24 @@ internal sealed class RedisListener(
             transport = new TlsConnection(transport, certificate, RedisBinding.PlaintextError, MaxUnsentBytes);
         }
 
-        var connection = new RedisConnection(transport, this, ++_lastClientId);
+        StartServing(transport);
+    }
+
+    private void OnStreamOpened(TunnelStream stream)
+    {
+        if (Stopping.IsCancellationRequested)
+        {
+            stream.Abort();
+        }
+        else
+        {
+            StartServing(stream);
+        }
+    }
+
+    private void StartServing(ConnectionContext transport)
+    {
+        var connection = new RedisConnection(transport, this, Interlocked.Increment(ref _lastClientId));
         connection.Session.Reset();
         statistics.Add(Counter.Connections);
 
@@ -161,17 +189,21 @@ internal sealed class RedisListener(
         // updated.
         _connections[connection] = Task.CompletedTask;
         var serving = clients.ServeAsync(
-            transport, () => ServeAsync(connection), () => RejectAsync(connection, transport));
+            transport, () => ServeAsync(connection, transport), () => RejectAsync(connection, transport));
         _connections.TryUpdate(connection, serving, Task.CompletedTask);
     }
 
-    private async Task ServeAsync(RedisConnection connection)
+    private async Task ServeAsync(RedisConnection connection, ConnectionContext transport)
     {
         await using (connection)
         {
             try
             {
                 await connection.RunAsync();
+                if (connection.BecomesTunnel && !Stopping.IsCancellationRequested)
+                {
+                    await ServeTunnelAsync(connection, transport);
+                }
             }
             catch (Exception e)
             {
@@ -187,12 +219,31 @@ internal sealed class RedisListener(
         _connections.TryRemove(connection, out _);
     }
 
+    private async Task ServeTunnelAsync(RedisConnection connection, ConnectionContext transport)
+    {
+        var tunnel = new Tunnel(TunnelLink.FromAccepted(transport), MaxUnsentBytes, OnStreamOpened);
+        _connections.TryRemove(connection, out _);
+        try
+        {
+            await (_tunnels[tunnel] = tunnel.RunAsync());
+        }
+        catch (InvalidDataException)
+        {
+            // Like any other protocol error of a client, this only closes the connection.
+        }
+        finally
+        {
+            _tunnels.TryRemove(tunnel, out _);
+        }
+    }
+
     private async Task RejectAsync(RedisConnection connection, ConnectionContext transport)
     {
         statistics.Add(Counter.RejectedConnections);
         var error = Reply.Error($"ERR max number of clients reached. {ClientConnections.LimitMessage}");
         error.WriteTo(transport.Transport.Output, isResp3: false);
         await transport.Transport.Output.FlushAsync();
+        (transport as TunnelStream)?.Abort(); // Rejected streams must not pile up in a tunnel that nobody reads.
         await transport.DisposeAsync();
         _connections.TryRemove(connection, out _);
     }

@@ -2,7 +2,7 @@ using KvStore.Resp;
 
 namespace KvStore.Node.Redis.Relay;
 
-/// <summary>The protocol between a proxy and the Redis listener of a node, with one connection per client.</summary>
+/// <summary>The protocol between a proxy and the Redis listener of a node, on one tunnel stream per client.</summary>
 /// <remarks>
 /// <para>
 /// The proxy sends plain RESP: a <see cref="RelayHandshake"/>, the commands that restore the client's session, and then

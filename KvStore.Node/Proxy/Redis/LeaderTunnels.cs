@@ -1,0 +1,120 @@
+using System.Net;
+using System.Net.Sockets;
+using KvStore.Node.Telemetry;
+using KvStore.Node.Transport;
+using KvStore.Node.Transport.Tunnels;
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Node.Proxy.Redis;
+
+/// <summary>
+/// The proxy's tunnels to the leader: one for each socket thread, so that one thread serves a client and its stream.
+/// A tunnel to a retired leader closes with its last stream. This class is thread-safe.
+/// </summary>
+/// <param name="certificates">Validates the certificate of a leader that uses TLS.</param>
+internal sealed class LeaderTunnels(Certificates certificates, ILogger logger)
+{
+    private const int MaxUnsentBytes = 64 << 10;
+    private const int MaxResponseBytes = 512;
+
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _gate = new();
+    private readonly List<Entry> _entries = [];
+
+    /// <summary>Returns a tunnel to a leader. Concurrent callers share one attempt to connect.</summary>
+    /// <param name="poller">The client's poller; null with the runtime's sockets.</param>
+    public Task<Tunnel> GetAsync(Leader leader, Poller? poller)
+    {
+        lock (_gate)
+        {
+            var entry = _entries.Find(entry => entry.Leader == leader && entry.Poller == poller && entry.IsUsable);
+            if (entry is null)
+            {
+                var opened = new TaskCompletionSource<Tunnel>(TaskCreationOptions.RunContinuationsAsynchronously);
+                entry = new Entry(leader, poller, opened.Task, Task.Run(() => RunAsync(leader, poller, opened)));
+                _entries.RemoveAll(static entry => entry.Running.IsCompleted);
+                _entries.Add(entry);
+            }
+
+            return entry.Opened;
+        }
+    }
+
+    /// <summary>Closes every tunnel once its streams have closed.</summary>
+    public Task CloseAsync()
+    {
+        lock (_gate)
+        {
+            return Task.WhenAll(_entries.Select(static async entry =>
+            {
+                (await entry.Opened).Drain();
+                await entry.Running;
+            }));
+        }
+    }
+
+    private static async Task<Stream> ConnectAsync(DnsEndPoint endPoint, Poller? poller, CancellationToken timeout)
+    {
+        // A node that is configured for localhost accepts Redis clients only over IPv4.
+        var addresses = await Dns.GetHostAddressesAsync(endPoint.Host, timeout);
+        SocketException? failure = null;
+        foreach (var address in addresses.OrderBy(address => address.AddressFamily != AddressFamily.InterNetwork))
+        {
+            try
+            {
+                return await ConnectionStream.ConnectAsync(new IPEndPoint(address, endPoint.Port), poller, timeout);
+            }
+            catch (SocketException e)
+            {
+                failure ??= e;
+            }
+        }
+
+        throw new IOException(failure?.Message, failure);
+    }
+
+    // The node sends nothing after its response until a stream is opened.
+    private static async Task RequestTunnelAsync(Stream stream, CancellationToken timeout)
+    {
+        await stream.WriteAsync(Encoding.ASCII.GetBytes($"{Tunnel.Command}\r\n"), timeout);
+        var response = new byte[MaxResponseBytes];
+        var count = await stream.ReadAtLeastAsync(response, "+OK\r\n".Length, throwOnEndOfStream: false, timeout);
+        if (!response.AsSpan(0, count).SequenceEqual("+OK\r\n"u8))
+        {
+            throw new IOException($"The node refused a tunnel. {Encoding.UTF8.GetString(response, 0, count).Trim()}");
+        }
+    }
+
+    private async Task RunAsync(Leader leader, Poller? poller, TaskCompletionSource<Tunnel> opened)
+    {
+        try
+        {
+            using var timeout = new CancellationTokenSource(ConnectTimeout);
+            var endPoint = leader.RedisEndPoint!;
+            await using var socket = await ConnectAsync(endPoint, poller, timeout.Token);
+            await using var stream = leader.RedisUsesTls
+                ? await certificates.ConnectAsync(socket, leader.NodeId, endPoint.Host, protocol: null, timeout.Token)
+                : socket;
+            await RequestTunnelAsync(stream, timeout.Token);
+
+            Action abort = socket is ConnectionStream polled ? polled.Abort : socket.Dispose;
+            var tunnel = new Tunnel(new TunnelLink(stream, stream, abort) { Poller = poller }, MaxUnsentBytes);
+            await using var retirement = leader.Retired.Register(tunnel.Drain);
+            opened.SetResult(tunnel);
+            await tunnel.RunAsync();
+        }
+        catch (Exception e)
+        {
+            if (!opened.TrySetException(e))
+            {
+                logger.RedisConnectionFailed(e);
+            }
+        }
+    }
+
+    private sealed record Entry(Leader Leader, Poller? Poller, Task<Tunnel> Opened, Task Running)
+    {
+        public bool IsUsable => !Opened.IsCompleted || Opened is { IsCompletedSuccessfully: true, Result.IsOpen: true };
+    }
+}

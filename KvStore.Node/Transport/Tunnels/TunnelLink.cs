@@ -1,0 +1,66 @@
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+
+namespace KvStore.Node.Transport.Tunnels;
+
+/// <summary>The connection beneath a <see cref="Tunnel"/>. The caller disposes that connection.</summary>
+/// <param name="abort">Makes the pending read and write complete or fail. Called on any thread.</param>
+internal sealed class TunnelLink(Stream input, Stream output, Action abort)
+{
+    private const int MaxUnsentBytes = 512 << 10;
+
+    private static readonly TimeSpan ProgressPollInterval = TimeSpan.FromMilliseconds(5);
+
+    private long _writtenBytes;
+    private volatile bool _isAborted;
+
+    /// <summary>The poller whose thread reads the connection; null with the runtime's sockets.</summary>
+    public Poller? Poller { get; init; }
+
+    public EndPoint? LocalEndPoint { get; private init; }
+
+    public EndPoint? RemoteEndPoint { get; private init; }
+
+    private ISendProgress? Progress { get; init; }
+
+    /// <summary>Uses a connection that a listener has accepted.</summary>
+    /// <remarks>
+    /// Such a connection would buffer far more output than a tunnel should, and no client would be charged for it. So
+    /// the link watches its progress or, where the runtime reports none, writes straight to its socket.
+    /// </remarks>
+    public static TunnelLink FromAccepted(ConnectionContext connection)
+    {
+        var output = connection.Features.Get<IConnectionSocketFeature>() is { Socket: var socket }
+            ? new NetworkStream(socket)
+            : connection.Transport.Output.AsStream();
+        return new TunnelLink(connection.Transport.Input.AsStream(), output, connection.Abort)
+        {
+            Poller = connection.Features.Get<SocketConnection>()?.Poller,
+            LocalEndPoint = connection.LocalEndPoint,
+            RemoteEndPoint = connection.RemoteEndPoint,
+            Progress = connection as ISendProgress,
+        };
+    }
+
+    public ValueTask<int> ReceiveAsync(Memory<byte> buffer) => input.ReadAsync(buffer);
+
+    /// <summary>Sends bytes, and waits while the other side does not read.</summary>
+    public async ValueTask SendAsync(ReadOnlyMemory<byte> bytes)
+    {
+        await output.WriteAsync(bytes);
+        _writtenBytes += bytes.Length;
+        while (_writtenBytes - Progress?.SentBytes > MaxUnsentBytes && !_isAborted)
+        {
+            await Task.Delay(ProgressPollInterval);
+        }
+    }
+
+    /// <summary>Breaks the connection. Thread-safe.</summary>
+    public void Abort()
+    {
+        _isAborted = true;
+        abort();
+    }
+}

@@ -1,0 +1,263 @@
+using System.IO.Pipelines;
+using Microsoft.AspNetCore.Connections;
+
+namespace KvStore.Node.Transport.Tunnels;
+
+/// <summary>
+/// One connection within a <see cref="Tunnel"/>. It stands in for the kernel's socket beneath the usual reader and
+/// writer, so it has their threading, buffering and backpressure.
+/// </summary>
+internal sealed class TunnelStream
+    : DefaultConnectionContext, IDuplexPipe, INonBlockingSocket, IThreadPoolWorkItem, ISendProgress
+{
+    /// <summary>The credit that each side starts with, and so the most that the receiver holds unread.</summary>
+    public const int WindowBytes = 256 << 10;
+
+    private readonly Tunnel _tunnel;
+    private readonly SocketReader _input;
+    private readonly SocketWriter _output;
+    private readonly CancellationTokenSource _hungUp = new();
+
+    // Protected by the tunnel's gate.
+    private byte[] _received = [];
+    private int _start; // The unread data is _received[_start.._end].
+    private int _end;
+    private int _uncreditedBytes; // Read, but not yet returned to the other side as credit.
+    private int _credit = WindowBytes;
+    private bool _isClosed;
+    private volatile bool _isDisposing; // No more data is read.
+    private volatile bool _isHungUp; // No more data arrives.
+
+    public TunnelStream(Tunnel tunnel, int id, int maxUnsentBytes)
+    {
+        _tunnel = tunnel;
+        _input = new SocketReader(this);
+        _output = new SocketWriter(this, maxUnsentBytes);
+        Id = id;
+        LocalEndPoint = tunnel.Link.LocalEndPoint;
+        RemoteEndPoint = tunnel.Link.RemoteEndPoint;
+        ConnectionClosed = _hungUp.Token;
+        Transport = this;
+    }
+
+    public int Id { get; }
+
+    public PipeReader Input => _input;
+
+    public PipeWriter Output => _output;
+
+    public long SentBytes => _output.SentBytes;
+
+    /// <summary>Whether the stream is in line for the tunnel's next batch. Only the tunnel uses it.</summary>
+    public bool IsWaitingForRoom { get; set; }
+
+    public bool CanContinueInline => Poller.Current is not { } current || current == _tunnel.Link.Poller;
+
+    public void Post(IThreadPoolWorkItem work) => _tunnel.Post(work);
+
+    public void ScheduleRead() => Post(this);
+
+    public int Receive(Span<byte> buffer)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (_start == _end)
+            {
+                return _isHungUp ? 0 : -Linux.WouldBlock;
+            }
+
+            var count = Math.Min(buffer.Length, _end - _start);
+            _received.AsSpan(_start, count).CopyTo(buffer);
+            _start += count;
+            if (_start == _end)
+            {
+                ReplaceBuffer([]);
+            }
+
+            _uncreditedBytes += count;
+            if (_uncreditedBytes >= WindowBytes / 4 && !_isHungUp)
+            {
+                _tunnel.Write(TunnelFrame.Credit, Id, _uncreditedBytes);
+                _uncreditedBytes = 0;
+            }
+
+            return count;
+        }
+    }
+
+    public int Send(ReadOnlySpan<byte> bytes)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (_isClosed)
+            {
+                return -Linux.BrokenPipe;
+            }
+
+            var count = _credit == 0 ? 0 : _tunnel.WriteData(this, bytes[..Math.Min(bytes.Length, _credit)]);
+            _credit -= count;
+            return count > 0 ? count : -Linux.WouldBlock;
+        }
+    }
+
+    /// <summary>Sends the end of the stream after all written data. The input stays open.</summary>
+    public async Task ShutdownSendAsync()
+    {
+        _output.Complete();
+        await _output.Drained;
+        lock (_tunnel.Gate)
+        {
+            if (!_isClosed)
+            {
+                _tunnel.Write(TunnelFrame.End, Id);
+            }
+        }
+    }
+
+    /// <summary>Closes the stream and discards unsent data. Pending reads and flushes complete later.</summary>
+    public override void Abort(ConnectionAbortedException abortReason)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (!TryClose())
+            {
+                return;
+            }
+
+            _tunnel.Write(TunnelFrame.Close, Id);
+        }
+
+        Post(this);
+    }
+
+    /// <summary>Closes the stream after all written data has been sent.</summary>
+    public override async ValueTask DisposeAsync()
+    {
+        _isDisposing = true;
+        _input.Complete();
+        _output.Complete();
+        await _output.Drained;
+        Abort();
+        _input.Close();
+        await base.DisposeAsync();
+    }
+
+    /// <exception cref="InvalidDataException">The other side had no credit for the data.</exception>
+    public void OnData(ReadOnlySpan<byte> data)
+    {
+        if (_isDisposing)
+        {
+            return;
+        }
+
+        lock (_tunnel.Gate)
+        {
+            var unreadBytes = _end - _start + data.Length;
+            if (unreadBytes + _uncreditedBytes > WindowBytes)
+            {
+                throw new InvalidDataException($"Tunnel stream {Id} has received more data than it gave credit for.");
+            }
+
+            if (_end + data.Length > _received.Length)
+            {
+                ReplaceBuffer(ArrayPool<byte>.Shared.Rent(unreadBytes));
+            }
+
+            data.CopyTo(_received.AsSpan(_end));
+            _end += data.Length;
+        }
+
+        Notify();
+    }
+
+    /// <exception cref="InvalidDataException">The other side has returned more credit than was used.</exception>
+    public void OnCredit(int bytes)
+    {
+        lock (_tunnel.Gate)
+        {
+            if (bytes > WindowBytes - _credit)
+            {
+                throw new InvalidDataException($"Tunnel stream {Id} has received credit for data that it never sent.");
+            }
+
+            _credit += bytes;
+        }
+
+        Notify();
+    }
+
+    /// <summary>Handles the end of the other side's data.</summary>
+    public void OnEnd()
+    {
+        lock (_tunnel.Gate)
+        {
+            HangUp();
+        }
+
+        Notify();
+    }
+
+    /// <summary>Handles the other side's close, or the end of the tunnel.</summary>
+    public void OnClosed()
+    {
+        lock (_tunnel.Gate)
+        {
+            TryClose();
+        }
+
+        Notify();
+    }
+
+    /// <summary>
+    /// Continues the pending read and flush. That happens inline only on the poller's thread, where code never blocks.
+    /// On the thread pool it may, which would hold up the tunnel's other streams.
+    /// </summary>
+    public void Notify()
+    {
+        if (Poller.Current is { } current && current == _tunnel.Link.Poller)
+        {
+            Execute();
+        }
+        else
+        {
+            Post(this);
+        }
+    }
+
+    public void Execute()
+    {
+        _output.OnWritable();
+        _input.OnReadable(_isHungUp);
+    }
+
+    private bool TryClose()
+    {
+        if (_isClosed)
+        {
+            return false;
+        }
+
+        _isClosed = true;
+        _tunnel.Remove(this);
+        HangUp();
+        return true;
+    }
+
+    private void HangUp()
+    {
+        if (!_isHungUp)
+        {
+            _isHungUp = true;
+            ThreadPool.UnsafeQueueUserWorkItem(static hungUp => hungUp.Cancel(), _hungUp, preferLocal: false);
+        }
+    }
+
+    private void ReplaceBuffer(byte[] buffer)
+    {
+        _received.AsSpan(_start.._end).CopyTo(buffer);
+        ArrayPool<byte>.Shared.Return(_received);
+        _received = buffer;
+        _end -= _start;
+        _start = 0;
+    }
+}

@@ -53,7 +53,7 @@ public sealed class ManifestTests
         foreach (var service in Manifests.All.OfType<V1Service>())
         {
             var selector = service.Spec.Selector
-                .Where(label => label.Key != PodNameLabel || label.Value != NodePodNames[0])
+                .Where(label => label.Key != PodNameLabel || !NodePodNames.Contains(label.Value))
                 .ToList();
             var pod = selector.Count == 0
                 ? StatefulSet.Spec.Template
@@ -70,9 +70,23 @@ public sealed class ManifestTests
         var expected = string.Join(',', entries);
 
         Assert.Equal(expected, GetVariables(StatefulSet.Metadata.Name)["NODES"].Value);
-        Assert.Equal(expected, GetVariables("primary")["NODES"].Value);
         Assert.Equal(expected, GetVariables("web")["NODES"].Value);
         Assert.Equal(ComposeFile.Services.Keys.Count(IsNode), NodePodNames.Length);
+    }
+
+    [Fact]
+    public void The_proxies_reach_each_node_by_an_address_that_survives_a_restart_of_its_pod()
+    {
+        var expected = string.Join(',', NodePodNames.Select(pod => $"{pod}=http://{pod}:8080"));
+
+        Assert.Equal(expected, GetVariables("primary")["NODES"].Value);
+        Assert.All(NodePodNames, pod =>
+        {
+            var spec = Manifests.All.OfType<V1Service>().Single(service => service.Metadata.Name == pod).Spec;
+            Assert.Null(spec.ClusterIP);
+            Assert.True(spec.PublishNotReadyAddresses);
+            Assert.Equal(pod, spec.Selector[PodNameLabel]);
+        });
     }
 
     [Theory]
@@ -108,9 +122,9 @@ public sealed class ManifestTests
             Assert.Contains($"\n  {service}:\n", composeOverlay, StringComparison.Ordinal);
         }
 
-        var kubernetesNodes = ToHttps(GetVariables("web")["NODES"].Value);
         foreach (var patch in new[] { "nodes.yaml", "primary.yaml", "web.yaml" })
         {
+            var kubernetesNodes = ToHttps(GetVariables(patch == "primary.yaml" ? "primary" : "web")["NODES"].Value);
             Assert.Contains(kubernetesNodes, ReadFile("deploy", "kubernetes-tls", patch), StringComparison.Ordinal);
         }
 

@@ -6,6 +6,7 @@ namespace: kvstore
 resources:
   - namespace.yaml
   - nodes.yaml
+  - node-addresses.yaml
   - primary.yaml
   - web.yaml
   - dashboard.yaml

@@ -33,7 +33,7 @@ spec:
             - {name: redis, containerPort: 6390}
           env:
             - name: NODES
-              value: kvstore-0=http://kvstore-0.kvstore:8080,kvstore-1=http://kvstore-1.kvstore:8080,kvstore-2=http://kvstore-2.kvstore:8080,kvstore-3=http://kvstore-3.kvstore:8080,kvstore-4=http://kvstore-4.kvstore:8080,kvstore-5=http://kvstore-5.kvstore:8080
+              value: kvstore-0=http://kvstore-0:8080,kvstore-1=http://kvstore-1:8080,kvstore-2=http://kvstore-2:8080,kvstore-3=http://kvstore-3:8080,kvstore-4=http://kvstore-4:8080,kvstore-5=http://kvstore-5:8080
             - name: CLUSTER_SECRET
               valueFrom: {secretKeyRef: {name: kvstore, key: cluster-secret}}
             - {name: HTTP_PORTS, value: "8090"}

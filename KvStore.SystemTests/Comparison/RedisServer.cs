@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using KvStore.Tests.Redis;
+using KvStore.Tests.Storage;
 
 namespace KvStore.SystemTests.Comparison;
 
@@ -8,12 +9,16 @@ namespace KvStore.SystemTests.Comparison;
 /// </summary>
 internal sealed class RedisServer : IAsyncDisposable
 {
+    // A replica saves its master's snapshot, which the next server to start in the same directory would load.
+    private readonly TemporaryFolder _folder = new();
     private readonly Process _process;
 
-    private RedisServer(Process process, int port)
+    private RedisServer(string program, string[] options)
     {
-        _process = process;
-        Port = port;
+        Port = FreePort.Next();
+        string[] arguments =
+            ["--port", $"{Port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options];
+        _process = Process.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = _folder.Path })!;
     }
 
     public int Port { get; }
@@ -23,16 +28,12 @@ internal sealed class RedisServer : IAsyncDisposable
     /// <param name="options">Additional arguments, such as <c>--appendonly yes</c>.</param>
     public static async Task<RedisServer> StartAsync(string program, params string[] options)
     {
-        var port = FreePort.Next();
-        var server = new RedisServer(
-            Process.Start(
-                program,
-                ["--port", $"{port}", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning", .. options]), port);
+        var server = new RedisServer(program, options);
         await Eventually.IsTrueAsync($"{program} to listen", async () =>
         {
             try
             {
-                using var client = await RedisClient.ConnectAsync(port);
+                using var client = await RedisClient.ConnectAsync(server.Port);
                 return await client.ExecuteAsync("PING") == "+PONG";
             }
             catch (SocketException)
@@ -48,5 +49,6 @@ internal sealed class RedisServer : IAsyncDisposable
         _process.Kill();
         await _process.WaitForExitAsync();
         _process.Dispose();
+        _folder.Dispose();
     }
 }

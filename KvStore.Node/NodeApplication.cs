@@ -97,6 +97,7 @@ internal static class NodeApplication
         }
 
         services.AddSingleton<ReplicationLoop>();
+        services.AddSingleton(provider => provider.GetRequiredService<ReplicationLoop>().Alarms);
         services.AddSingleton<PubSubRelay>();
         services.AddSingleton<PeerConnectionManager>();
         services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());

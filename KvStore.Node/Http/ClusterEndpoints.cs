@@ -116,7 +116,8 @@ internal static class ClusterEndpoints
             status.Settings?.PreferredLeader,
             status.Problem,
             followers,
-            otherNodes));
+            otherNodes,
+            loop.Alarms.Active));
     }
 
     private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) =>

@@ -1,5 +1,6 @@
 using System.Runtime.ExceptionServices;
 using KvStore.Node.Configuration;
+using KvStore.Node.Telemetry;
 using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
@@ -34,9 +35,16 @@ internal sealed partial class Replica
     private readonly List<Action> _raftInputs = []; // Messages and connection changes for the next iteration.
 
     /// <summary>Restores the replica from the state in a store.</summary>
+    /// <param name="alarms">The node's alarms, if they must outlive this replica.</param>
     /// <exception cref="ArgumentException">The stored cluster has different members than the options list.</exception>
     public Replica(
-        ReplicaOptions options, NodeStore store, IReplicaOutput output, TimeProvider time, Random random, ILogger log)
+        ReplicaOptions options,
+        NodeStore store,
+        IReplicaOutput output,
+        TimeProvider time,
+        Random random,
+        ILogger log,
+        Alarms? alarms = null)
     {
         _options = options;
         _store = store;
@@ -44,6 +52,7 @@ internal sealed partial class Replica
         _time = time;
         _random = random;
         _log = log;
+        Alarms = alarms ?? new Alarms(time, log);
         if (store.HardState.Configs is [.., var latest])
         {
             ThrowIfMembersDiffer(latest.Config);
@@ -66,6 +75,9 @@ internal sealed partial class Replica
 
     /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
     public RaftNode Raft => _raft;
+
+    /// <summary>The node's alarms. Thread-safe.</summary>
+    public Alarms Alarms { get; }
 
     /// <summary>The entry point for client commands. Thread-safe.</summary>
     public CommandExecutor Executor { get; }

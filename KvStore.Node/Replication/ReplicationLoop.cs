@@ -34,12 +34,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         Poller = options.UsesRuntimeSockets ? null : new Poller();
         var signal = new LoopSignal(Poller);
         _time = time;
+        Alarms = new Alarms(time, logger);
         _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
         _store = NodeStore.Open(options.DataDirectory, options.NodeId, options.CacheBytes);
         _store.DefaultKeyspaceEvents = options.KeyspaceEvents;
         try
         {
-            _replica = new Replica(options, _store, _output, time, Random.Shared, logger);
+            _replica = new Replica(options, _store, _output, time, Random.Shared, logger, Alarms);
         }
         catch (ArgumentException e)
         {
@@ -55,9 +56,13 @@ internal sealed partial class ReplicationLoop : IDisposable
 
         metrics.CreateInstruments(
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
+        metrics.ObserveAlarms(Alarms);
         metrics.ObserveCache(() => CacheUsage);
         metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);
     }
+
+    /// <summary>The node's alarms.</summary>
+    public Alarms Alarms { get; }
 
     /// <summary>The other nodes of the cluster, in the order of <c>NODES</c>.</summary>
     public IReadOnlyCollection<RemoteNode> Peers => _output.Peers.Values;

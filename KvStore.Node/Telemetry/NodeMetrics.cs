@@ -52,6 +52,13 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             description: "Age of the oldest entry that is not yet visible on a follower.");
     }
 
+    /// <summary>Creates the gauge of alarms. It reports every kind, so that a cleared alarm reads 0.</summary>
+    public void ObserveAlarms(Alarms alarms) => _meter.CreateObservableGauge(
+        "kvstore.alarm",
+        () => Enum.GetValues<AlarmKind>().Select(kind => new Measurement<int>(
+            alarms.IsActive(kind) ? 1 : 0, new KeyValuePair<string, object?>("kvstore.kind", Alarms.GetName(kind)))),
+        description: "1 while the node has raised the alarm of kvstore.kind, otherwise 0.");
+
     /// <summary>Creates the instruments that report on the node's cache.</summary>
     public void ObserveCache(Func<CacheUsage> getUsage)
     {

@@ -10,6 +10,7 @@ namespace KvStore.ServiceDefaults.Cluster;
 /// <param name="Problem">What is wrong with the node and how to fix it, or null if the node is healthy.</param>
 /// <param name="Followers">The progress of each follower. Only the leader reports this.</param>
 /// <param name="Nodes">The state of the connection to each peer. Only followers and candidates report this.</param>
+/// <param name="Alarms">The alarms that this node has raised; null from a release without alarms.</param>
 public sealed record ReplicationInfo(
     string Role,
     string Id,
@@ -26,7 +27,8 @@ public sealed record ReplicationInfo(
     string? PreferredLeader,
     string? Problem,
     IReadOnlyList<FollowerInfo>? Followers,
-    IReadOnlyList<OtherNodeInfo>? Nodes);
+    IReadOnlyList<OtherNodeInfo>? Nodes,
+    IReadOnlyList<AlarmInfo>? Alarms = null);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
 /// <param name="Term">The term of the leader that it follows, or null while the follower is unreachable.</param>

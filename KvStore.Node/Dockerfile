@@ -10,6 +10,7 @@ COPY KvStore.Raft/KvStore.Raft.csproj KvStore.Raft/
 COPY KvStore.Storage/KvStore.Storage.csproj KvStore.Storage/
 COPY KvStore.Resp/KvStore.Resp.csproj KvStore.Resp/
 COPY KvStore.Scripting/KvStore.Scripting.csproj KvStore.Scripting/
+COPY KvStore.Backup/KvStore.Backup.csproj KvStore.Backup/
 COPY KvStore.Cli/KvStore.Cli.csproj KvStore.Cli/
 COPY KvStore.Node/KvStore.Node.csproj KvStore.Node/
 RUN dotnet restore KvStore.Cli --use-current-runtime && dotnet restore KvStore.Node --use-current-runtime
@@ -19,6 +20,7 @@ COPY KvStore.Raft KvStore.Raft
 COPY KvStore.Storage KvStore.Storage
 COPY KvStore.Resp KvStore.Resp
 COPY KvStore.Scripting KvStore.Scripting
+COPY KvStore.Backup KvStore.Backup
 COPY KvStore.Cli KvStore.Cli
 COPY KvStore.Node KvStore.Node
 

@@ -1,0 +1,39 @@
+namespace KvStore.Backup.Targets;
+
+/// <summary>Creates the target that a <c>BACKUP_URL</c> names.</summary>
+internal static class BackupTarget
+{
+    /// <summary>The valid forms of a URL, as a phrase for error messages.</summary>
+    public const string UrlForms = "a directory, file:///directory or s3://bucket/prefix";
+
+    /// <summary>Validates the URL and the settings, and creates the target. Does no I/O.</summary>
+    /// <param name="url">A path, <c>file:///path</c> or <c>s3://bucket/prefix</c>.</param>
+    /// <param name="getSetting">Returns a setting such as <c>AWS_REGION</c>, or null if it is unset or empty.</param>
+    /// <exception cref="BackupSettingException">The URL or a setting is invalid.</exception>
+    public static IBackupTarget Create(string url, Func<string, string?> getSetting)
+    {
+        if (url.StartsWith(S3Settings.Scheme, StringComparison.OrdinalIgnoreCase))
+        {
+            return new S3Target(S3Settings.Parse(url, getSetting));
+        }
+
+        if (url.StartsWith("file:", StringComparison.OrdinalIgnoreCase))
+        {
+            // In file://backups/daily, "backups" would be a host.
+            var isValid = Uri.TryCreate(url, UriKind.Absolute, out var file)
+                && file is { Query: "", Fragment: "" }
+                && (!file.IsUnc || OperatingSystem.IsWindows());
+            return isValid
+                ? new DirectoryTarget(file!.LocalPath)
+                : throw BackupSettingException.ForUrl("a file URL with three slashes, such as file:///var/backups");
+        }
+
+        // A mistyped URL must not become a local directory, where the backups would be lost with the machine.
+        var colon = url.IndexOf(':', StringComparison.Ordinal);
+        var hasScheme = colon > 1 && url.AsSpan(0, colon).IndexOfAny('/', '\\') < 0;
+        var isMistypedUrl = hasScheme || url.StartsWith("s3//", StringComparison.OrdinalIgnoreCase);
+        return isMistypedUrl || string.IsNullOrWhiteSpace(url) || url.Contains('\0', StringComparison.Ordinal)
+            ? throw BackupSettingException.ForUrl($"{UrlForms}. An S3 server's address belongs in AWS_ENDPOINT_URL")
+            : new DirectoryTarget(url);
+    }
+}

@@ -1,0 +1,6 @@
+namespace KvStore.Backup.Targets;
+
+/// <summary>
+/// A backup target failed or did not respond. The message tells the operator what to check, and contains no secrets.
+/// </summary>
+internal sealed class BackupTargetException(string message, Exception? inner = null) : IOException(message, inner);

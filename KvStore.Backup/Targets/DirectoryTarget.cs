@@ -1,0 +1,276 @@
+using System.ComponentModel;
+using System.Runtime.InteropServices;
+
+namespace KvStore.Backup.Targets;
+
+/// <summary>Keeps each object in a file. Several processes can share the directory, for example over NFS.</summary>
+/// <remarks>
+/// A put writes a temporary file, fsyncs it, renames it and fsyncs the directory, so a crash leaves either the whole
+/// object or none. The first put creates the directory; until then, the target is empty.
+/// </remarks>
+internal sealed partial class DirectoryTarget(string path) : IBackupTarget
+{
+    /// <summary>The subdirectory for unfinished files. No object's name starts with a dot.</summary>
+    internal const string TemporaryDirectoryName = ".tmp";
+
+    private const int MaxConcurrentOperations = 4;
+    private const int MaxRenameAttempts = 10;
+
+    private static readonly TimeSpan AbandonedFileAge = TimeSpan.FromDays(1);
+
+    private readonly SemaphoreSlim _threads = new(MaxConcurrentOperations);
+
+    public string Location { get; } = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+
+    /// <summary>How long one operation may take.</summary>
+    public TimeSpan Timeout { get; init; } = TimeSpan.FromMinutes(2);
+
+    public Task PutAsync(string name, ReadOnlyMemory<byte> content, CancellationToken cancellationToken)
+    {
+        var file = GetPath(name);
+        return RunAsync($"write {name}", () => Write(file, content.Span), cancellationToken);
+    }
+
+    public async Task<byte[]?> GetAsync(string name, CancellationToken cancellationToken)
+    {
+        var file = GetPath(name);
+        byte[]? content = null;
+        await RunAsync($"read {name}", () => content = Read(file), cancellationToken);
+        return content;
+    }
+
+    public async Task<IReadOnlyList<BackupObject>> ListAsync(string prefix, CancellationToken cancellationToken)
+    {
+        ObjectName.ThrowIfInvalidPrefix(prefix);
+        var objects = new List<BackupObject>();
+        var parent = prefix[..(prefix.LastIndexOf('/') + 1)];
+        await RunAsync("list the backups", () => AddFiles(parent, prefix, objects), cancellationToken);
+        return ObjectName.Normalize(objects, prefix);
+    }
+
+    public Task DeleteAsync(string name, CancellationToken cancellationToken)
+    {
+        var file = GetPath(name);
+        return RunAsync($"delete {name}", () => Delete(file), cancellationToken);
+    }
+
+    /// <summary>Does nothing: an operation that hangs still needs the semaphore when it returns.</summary>
+    public void Dispose()
+    {
+    }
+
+    private string GetPath(string name)
+    {
+        ObjectName.ThrowIfInvalid(name);
+        return Path.Combine(Location, name.Replace('/', Path.DirectorySeparatorChar));
+    }
+
+    // A call to a dead network file system blocks and cannot be canceled. On the thread pool it would starve the
+    // node's commands, so each operation gets a thread of its own, and the caller can stop waiting for it.
+    private async Task RunAsync(string action, Action operation, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (!await _threads.WaitAsync(Timeout, cancellationToken))
+            {
+                throw new TimeoutException();
+            }
+
+            var task = Task.Factory.StartNew(
+                RunAndRelease, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            await task.WaitAsync(Timeout, cancellationToken);
+        }
+        catch (TimeoutException e)
+        {
+            throw new BackupTargetException(
+                $"Cannot {action} in {Location}: the file system did not respond in {Timeout.TotalSeconds:0.#} s.", e);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new BackupTargetException($"Cannot {action} in {Location}: {e.Message}", e);
+        }
+
+        void RunAndRelease()
+        {
+            try
+            {
+                operation();
+            }
+            finally
+            {
+                _threads.Release();
+            }
+        }
+    }
+
+    private void Write(string file, ReadOnlySpan<byte> content)
+    {
+        var temporaryDirectory = Path.Combine(Location, TemporaryDirectoryName);
+        CreateDirectory(temporaryDirectory);
+        DeleteAbandonedFiles(temporaryDirectory);
+        var temporaryFile = Path.Combine(temporaryDirectory, $"{Guid.NewGuid():N}");
+        try
+        {
+            using (var handle = File.OpenHandle(temporaryFile, FileMode.CreateNew, FileAccess.Write))
+            {
+                RandomAccess.Write(handle, content, fileOffset: 0);
+                RandomAccess.FlushToDisk(handle);
+            }
+
+            Publish(temporaryFile, file);
+        }
+        catch
+        {
+            File.Delete(temporaryFile);
+            throw;
+        }
+    }
+
+    private static void Publish(string temporaryFile, string file)
+    {
+        var directory = Path.GetDirectoryName(file)!;
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                CreateDirectory(directory);
+                File.Move(temporaryFile, file, overwrite: true);
+                break;
+            }
+            catch (IOException e)
+                when (e is DirectoryNotFoundException or FileNotFoundException && attempt < MaxRenameAttempts)
+            {
+                // A concurrent delete removed the directory while it was empty.
+            }
+        }
+
+        SyncDirectory(directory);
+    }
+
+    private static void DeleteAbandonedFiles(string temporaryDirectory)
+    {
+        foreach (var file in new DirectoryInfo(temporaryDirectory).EnumerateFiles())
+        {
+            if (DateTime.UtcNow - file.LastWriteTimeUtc > AbandonedFileAge)
+            {
+                file.Delete();
+            }
+        }
+    }
+
+    private static byte[]? Read(string file)
+    {
+        try
+        {
+            return File.ReadAllBytes(file);
+        }
+        catch (IOException e) when (e is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return null;
+        }
+    }
+
+    /// <param name="parent">A directory's name relative to the root: empty, or ending with a slash.</param>
+    private void AddFiles(string parent, string prefix, List<BackupObject> objects)
+    {
+        FileSystemInfo[] entries;
+        try
+        {
+            entries = new DirectoryInfo(Path.Combine(Location, parent)).GetFileSystemInfos();
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return;
+        }
+
+        foreach (var entry in entries)
+        {
+            // Invalid names include lost+found, which only root can read.
+            var name = parent + entry.Name;
+            if (!name.StartsWith(prefix, StringComparison.Ordinal) || !ObjectName.IsValid(name))
+            {
+                continue;
+            }
+
+            if (entry is DirectoryInfo)
+            {
+                AddFiles($"{name}/", prefix, objects);
+            }
+            else if (entry is FileInfo { Exists: true } file)
+            {
+                objects.Add(new BackupObject(name, file.Length));
+            }
+        }
+    }
+
+    private void Delete(string file)
+    {
+        try
+        {
+            File.Delete(file);
+        }
+        catch (DirectoryNotFoundException)
+        {
+            return;
+        }
+
+        var directory = Path.GetDirectoryName(file)!;
+        try
+        {
+            for (; directory.Length > Location.Length; directory = Path.GetDirectoryName(directory)!)
+            {
+                Directory.Delete(directory);
+            }
+        }
+        catch (IOException)
+        {
+            // The directory holds other objects.
+        }
+    }
+
+    // A new directory survives a crash only if its entry in the parent does.
+    private static void CreateDirectory(string directory)
+    {
+        if (Directory.Exists(directory) || Path.GetDirectoryName(directory) is not { } parent)
+        {
+            return;
+        }
+
+        CreateDirectory(parent);
+        Directory.CreateDirectory(directory);
+        SyncDirectory(parent);
+    }
+
+    // .NET cannot open a directory. Windows has no equivalent call; NTFS journals the rename.
+    private static void SyncDirectory(string directory)
+    {
+        const int NoSuchEntry = 2;
+        const int InvalidArgument = 22;
+        if (OperatingSystem.IsWindows())
+        {
+            return;
+        }
+
+        var descriptor = Open(directory, flags: 0);
+        var error = descriptor < 0 || Fsync(descriptor) != 0 ? Marshal.GetLastPInvokeError() : 0;
+        if (descriptor >= 0)
+        {
+            _ = Close(descriptor);
+        }
+
+        // A concurrent delete may have removed the directory, and some network file systems cannot fsync one.
+        if (error is not (0 or NoSuchEntry or InvalidArgument))
+        {
+            throw new IOException($"The fsync of {directory} failed: {new Win32Exception(error).Message}.");
+        }
+    }
+
+    [LibraryImport("libc", EntryPoint = "open", StringMarshalling = StringMarshalling.Utf8, SetLastError = true)]
+    private static partial int Open(string path, int flags);
+
+    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
+    private static partial int Fsync(int descriptor);
+
+    [LibraryImport("libc", EntryPoint = "close")]
+    private static partial int Close(int descriptor);
+}

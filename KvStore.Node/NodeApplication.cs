@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Serialization;
 using KvStore.Node.Configuration;
@@ -66,6 +67,7 @@ internal static class NodeApplication
         if (options.Certificates is { } certificates)
         {
             certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
+            app.Services.GetRequiredService<IMeterFactory>().ObserveCertificate(certificates);
         }
 
         app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));

@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Proxy.Redis;
@@ -36,6 +37,7 @@ internal static class ProxyApplication
         if (options.Certificates is { } certificates)
         {
             certificates.OnReloadFailed = app.Logger.CertificateReloadFailed;
+            app.Services.GetRequiredService<IMeterFactory>().ObserveCertificate(certificates);
         }
 
         app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));

@@ -7,6 +7,9 @@ internal sealed partial class Replica
 {
     private readonly Dictionary<string, SnapshotSender> _snapshotSenders = []; // By peer ID.
 
+    /// <summary>Called on the loop with the duration of each fsync of the log.</summary>
+    public Action<TimeSpan>? OnFsync { get; set; }
+
     /// <summary>
     /// Cancels all outgoing snapshots, which would keep the store open. Call it after the last iteration.
     /// </summary>
@@ -143,6 +146,11 @@ internal sealed partial class Replica
         var isSynced = _store.Commit(ready.HardState, sync: !skipFsync);
         var duration = Now - startedAt;
         _spans.OnPersisted();
+        if (isSynced)
+        {
+            OnFsync?.Invoke(duration);
+        }
+
         return isSynced ? duration : null;
     }
 

@@ -37,4 +37,26 @@ internal sealed record ReplicaStatus(
 
     /// <summary>Whether this node is the leader and reaches enough followers to commit writes.</summary>
     public bool IsWritableLeader => IsLeader && !HasLostQuorum;
+
+    /// <summary>Whether this node follows a leader, or is the leader and can commit.</summary>
+    public bool HasLeader => LeaderId is not null && !HasLostQuorum;
+
+    /// <summary>Returns the health of each follower; nothing unless this node is the leader.</summary>
+    public IEnumerable<(string Follower, bool IsHealthy)> GetFollowerHealth() =>
+        IsLeader ? Peers.Select(peer => (peer.NodeId, peer.State == "healthy")) : [];
+
+    /// <summary>
+    /// Returns how many followers a committed, successful write needs, and how many votes a candidate needs besides
+    /// its own; nothing unless this node is the leader.
+    /// </summary>
+    public IEnumerable<(string Purpose, int Followers)> GetQuorums()
+    {
+        if (!IsLeader || Settings is null)
+        {
+            return [];
+        }
+
+        var quorums = Quorums.ForClusterSize(Peers.Count + 1);
+        return [("write", Math.Max(Settings.WriteQuorum, quorums.Commit)), ("election", quorums.Election - 1)];
+    }
 }

@@ -48,6 +48,7 @@ internal sealed partial class ReplicationLoop : IDisposable
             throw new StorageException(e.Message, e); // The stored membership differs from NODES.
         }
 
+        _replica.OnFsync = metrics.RecordFsync;
         using (ExecutionContext.SuppressFlow())
         {
             _thread = new LoopThread(options.NodeId, _replica, signal, Peers, time);
@@ -56,6 +57,8 @@ internal sealed partial class ReplicationLoop : IDisposable
 
         metrics.CreateInstruments(
             () => (Status.Term, Status.IsLeader), () => _followerLags.Select(lag => (lag.Id, lag.Entries, lag.Age())));
+        metrics.ObserveAvailability(
+            () => Status.HasLeader, () => Status.GetFollowerHealth(), () => Status.GetQuorums());
         metrics.ObserveAlarms(Alarms);
         metrics.ObserveCache(() => CacheUsage);
         metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);

@@ -15,6 +15,8 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     private readonly Meter _meter = factory.Create("KvStore.Node");
     private Histogram<double>? _duration;
     private Histogram<double>? _overhead;
+    private Histogram<double>? _fsyncDuration;
+    private long _unknownOutcomes;
 
     /// <summary>Creates the instruments. Nothing is recorded before this call.</summary>
     /// <param name="getRole">Returns the node's term and whether it is the leader.</param>
@@ -36,6 +38,18 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             unit: "s",
             description: "Write duration minus the simulated lag that the write had to wait for.",
             advice: DurationBuckets);
+        _fsyncDuration = _meter.CreateHistogram(
+            "kvstore.fsync.duration",
+            unit: "s",
+            description: "Time to write one batch of log entries to disk and fsync it.",
+            advice: DurationBuckets);
+
+        // A histogram's series appears with its first value, so a rate over it misses the first unknown outcome.
+        _meter.CreateObservableCounter(
+            "kvstore.write.unknown_outcomes",
+            () => Interlocked.Read(ref _unknownOutcomes),
+            unit: "{write}",
+            description: "Number of writes that were logged but not confirmed, so they may or may not take effect.");
         _meter.CreateObservableGauge(
             "kvstore.leader", () => getRole().IsLeader ? 1 : 0, description: "1 on the leader, 0 on all other nodes.");
         _meter.CreateObservableGauge(
@@ -50,6 +64,33 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             () => getLags().Select(lag => ForFollower(lag.Follower, lag.Age.TotalSeconds)),
             unit: "s",
             description: "Age of the oldest entry that is not yet visible on a follower.");
+    }
+
+    /// <summary>Creates the gauges that show how close the cluster is to losing a quorum.</summary>
+    /// <param name="hasLeader">Returns whether the node follows a leader, or is one that can commit.</param>
+    /// <param name="getFollowers">Returns the health of each follower; nothing unless this node is the leader.</param>
+    /// <param name="getQuorums">
+    /// Returns the number of followers that a write and an election need; nothing unless this node is the leader.
+    /// </param>
+    public void ObserveAvailability(
+        Func<bool> hasLeader,
+        Func<IEnumerable<(string Follower, bool IsHealthy)>> getFollowers,
+        Func<IEnumerable<(string Purpose, int Followers)>> getQuorums)
+    {
+        _meter.CreateObservableGauge(
+            "kvstore.has_leader",
+            () => hasLeader() ? 1 : 0,
+            description: "1 if the node is in contact with a leader, or is the leader and can commit; otherwise 0.");
+        _meter.CreateObservableGauge(
+            "kvstore.follower.healthy",
+            () => getFollowers().Select(follower => ForFollower(follower.Follower, follower.IsHealthy ? 1 : 0)),
+            description: "1 if the leader sees a follower as a reachable voter that has caught up; otherwise 0.");
+        _meter.CreateObservableGauge(
+            "kvstore.quorum.followers",
+            () => getQuorums().Select(quorum => new Measurement<int>(
+                quorum.Followers, new KeyValuePair<string, object?>("kvstore.quorum", quorum.Purpose))),
+            unit: "{follower}",
+            description: "Number of nodes besides the leader or candidate that a write or an election needs.");
     }
 
     /// <summary>Creates the gauge of alarms. It reports every kind, so that a cleared alarm reads 0.</summary>
@@ -101,7 +142,14 @@ internal sealed class NodeMetrics(IMeterFactory factory)
         {
             _overhead?.Record((duration - lag).TotalSeconds);
         }
+        else if (outcome == "unknown")
+        {
+            Interlocked.Increment(ref _unknownOutcomes);
+        }
     }
+
+    /// <summary>Records one fsync of the log. It does not allocate, so the replication loop can call it.</summary>
+    public void RecordFsync(TimeSpan duration) => _fsyncDuration?.Record(duration.TotalSeconds);
 
     private static Measurement<T> ForFollower<T>(string follower, T value)
         where T : struct => new(value, new KeyValuePair<string, object?>("kvstore.follower", follower));

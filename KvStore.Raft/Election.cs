@@ -284,9 +284,10 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     }
 
     /// <summary>Becomes a candidate in a new term, and requests votes once its own vote is persisted.</summary>
-    public void Campaign()
+    public void Campaign(long minTerm = 0)
     {
-        BecomeFollower(Math.Max(state.Term, _highestPreVoteTerm) + 1, votedFor: state.Options.NodeId);
+        var nextTerm = Math.Max(state.Term, _highestPreVoteTerm) + 1;
+        BecomeFollower(Math.Max(nextTerm, minTerm), votedFor: state.Options.NodeId);
         state.IsCandidate = true;
         _isPreCandidate = false;
         _campaignDeadline = state.Now + RaftState.ResponseTimeout;
@@ -309,7 +310,12 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         if (preVotes.Count == state.Peers.Count && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster))
         {
             membership.Bootstrap(preVotes.Select(preVote => new Voter(preVote.Peer.Id, preVote.Response.StoreId)));
-            Campaign();
+
+            // The cluster that a restored log comes from went on for an unknown number of terms, and clients still hold
+            // its log positions as ETags and tokens. The time in milliseconds exceeds all those terms, even if that
+            // cluster was itself restored, and it differs between two restores of the same backup.
+            var isRestored = state.LastIndex > 0;
+            Campaign(minTerm: isRestored ? state.WallClockMs : 0);
         }
     }
 

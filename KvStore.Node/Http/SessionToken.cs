@@ -33,7 +33,7 @@ internal static class SessionToken
     /// <summary>Builds the 410 response for a session whose log position was overwritten after a failover.</summary>
     public static ApiProblem SessionLost(LogPosition sessionPosition) => new(
         StatusCodes.Status410Gone,
-        $"The write at {sessionPosition} that this session observed was lost in a failover. "
+        $"The write at {sessionPosition} that this session observed was lost in a failover or a restore. "
         + "Start a new session by sending no token.");
 
     /// <summary>Fails the request unless the read's outcome is <see cref="ReadOutcome.Ready"/>.</summary>

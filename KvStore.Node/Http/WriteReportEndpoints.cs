@@ -53,7 +53,7 @@ internal static class WriteReportEndpoints
         {
             return new ApiProblem(
                 StatusCodes.Status410Gone,
-                $"The write of term {expectedTerm} was lost in a failover. "
+                $"The write of term {expectedTerm} was lost in a failover or a restore. "
                 + $"Version {index} now belongs to term {raft.Terms.TermAt(index)}.");
         }
 

@@ -1,0 +1,96 @@
+using System.Net;
+using System.Net.Http.Json;
+using KvStore.Tests.Cli;
+using KvStore.Tests.Storage;
+
+namespace KvStore.Tests.Api;
+
+/// <summary>What a restored cluster makes of the ETags, session tokens and watch IDs that clients still hold.</summary>
+public sealed class RestoredClusterTests : IDisposable
+{
+    private readonly TemporaryFolder _folder = new();
+
+    private string SnapshotPath => Path.Combine(_folder.Path, "backup.snap");
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task Positions_of_writes_that_a_restore_has_undone_are_refused()
+    {
+        LogPosition kept, undone;
+        await using (var original = await TestCluster.StartAsync(new TestCluster { Size = 3 }))
+        {
+            kept = await PutAsync(original.Leader, "kept");
+            (await KvStoreCli.RunAsync("snapshot", "save", "--node", original.Leader.Url, SnapshotPath))
+                .AssertSuccess();
+            (await original.PostAdminAsync("/admin/handover/follower1")).AssertOk();
+            undone = await PutAsync(await original.WaitForLeaderAsync(), "stock");
+        }
+
+        await using (var first = await RestoreAsync())
+        {
+            undone = await AssertRefusedAsync(first, undone);
+
+            // The restored history includes this write, so a client that has read it has missed nothing.
+            (await first.Client.FetchAsync($"/keys/kept?after={kept}")).AssertOk();
+            (await PutIfMatchAsync(first, "kept", kept)).AssertOk();
+        }
+
+        await using var second = await RestoreAsync();
+        await AssertRefusedAsync(second, undone);
+    }
+
+    /// <returns>The position of a write of the restored cluster.</returns>
+    private static async Task<LogPosition> AssertRefusedAsync(TestCluster cluster, LogPosition undone)
+    {
+        await AssertGoneAsync(cluster, undone); // The new log does not reach that index yet.
+
+        LogPosition reused;
+        do
+        {
+            reused = await PutAsync(cluster.Leader, "stock");
+        }
+        while (reused.Index < undone.Index);
+
+        Assert.Equal(undone.Index, reused.Index);
+        (await PutIfMatchAsync(cluster, "stock", undone)).AssertProblem(HttpStatusCode.PreconditionFailed);
+        await AssertGoneAsync(cluster, undone);
+        return reused;
+    }
+
+    private static async Task AssertGoneAsync(TestCluster cluster, LogPosition position)
+    {
+        foreach (var node in cluster.Nodes)
+        {
+            (await node.Client.FetchAsync($"/keys/stock?after={position}")).AssertProblem(HttpStatusCode.Gone);
+            (await node.Client.RequestAsync(HttpMethod.Get, "/watch", header: ("Last-Event-ID", $"{position}")))
+                .AssertProblem(HttpStatusCode.Gone);
+        }
+
+        (await cluster.Client.PostAsync($"/keys?after={position}", new { key = "stock", value = "v" }))
+            .AssertProblem(HttpStatusCode.Gone);
+        (await cluster.Client.FetchAsync($"/writes/{position.Index}?term={position.Term}"))
+            .AssertProblem(HttpStatusCode.Gone);
+    }
+
+    private static async Task<LogPosition> PutAsync(TestNode leader, string key)
+    {
+        var write = (await leader.Client.PutKeyAsync(key, "v")).AssertOk();
+        return new LogPosition(write.GetInt64("term"), write.GetInt64("version"));
+    }
+
+    private static Task<ApiResponse> PutIfMatchAsync(TestCluster cluster, string key, LogPosition position) =>
+        cluster.Client.RequestAsync(
+            HttpMethod.Post,
+            "/keys",
+            JsonContent.Create(new { key, value = "conditional" }),
+            header: ("If-Match", $"\"{position}\""));
+
+    private async Task<TestCluster> RestoreAsync()
+    {
+        var cluster = new TestCluster { Size = 3 };
+        (await KvStoreCli.RunAsync("snapshot", "restore", SnapshotPath, "--data", cluster.GetDataDirectory("leader")))
+            .AssertSuccess();
+        return await TestCluster.StartAsync(cluster);
+    }
+}

@@ -16,7 +16,7 @@ public static class KvStoreBuilderExtensions
     /// <summary>Adds a cluster with a leader, five followers, the primary endpoint and the cluster page.</summary>
     /// <param name="builder">The application builder.</param>
     /// <param name="name">The name of the resource and of its connection string.</param>
-    /// <param name="password">The password for Redis clients. If null, one is generated.</param>
+    /// <param name="password">The password for Redis and HTTP clients. If null, one is generated.</param>
     /// <param name="prefix">The prefix of the child resources' names. The default is <c>{name}-</c>.</param>
     /// <remarks>Resources that wait for the cluster start once it has accepted a write.</remarks>
     public static IResourceBuilder<KvStoreResource> AddKvStore(

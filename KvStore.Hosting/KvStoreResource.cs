@@ -23,7 +23,7 @@ public sealed class KvStoreResource
     /// <summary>The cluster page: the web UI that shows the state of the nodes.</summary>
     public KvStorePageResource Page { get; internal set; } = null!;
 
-    /// <summary>The password for Redis clients.</summary>
+    /// <summary>The password for Redis and HTTP clients.</summary>
     public required ParameterResource PasswordParameter { get; init; }
 
     /// <summary>The cluster secret, which authenticates peers and admin requests.</summary>
@@ -46,6 +46,20 @@ public sealed class KvStoreResource
             var scheme = PrimaryEndpoint.Property(EndpointProperty.Scheme);
             var address = PrimaryEndpoint.Property(EndpointProperty.HostAndPort);
             return ReferenceExpression.Create($"{scheme}://:{PasswordParameter:uri}@{address}");
+        }
+    }
+
+    /// <summary>
+    /// The URI of the HTTP API, with the credentials: <c>http://default:password@host:port</c>. An
+    /// <see cref="HttpClient"/> ignores those, and must send the password as a bearer token.
+    /// </summary>
+    public ReferenceExpression HttpUriExpression
+    {
+        get
+        {
+            var scheme = HttpEndpoint.Property(EndpointProperty.Scheme);
+            var address = HttpEndpoint.Property(EndpointProperty.HostAndPort);
+            return ReferenceExpression.Create($"{scheme}://default:{PasswordParameter:uri}@{address}");
         }
     }
 
@@ -100,6 +114,6 @@ public sealed class KvStoreResource
         new("Port", ReferenceExpression.Create($"{PrimaryEndpoint.Property(EndpointProperty.Port)}")),
         new("Password", ReferenceExpression.Create($"{PasswordParameter}")),
         new("Uri", UriExpression),
-        new("HttpUri", ReferenceExpression.Create($"{HttpEndpoint.Property(EndpointProperty.Url)}")),
+        new("HttpUri", HttpUriExpression),
     ];
 }

@@ -59,7 +59,7 @@ internal static class NodeApplication
         app.Logger.StoreOpened(
             options.NodeId, app.Services.GetRequiredService<ReplicationLoop>().Status.StoreId, options.DataDirectory);
         app.Logger.ClientLimit(ClientConnections.MaxClients, ClientConnections.MaxOpenFiles);
-        if (options.ClusterSecret is null)
+        if (options.PeerToken is null)
         {
             app.Logger.NoClusterSecret();
         }

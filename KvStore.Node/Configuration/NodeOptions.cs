@@ -38,8 +38,15 @@ internal sealed record NodeOptions : ReplicaOptions
     /// </summary>
     public int? RedisPublicPort { get; init; }
 
-    /// <summary><c>REDIS_PASSWORD</c>: the password of the default Redis user; null if none is required.</summary>
+    /// <summary><c>REDIS_PASSWORD</c>: the default user's password on both listeners; null for none.</summary>
     public string? RedisPassword { get; init; }
+
+    /// <summary>
+    /// The bearer token with which nodes authenticate to each other; null for none. Without a cluster secret it is the
+    /// password, in Base64, because a client that poses as a peer could otherwise read all data without it.
+    /// </summary>
+    public string? PeerToken =>
+        ClusterSecret ?? (RedisPassword is null ? null : Convert.ToBase64String(Encoding.UTF8.GetBytes(RedisPassword)));
 
     /// <summary><c>ALLOW_FLUSH</c>: whether Redis clients are allowed to delete all keys at once.</summary>
     public bool AllowFlush { get; init; }

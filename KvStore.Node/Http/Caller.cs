@@ -1,5 +1,3 @@
-using System.Diagnostics.CodeAnalysis;
-using System.Net.Http.Headers;
 using KvStore.Node.Redis.Acl;
 using KvStore.Resp;
 using KvStore.Storage;
@@ -8,7 +6,8 @@ namespace KvStore.Node.Http;
 
 /// <summary>
 /// The authenticated sender of an HTTP request. HTTP clients are the same ACL users as Redis clients: they log in with
-/// Basic authentication (RFC 7617), and a request needs the permissions of the equivalent Redis command.
+/// Basic authentication (RFC 7617), or with the default user's password as a bearer token. A request needs the
+/// permissions of the equivalent Redis command.
 /// </summary>
 internal sealed class Caller
 {
@@ -27,14 +26,14 @@ internal sealed class Caller
     public bool IsRestricted => _restrictedUser is not null;
 
     /// <summary>
-    /// Identifies the sender of a request. The caller is unrestricted if no ACL user has been set, or if the request
-    /// presents the cluster secret.
+    /// Identifies the sender of a request. The caller is unrestricted if there is neither a password nor an ACL
+    /// user, or if the request presents the cluster secret.
     /// </summary>
     /// <exception cref="ApiException">401: credentials are required, and are missing or wrong.</exception>
     public static Caller Authenticate(HttpContext context)
     {
         var users = context.RequestServices.GetRequiredService<UserStore>();
-        if (!users.Current.HasStoredUsers || ClusterSecret.IsPresented(context))
+        if (users.Current.AdmitsEveryone || ClusterSecret.IsPresented(context))
         {
             return new Caller(context, users, restrictedUser: null);
         }
@@ -92,14 +91,15 @@ internal sealed class Caller
             return defaultUser;
         }
 
-        if (!TryParseBasicCredentials(header, out var name, out var password))
+        if (ParseCredentials(header) is not var (name, password))
         {
             throw Unauthorized(
-                "This cluster requires a user name and password. With curl, send them with --user NAME:PASSWORD, "
-                + "and add --location-trusted to follow redirects to other nodes.");
+                "This cluster requires a user name and password. Send them with Basic authentication (curl --user "
+                + "default:PASSWORD), or send the default user's password as 'Authorization: Bearer PASSWORD'. "
+                + "HttpClient ignores credentials in a URL, and curl needs --location-trusted to follow redirects.");
         }
 
-        if (users.Authenticate(name, Encoding.UTF8.GetBytes(password)) is { } user)
+        if (users.Authenticate(name, password) is { } user)
         {
             return user;
         }
@@ -109,33 +109,32 @@ internal sealed class Caller
             "The user name or password is wrong, or the user is disabled. Check the credentials with the operator.");
     }
 
-    // Parses a header of the form "Basic base64(name:password)".
-    private static bool TryParseBasicCredentials(
-        string header, [NotNullWhen(true)] out string? name, [NotNullWhen(true)] out string? password)
+    // Parses "Basic base64(name:password)" or "Bearer password". As in a Redis URL, an empty name is the default user.
+    private static (string Name, byte[] Password)? ParseCredentials(string header)
     {
-        name = null;
-        password = null;
-        if (!AuthenticationHeaderValue.TryParse(header, out var parsed)
-            || parsed is not { Scheme: "Basic", Parameter: { } encoded })
+        if (header.Split(' ', 2, StringSplitOptions.TrimEntries) is not [var scheme, var parameter])
         {
-            return false;
+            return null;
         }
 
-        var decoded = new byte[encoded.Length];
-        if (!Convert.TryFromBase64String(encoded, decoded, out var length))
+        if (scheme.Equals("Bearer", StringComparison.OrdinalIgnoreCase))
         {
-            return false;
+            return (User.DefaultName, Encoding.Latin1.GetBytes(parameter)); // Kestrel decodes headers as Latin-1.
         }
 
-        var parts = Encoding.UTF8.GetString(decoded, 0, length).Split(':', 2);
-        if (parts.Length != 2)
+        var decoded = new byte[parameter.Length];
+        if (!scheme.Equals("Basic", StringComparison.OrdinalIgnoreCase)
+            || !Convert.TryFromBase64String(parameter, decoded, out var length))
         {
-            return false;
+            return null;
         }
 
-        name = parts[0];
-        password = parts[1];
-        return true;
+        return decoded.AsSpan(0, length).IndexOf((byte)':') switch
+        {
+            < 0 => null,
+            0 => (User.DefaultName, decoded[1..length]),
+            var colon => (Encoding.UTF8.GetString(decoded, 0, colon), decoded[(colon + 1)..length]),
+        };
     }
 
     private static ApiException Unauthorized(string detail) =>

@@ -33,14 +33,12 @@ internal static class ClusterSecret
             return Task.CompletedTask;
         });
 
-    /// <summary>Returns whether the request presents the secret, or no secret is configured.</summary>
-    public static bool IsPresentedOrNotConfigured(HttpContext context) =>
-        GetSecret(context) is null || IsPresented(context);
-
     /// <summary>Returns whether a secret is configured and the request presents it.</summary>
-    public static bool IsPresented(HttpContext context)
+    public static bool IsPresented(HttpContext context) => HasBearerToken(context, GetSecret(context));
+
+    /// <summary>Returns whether the request has the given bearer token. No request has a null token.</summary>
+    public static bool HasBearerToken(HttpContext context, string? secret)
     {
-        var secret = GetSecret(context);
         var header = context.Request.Headers.Authorization.ToString();
         if (secret is null || !header.StartsWith(BearerPrefix, StringComparison.OrdinalIgnoreCase))
         {

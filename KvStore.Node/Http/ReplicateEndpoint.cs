@@ -1,4 +1,6 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
+using KvStore.Node.Replication;
 using KvStore.Node.Transport;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
@@ -11,12 +13,17 @@ namespace KvStore.Node.Http;
 /// </summary>
 internal static class ReplicateEndpoint
 {
+    // Earlier releases do not present the password in place of a cluster secret.
+    private const int MinFormatForPassword = 4;
+
     public static void MapReplicateEndpoint(this IEndpointRouteBuilder app) =>
         app.Map(PeerConnectionManager.Path, AcceptPeerAsync).ExcludeFromDescription();
 
-    private static async Task<IResult> AcceptPeerAsync(HttpContext context, PeerConnectionManager peers)
+    private static async Task<IResult> AcceptPeerAsync(
+        HttpContext context, PeerConnectionManager peers, ReplicationLoop loop, NodeOptions options)
     {
-        var isAuthenticated = ClusterSecret.IsPresentedOrNotConfigured(context);
+        var token = loop.Visible.Format >= MinFormatForPassword ? options.PeerToken : options.ClusterSecret;
+        var isAuthenticated = token is null || ClusterSecret.HasBearerToken(context, token);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = isAuthenticated ? default : "Bearer";
 

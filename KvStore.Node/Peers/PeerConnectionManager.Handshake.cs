@@ -35,7 +35,7 @@ internal sealed partial class PeerConnectionManager
         : "";
 
     /// <summary>Validates a peer's upgrade request and, if it is acceptable, sets the response headers.</summary>
-    /// <param name="hasSecret">Whether the request presented the cluster secret, or none is configured.</param>
+    /// <param name="hasSecret">Whether the request presented the peers' token, or none is required.</param>
     /// <param name="peer">The connecting peer; null if the request names no known peer.</param>
     /// <returns>Null if the peer is accepted; otherwise the reason, as a message for the operator.</returns>
     public string? AcceptHandshake(HttpContext context, bool hasSecret, out RemoteNode? peer)
@@ -104,7 +104,8 @@ internal sealed partial class PeerConnectionManager
         var from = request[FromHeader];
         if (!hasSecret)
         {
-            return $"{from} and {self} have different secrets: give every node the same CLUSTER_SECRET.";
+            var setting = options.ClusterSecret is null ? "CLUSTER_SECRET or REDIS_PASSWORD" : "CLUSTER_SECRET";
+            return $"{from} and {self} have different secrets: give every node the same {setting}.";
         }
 
         var nodeIds = request[NodesHeader];
@@ -178,9 +179,9 @@ internal sealed partial class PeerConnectionManager
     private HttpRequestMessage CreateUpgradeRequest(RemoteNode peer)
     {
         var request = new HttpRequestMessage(HttpMethod.Get, new Uri(peer.Address, Path));
-        if (options.ClusterSecret is { } secret)
+        if (options.PeerToken is { } token)
         {
-            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", secret);
+            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", token);
         }
 
         request.Headers.Connection.Add("Upgrade");

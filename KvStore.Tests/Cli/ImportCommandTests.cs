@@ -139,7 +139,8 @@ public sealed class ImportCommandTests(FlushableCluster cluster) : IAsyncLifetim
         };
         await using var other =
             await TestCluster.StartAsync(new TestCluster { Size = 2, Scheme = "https", Settings = settings });
-        await other.Client.PutKeyAsync("city", "Soroca");
+        other.Client.DefaultRequestHeaders.Authorization = new("Bearer", "p@ss");
+        (await other.Client.PutKeyAsync("city", "Soroca")).AssertOk();
         await ExecuteOnTargetAsync("SET extra 1");
         var address = $"127.0.0.1:{other.GetRedisPort("leader")}";
         var environment = new Dictionary<string, string?> { ["TLS_CA_CERT_FILE"] = authority.CaCertificateFile };

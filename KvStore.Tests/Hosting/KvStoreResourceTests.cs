@@ -26,7 +26,9 @@ public sealed class KvStoreResourceTests
         Assert.Equal(["Host", "Port", "Password", "Uri", "HttpUri"], properties.Keys);
         Assert.Equal((Host, Port), (properties["Host"], properties["Port"]));
         Assert.EndsWith($"@{Host}:{Port}", properties["Uri"], StringComparison.Ordinal);
-        Assert.Equal("{shop-primary.bindings.http.url}", properties["HttpUri"]);
+        Assert.Matches(
+            "^{shop-primary.bindings.http.scheme}://default:{shop-password.*}@{shop-primary.bindings.http.host}:",
+            properties["HttpUri"]);
     }
 
     [Fact]

@@ -5,9 +5,9 @@ using KvStore.Storage.Trees;
 namespace KvStore.Node.Redis.Acl;
 
 /// <summary>All ACL users at one point in the log.</summary>
-/// <param name="HasStoredUsers">Whether any user is stored. If not, only the implicit default user exists.</param>
+/// <param name="AdmitsEveryone">Whether the implicit default user is the only one, and has no password.</param>
 /// <param name="Rows">The stored rows from which the users were parsed.</param>
-internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool HasStoredUsers, Row[] Rows)
+internal sealed record UserSnapshot(FrozenDictionary<string, User> ByName, bool AdmitsEveryone, Row[] Rows)
 {
     /// <summary>
     /// The <see cref="KeyChangeTracker"/> sequence at which the snapshot was last known to be current.

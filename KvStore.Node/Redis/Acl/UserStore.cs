@@ -190,9 +190,9 @@ internal sealed class UserStore(ReplicationLoop loop, NodeOptions options, Comma
         }
 
         var users = ParseUsers(rows);
-        var hasStoredUsers = users.Count > 0;
+        var admitsEveryone = users.Count == 0 && options.RedisPassword is null;
         users.TryAdd(User.DefaultName, CreateDefaultUser());
-        return new UserSnapshot(users.ToFrozenDictionary(), hasStoredUsers, rows)
+        return new UserSnapshot(users.ToFrozenDictionary(), admitsEveryone, rows)
         {
             ValidatedSequence = txn.StartSequence,
         };

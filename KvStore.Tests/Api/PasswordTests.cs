@@ -1,0 +1,83 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Text.RegularExpressions;
+
+namespace KvStore.Tests.Api;
+
+/// <summary><c>REDIS_PASSWORD</c> over HTTP, on a cluster that has neither ACL users nor a cluster secret.</summary>
+public sealed partial class PasswordTests : IAsyncLifetime
+{
+    private const string Password = "p:ss word";
+
+    private readonly TestCluster _cluster = new() { Size = 2, Settings = { ["REDIS_PASSWORD"] = Password } };
+
+    [GeneratedRegex("{[^}]*}")]
+    private static partial Regex PathParameter { get; }
+
+    public Task InitializeAsync() => _cluster.InitializeAsync();
+
+    public Task DisposeAsync() => _cluster.DisposeAsync();
+
+    [Fact]
+    public async Task Every_endpoint_requires_the_password_except_those_that_report_status()
+    {
+        var document = await _cluster.Client.GetJsonAsync("/openapi/v1.json");
+        var open = new List<string>();
+        foreach (var path in document.GetProperty("paths").EnumerateObject())
+        {
+            foreach (var operation in path.Value.EnumerateObject())
+            {
+                var method = HttpMethod.Parse(operation.Name);
+                var response = await _cluster.Client.RequestAsync(method, PathParameter.Replace(path.Name, "1"));
+                if (response.Status != HttpStatusCode.Unauthorized)
+                {
+                    open.Add($"{method} {path.Name}");
+                }
+            }
+        }
+
+        Assert.Equal(
+            ["GET /", "GET /config/lag", "GET /config/quorum", "GET /health", "GET /replication"],
+            open.Order(StringComparer.Ordinal));
+        (await _cluster.Client.FetchAsync("/replicate")).AssertProblem(HttpStatusCode.Unauthorized);
+    }
+
+    [Fact]
+    public async Task The_password_is_accepted_with_Basic_authentication_and_as_a_bearer_token()
+    {
+        AuthenticationHeaderValue[] accepted =
+            [Basic($"default:{Password}"), Basic($":{Password}"), new("Bearer", Password), new("bearer", Password)];
+        foreach (var header in accepted)
+        {
+            using var client = CreateClient(header);
+            (await client.PutKeyAsync("k", header.Scheme)).AssertOk();
+            Assert.Equal(header.Scheme, await client.GetValueAsync("k"));
+        }
+
+        AuthenticationHeaderValue[] refused =
+            [Basic("default:wrong"), Basic($"ana:{Password}"), Basic(":"), new("Bearer", "wrong"), new("Bearer")];
+        foreach (var header in refused)
+        {
+            using var client = CreateClient(header);
+            (await client.GetKeyAsync("k")).AssertProblem(HttpStatusCode.Unauthorized);
+        }
+    }
+
+    [Fact]
+    public async Task A_restarted_node_rejoins_with_the_password_and_is_refused_with_another()
+    {
+        await _cluster.StopNodeAsync("follower1");
+        await _cluster.StartNodeAsync("follower1", new() { ["REDIS_PASSWORD"] = "another" });
+        await _cluster.WaitForFollowerCauseAsync("follower1", "the same CLUSTER_SECRET or REDIS_PASSWORD");
+
+        await _cluster.StopNodeAsync("follower1");
+        await _cluster.StartNodeAsync("follower1");
+        await _cluster.WaitUntilHealthyAsync();
+    }
+
+    private static AuthenticationHeaderValue Basic(string credentials) =>
+        new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes(credentials)));
+
+    private HttpClient CreateClient(AuthenticationHeaderValue header) =>
+        new() { BaseAddress = _cluster.Leader.Address, DefaultRequestHeaders = { Authorization = header } };
+}

@@ -40,6 +40,14 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     /// <summary>Whether the store is new or wiped, and its promotion to voter is not durable yet.</summary>
     public bool IsAwaitingPromotion { get; set; } = true;
 
+    /// <summary>
+    /// Whether a fault has damaged the store, even if the node has not noticed. Reset when the disk is replaced.
+    /// </summary>
+    public bool IsStoreDamaged { get; set; }
+
+    /// <summary>Whether the store is an undamaged voter. See <see cref="World.CanLoseStore"/>.</summary>
+    public bool HasIntactStore => !IsAwaitingPromotion && !IsStoreDamaged;
+
     /// <summary>The latest format that the installed release can read.</summary>
     public int Format { get; set; } = FormatVersions.Latest;
 
@@ -143,6 +151,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         world.Count("wipe");
         world.Oracle.OnWiped(this);
         Disk = new MemoryDisk();
+        IsStoreDamaged = false;
         IsAwaitingPromotion = true;
     }
 

@@ -3,7 +3,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>The <c>simulate</c> command, which runs a range of seeds or replays one seed with a full trace.</summary>
 internal sealed class SimulateCommand
 {
-    public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--bug NAME] [--verbose]";
+    public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--classic] [--bug NAME] [--verbose]";
 
     private const int DefaultSeedCount = 1000;
 
@@ -16,6 +16,8 @@ internal sealed class SimulateCommand
     private int _firstSeed = Random.Shared.Next(1 << 30);
     private InjectedBug _bug;
     private bool _isVerbose;
+    private bool _isClassic;
+    private TimeSpan _simulatedTime;
     private volatile bool _isCanceled;
     private long _completedCount;
     private long _failedCount;
@@ -45,6 +47,12 @@ internal sealed class SimulateCommand
             if (option == "--verbose")
             {
                 _isVerbose = true;
+                continue;
+            }
+
+            if (option == "--classic")
+            {
+                _isClassic = true;
                 continue;
             }
 
@@ -87,6 +95,7 @@ internal sealed class SimulateCommand
         Console.WriteLine(
             $"Ran {_completedCount} seeds starting at {_firstSeed} in {_stopwatch.Elapsed.TotalSeconds:0} s: "
             + $"{_failedCount} failed. {_committedEntries} entries; {_totals}.");
+        Console.WriteLine($"{_simulatedTime / Environment.CpuUsage.TotalTime:0} simulated seconds per CPU second.");
         return _failedCount == 0;
     }
 
@@ -96,11 +105,13 @@ internal sealed class SimulateCommand
 
     private void RunSeed(int seed)
     {
-        var result = Simulation.Run(seed, _bug, isTracing: _isVerbose);
+        var plan = _isClassic ? SimulationPlan.CreateClassic(seed) : SimulationPlan.Create(seed);
+        var result = Simulation.Run(plan, _bug, isTracing: _isVerbose);
         lock (_totals)
         {
             _completedCount++;
             _committedEntries += result.CommittedEntries;
+            _simulatedTime += result.Duration;
             _totals.Add(result.Counts);
             if (_stopwatch.Elapsed - _lastProgressAt > ProgressInterval)
             {
@@ -118,7 +129,7 @@ internal sealed class SimulateCommand
             {
                 _failedCount++;
                 Console.WriteLine($"Seed {seed}: {result.Failure}");
-                Console.WriteLine($"  {FormatReplayCommand(seed, _bug)}");
+                Console.WriteLine($"  {FormatReplayCommand(seed, _bug)}{(_isClassic ? " --classic" : "")}");
             }
         }
     }

@@ -40,13 +40,13 @@ internal sealed class SimulatedClient(World world, int clientId)
 
         switch (world.Random.Next(8))
         {
-            case 0:
+            case 0 when Runs(Workload.LinearizableReads):
                 Read(PickKey(), isLinearizable: true);
                 break;
-            case 1:
+            case 1 when Runs(Workload.SessionReads):
                 Read(world.OneIn(3) ? SortedSetKey : PickKey(), isLinearizable: false);
                 break;
-            case 2 or 3:
+            case 2 or 3 when Runs(Workload.LeaseReads):
                 ReadWithLease(PickKey());
                 break;
             default:
@@ -55,23 +55,26 @@ internal sealed class SimulatedClient(World world, int clientId)
         }
     }
 
+    private bool Runs(Workload workload) => world.Workloads.Contains(workload);
+
     private SimulatedCommand CreateRandomCommand()
     {
         _writeCount++;
         var operations = PickOperations();
+        var mayExpire = Runs(Workload.Expiration) && (operations[0].Key != SortedSetKey || world.OneIn(50));
         return new SimulatedCommand(
             Id: ((ulong)clientId << 32) + _writeCount,
             operations,
-            TtlMs: operations[0].Key == SortedSetKey && !world.OneIn(50) ? 0 : world.Pick(0, 0, 0, 50, 2_000, 15_000),
-            IsIdempotent: world.OneIn(4),
+            TtlMs: mayExpire ? world.Pick(0, 0, 0, 50, 2_000, 15_000) : 0,
+            IsIdempotent: Runs(Workload.IdempotentRetries) && world.OneIn(4),
             RequiresCommit: world.OneIn(3),
-            IsExpensive: world.OneIn(8),
+            IsExpensive: Runs(Workload.LongRunningCommands) && world.OneIn(8),
             world.MemberBytes);
     }
 
     private List<(string Key, KeyOperation Operation)> PickOperations()
     {
-        if (world.OneIn(6))
+        if (Runs(Workload.SortedSets) && world.OneIn(6))
         {
             var rare = world.Pick(KeyOperation.Delete, KeyOperation.DeleteAll, KeyOperation.DeleteAll);
             return [(SortedSetKey, world.OneIn(25) ? rare : KeyOperation.ChangeScores)];

@@ -6,8 +6,8 @@ namespace KvStore.Tests.Simulation;
 /// </summary>
 internal sealed class SimulatedNetwork(World world)
 {
-    private readonly TimeSpan[] _uplinkFreeAt = new TimeSpan[World.MachineCount];
-    private readonly Link[,] _links = new Link[World.MachineCount, World.MachineCount];
+    private readonly TimeSpan[] _uplinkFreeAt = new TimeSpan[world.MachineCount];
+    private readonly Link[,] _links = new Link[world.MachineCount, world.MachineCount];
 
     /// <summary>The probability that a message is lost.</summary>
     public double LossRate { get; set; }
@@ -70,9 +70,9 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>Unblocks all links and reconnects the running machines.</summary>
     public void Heal()
     {
-        for (var from = 0; from < World.MachineCount; from++)
+        for (var from = 0; from < world.MachineCount; from++)
         {
-            for (var to = 0; to < World.MachineCount; to++)
+            for (var to = 0; to < world.MachineCount; to++)
             {
                 _links[from, to].IsBlocked = false;
             }

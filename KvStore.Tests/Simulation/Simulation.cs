@@ -13,24 +13,25 @@ internal static class Simulation
 {
     private const long MaxExpiredKeyAgeMs = 5_000;
 
-    private static readonly TimeSpan FaultPhaseDuration = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan ConvergenceTimeout = TimeSpan.FromSeconds(90);
     private static readonly TimeSpan ConvergencePollInterval = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>Runs one seed. The same seed always produces the same run.</summary>
+    /// <summary>Runs a plan. The same plan always produces the same run.</summary>
     /// <param name="bug">A bug to inject into the product.</param>
     /// <param name="isTracing">Whether to record <see cref="SimulationResult.Trace"/>.</param>
-    public static SimulationResult Run(int seed, InjectedBug bug = InjectedBug.None, bool isTracing = false)
+    public static SimulationResult Run(SimulationPlan plan, InjectedBug bug = InjectedBug.None, bool isTracing = false)
     {
-        var world = new World(seed, isTracing);
+        var world = new World(plan.Seed, isTracing, plan.NodeCount) { Workloads = plan.Workloads };
+        var faults = new FaultInjector(world);
         var failure = CaptureFailure(bug, () =>
         {
-            var hasShortLog = seed % 5 == 0;
-            RandomizeParameters(world, hasShortLog);
-            RunFaultPhase(world, hasShortLog);
+            RandomizeParameters(world, plan.HasShortLog);
+            StartWorkloads(world);
+            RunFaultPhase(world, plan, faults);
             RunRecoveryPhase(world);
         });
-        return new SimulationResult(failure, world.Oracle.CommitIndex, world.Counts, world.TraceLines);
+        return new SimulationResult(
+            failure, world.Oracle.CommitIndex, world.Time.Now, faults.Injected, world.Counts, world.TraceLines);
     }
 
     /// <summary>Runs an action with a bug injected on the current thread.</summary>
@@ -63,7 +64,7 @@ internal static class Simulation
     public static void AssertConvergence(World world)
     {
         var deadline = world.Time.Now + ConvergenceTimeout;
-        while ((FindReplicationDivergence(world) ?? FindStateDivergence(world)) is { } divergence)
+        while (FindDivergence(world) is { } divergence)
         {
             if (world.Time.Now >= deadline)
             {
@@ -88,7 +89,7 @@ internal static class Simulation
     {
         world.Options = world.Options with
         {
-            WriteQuorum = world.Random.Next(1, 6),
+            WriteQuorum = world.Random.Next(1, world.MachineCount),
             MaxDelayMs = world.Pick(0, 0, 300, 1000),
             Limits = world.Options.Limits with { MaxPendingEntries = world.Pick(5, 60, 60) },
         };
@@ -103,8 +104,6 @@ internal static class Simulation
         world.CacheBytes = world.Pick(1_000, 4_000, 12_000); // A cached key takes about 400 bytes.
         world.MaxThinkTimeMs = world.Pick(40, 200, 1000);
         world.MaxSyncMs = world.Pick(1, 5, 100);
-        world.Network.LossRate = world.Pick(0, 0, 0.01, 0.1);
-        world.Network.DuplicationRate = world.Pick(0, 0.01, 0.1);
         world.Network.MaxDelayMs = world.Pick(1, 10, 300);
         if (hasShortLog)
         {
@@ -117,31 +116,29 @@ internal static class Simulation
         }
 
         // The cluster usually starts in the middle of a rolling upgrade, unless that would rule out the databases.
-        world.UsesDatabases = world.OneIn(3);
+        world.UsesDatabases = world.Workloads.Contains(Workload.Databases);
         var oldestFormat = world.UsesDatabases && !world.OneIn(4)
             ? DatabaseCatalog.MinFormat
             : world.Random.Next(FormatVersions.Latest + 1);
         world.Machines.ForEach(machine => machine.Format = world.Random.Next(oldestFormat, FormatVersions.Latest + 1));
     }
 
-    private static void RunFaultPhase(World world, bool hasShortLog)
+    // Runs before any node has started, so a workload may still change the options.
+    private static void StartWorkloads(World world)
     {
-        world.Machines.ForEach(machine => world.Time.Schedule(world.PickDuration(maxMs: 2_000), machine.Start));
-
         // The bound is redrawn in each iteration, which gives 1 to 8 clients.
         for (var clientId = 1; clientId <= world.Pick(1, 3, 8); clientId++)
         {
             new SimulatedClient(world, clientId).Start();
         }
+    }
 
-        var faults = new FaultInjector(world);
-        faults.Start();
-        if (hasShortLog)
-        {
-            faults.TargetSnapshotTransfers();
-        }
-
-        world.Time.RunUntil(FaultPhaseDuration);
+    private static void RunFaultPhase(World world, SimulationPlan plan, FaultInjector faults)
+    {
+        faults.Start(plan.Schedule);
+        world.Machines.ForEach(machine => world.Time.Schedule(world.PickDuration(maxMs: 2_000), machine.Start));
+        world.Time.RunUntil(SimulationPlan.FaultPhaseDuration);
+        world.AreFaultsOver = true;
     }
 
     private static void RunRecoveryPhase(World world)
@@ -171,6 +168,10 @@ internal static class Simulation
             raft.SetReplicationPaused(peer.Id, isPaused: false);
         }
     }
+
+    private static string? FindDivergence(World world) => FindReplicationDivergence(world)
+        ?? FindStateDivergence(world)
+        ?? world.ConvergenceChecks.Select(check => check()).FirstOrDefault(divergence => divergence is not null);
 
     // Returns null if all nodes are idle, follow the preferred leader and have applied the whole log.
     private static string? FindReplicationDivergence(World world)

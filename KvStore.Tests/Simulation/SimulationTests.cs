@@ -3,7 +3,7 @@ using Xunit.Abstractions;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Deterministic simulation of six nodes under random faults. See docs/replication.md.</summary>
+/// <summary>Deterministic simulation of clusters under random faults. See docs/replication.md.</summary>
 public sealed class SimulationTests(ITestOutputHelper output)
 {
     private const int SeedsPerRound = 150;
@@ -12,6 +12,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     // A run proves nothing about an event that never occurred, so rounds are added until each of these has.
     private static readonly string[] RequiredEvents =
     [
+        .. Enum.GetValues<Fault>().Select(fault => $"{InjectedFault.CountPrefix}{fault}"),
         $"write {nameof(WriteResult.Success)}",
         $"write {nameof(WriteResult.Unknown)}",
         $"write {nameof(WriteResult.NotLeader)}",
@@ -36,7 +37,6 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "abandoned key deleted",
         "cache eviction",
         "row loaded",
-        "settings changed",
         "long-running command",
         "fragment Last",
         "fragment Cancel",
@@ -47,8 +47,6 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "partition",
         "lost message",
         "late duplicate",
-        "clock jump",
-        "clock drift",
         "fault during snapshot",
         "election",
         nameof(RaftEvent.SteppedDown),
@@ -63,11 +61,11 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
     [Fact]
     public void A_leader_elected_by_a_delayed_vote_may_lack_entries_committed_in_a_later_term() =>
-        Assert.Null(Simulation.Run(464606582).Failure);
+        Assert.Null(Simulation.Run(SimulationPlan.CreateClassic(464606582)).Failure);
 
     [Fact]
     public void A_node_that_pauses_right_after_its_start_ignores_the_time_in_queued_messages() =>
-        Assert.Null(Simulation.Run(864010904).Failure);
+        Assert.Null(Simulation.Run(SimulationPlan.CreateClassic(864010904)).Failure);
 
     // The seeds are fixed, so that a rare schedule cannot fail an unrelated change. .ci/nightly explores new seeds.
     [Fact]
@@ -90,7 +88,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
 
         void RunSeed(int seed)
         {
-            var result = Simulation.Run(seed);
+            var result = Simulation.Run(SimulationPlan.Create(seed));
             lock (counts)
             {
                 counts.Add(result.Counts);
@@ -106,8 +104,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
     [Fact]
     public void The_same_seed_produces_the_same_trace()
     {
-        var first = Simulation.Run(7, isTracing: true);
-        var second = Simulation.Run(7, isTracing: true);
+        var first = Simulation.Run(SimulationPlan.Create(7), isTracing: true);
+        var second = Simulation.Run(SimulationPlan.Create(7), isTracing: true);
 
         Assert.Equal(first.Trace, second.Trace);
         Assert.NotEmpty(first.Trace);

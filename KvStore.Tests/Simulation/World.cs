@@ -3,24 +3,31 @@ using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Six machines, a network and a clock, which run on one thread and are determined by one seed.</summary>
+/// <summary>Machines, a network and a clock, which run on one thread and are determined by one seed.</summary>
 internal sealed class World
 {
-    public const int MachineCount = 6;
+    public const int DefaultMachineCount = 6;
 
-    private static readonly string[] Names =
-        ["leader", .. Enumerable.Range(1, MachineCount - 1).Select(number => $"follower{number}")];
+    private readonly string[] _names;
 
-    public World(int seed, bool isTracing)
+    public World(int seed, bool isTracing, int machineCount = DefaultMachineCount)
     {
+        _names = ["leader", .. Enumerable.Range(1, machineCount - 1).Select(number => $"follower{number}")];
+        MachineCount = machineCount;
+        Options = Options with { Nodes = _names };
         Random = new Random(seed);
         IsTracing = isTracing;
         Network = new SimulatedNetwork(this);
         Oracle = new Oracle(this);
-        Machines = [.. Names.Select((name, index) => new Machine(this, name, index))];
+        Machines = [.. _names.Select((name, index) => new Machine(this, name, index))];
     }
 
-    /// <summary>The source of all randomness in the simulation.</summary>
+    public int MachineCount { get; }
+
+    /// <summary>The correct quorums. They are not the product's, in which a bug may be injected.</summary>
+    public Quorums Quorums => new(Election: (MachineCount / 2) + 1, Commit: (MachineCount - 1) / 2);
+
+    /// <summary>The source of all randomness, except for that of the plan and of each fault.</summary>
     public Random Random { get; }
 
     public VirtualTime Time { get; } = new();
@@ -41,14 +48,29 @@ internal sealed class World
     /// <summary>The ID of the most recently bootstrapped cluster.</summary>
     public string ClusterId { get; set; } = "";
 
-    /// <summary>Whether clients and the fault injector must stop starting new work.</summary>
+    /// <summary>The workloads that the seed enables.</summary>
+    public IReadOnlySet<Workload> Workloads { get; init; } = new HashSet<Workload>();
+
+    /// <summary>
+    /// Further conditions of convergence, such as those of a workload. Each returns null if it holds, and otherwise
+    /// what is still wrong.
+    /// </summary>
+    public List<Func<string?>> ConvergenceChecks { get; } = [];
+
+    /// <summary>Whether the fault phase has ended, so that continuous faults must stop.</summary>
+    public bool AreFaultsOver { get; set; }
+
+    /// <summary>When a wrong wall clock was last corrected.</summary>
+    public TimeSpan WallClocksCorrectedAt { get; set; }
+
+    /// <summary>Whether workloads must stop starting new work.</summary>
     public bool IsStopping { get; set; }
 
     /// <summary>The options with which nodes start. The limits are small, so that short runs reach them.</summary>
     public ReplicaOptions Options { get; set; } = new()
     {
         NodeId = "",
-        Nodes = Names,
+        Nodes = [],
         MaxDelayMs = 0,
         WriteTimeout = TimeSpan.FromSeconds(3),
         MaxApplyEntries = 10,
@@ -88,18 +110,26 @@ internal sealed class World
     /// <summary>The running leader with the highest term; null if there is none.</summary>
     public Machine? Leader => Machines.Where(machine => machine.IsLeader).MaxBy(machine => machine.Replica!.Raft.Term);
 
-    public Machine GetMachine(string name) => Machines[Array.IndexOf(Names, name)];
+    public Machine GetMachine(string name) => Machines[Array.IndexOf(_names, name)];
+
+    /// <summary>
+    /// Whether the guarantees still hold if a machine's store is lost or damaged now. Every fault that harms a store
+    /// asks this first. A committed entry may be on as few as S + 1 disks, and an election needs all but S voters, so
+    /// at most S stores may be harmed at once: none of 2, one of 3 or 4, two of 5 or 6, and so on.
+    /// </summary>
+    public bool CanLoseStore(Machine machine) =>
+        Machines.Count(other => other != machine && !other.HasIntactStore) < Quorums.Commit;
 
     /// <summary>Returns one of the choices at random.</summary>
-    public T Pick<T>(params ReadOnlySpan<T> choices) => choices[Random.Next(choices.Length)];
+    public T Pick<T>(params ReadOnlySpan<T> choices) => Random.Pick(choices);
 
     public Machine PickMachine() => Machines[Random.Next(Machines.Count)];
 
     /// <summary>Returns a random whole number of milliseconds below a limit.</summary>
-    public TimeSpan PickDuration(int maxMs) => TimeSpan.FromMilliseconds(Random.Next(maxMs));
+    public TimeSpan PickDuration(int maxMs) => Random.PickDuration(maxMs);
 
     /// <summary>Returns true with a probability of 1 / <paramref name="n"/>.</summary>
-    public bool OneIn(int n) => Random.Next(n) == 0;
+    public bool OneIn(int n) => Random.OneIn(n);
 
     /// <summary>Adds one occurrence of an event to <see cref="Counts"/>.</summary>
     public void Count(string name) => Counts.Increment(name);

@@ -1,0 +1,40 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Faults of the wall clocks and the monotonic clocks. See <see cref="FaultKind.Inject"/>.</summary>
+internal static class ClockFaults
+{
+    // After this time no node remembers a reading of a clock that has been corrected.
+    private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(10);
+
+    // Keeps at most one wall clock wrong at a time, which the oracle's clock check relies on.
+    public static string? SkewOrCorrect(FaultContext fault)
+    {
+        var world = fault.World;
+        if (world.Machines.Find(machine => machine.WallClockSkew != TimeSpan.Zero) is { } skewed)
+        {
+            skewed.WallClockSkew = TimeSpan.Zero;
+            world.WallClocksCorrectedAt = world.Time.Now;
+            return $"the wall clock of {skewed.Name} is corrected";
+        }
+
+        // The median of two clocks cannot outvote a wrong one (Rule 15).
+        var seconds = fault.Random.Pick(0, 0, 10, -10, 3_600, -3_600);
+        if (seconds == 0 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime || world.Quorums.Election < 3)
+        {
+            return null;
+        }
+
+        fault.Victim.WallClockSkew = TimeSpan.FromSeconds(seconds);
+        return $"the wall clock of {fault.Victim.Name} jumps by {seconds} s";
+    }
+
+    // The worst case for a lease is that its holder's clock is slow and all others are fast.
+    public static string Drift(FaultContext fault)
+    {
+        var machines = fault.World.Machines;
+        var slow = fault.Victim;
+        machines.ForEach(machine => machine.ClockDrift = (machine == slow ? -1 : 1) * LeaderLease.MaxClockDrift);
+        fault.ScheduleRepair(() => machines.ForEach(machine => machine.ClockDrift = 0));
+        return $"the monotonic clock of {slow.Name} is slow and all others are fast";
+    }
+}

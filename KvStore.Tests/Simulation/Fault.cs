@@ -1,0 +1,56 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>
+/// The kinds of fault. Each seed enables its own subset. To add one, name it here and give it a row in
+/// <see cref="FaultInjector.Kinds"/>.
+/// </summary>
+internal enum Fault
+{
+    /// <summary>One node crashes and restarts.</summary>
+    Crash,
+
+    /// <summary>All nodes crash at once.</summary>
+    PowerFailure,
+
+    /// <summary>A node's next fsync fails, or the node crashes during it.</summary>
+    FailedSync,
+
+    /// <summary>A node restarts with an empty disk.</summary>
+    Wipe,
+
+    /// <summary>A node's process is suspended.</summary>
+    Pause,
+
+    /// <summary>A node is cut off from all others.</summary>
+    Isolation,
+
+    /// <summary>One direction of one link is blocked.</summary>
+    OneWayLink,
+
+    /// <summary>The cluster is split in two.</summary>
+    Split,
+
+    /// <summary>The operator pauses replication to a follower.</summary>
+    PausedReplication,
+
+    /// <summary>The operator changes the write quorum and the simulated lag.</summary>
+    SettingsChange,
+
+    /// <summary>A wall clock jumps, or is corrected.</summary>
+    ClockJump,
+
+    /// <summary>The monotonic clocks drift by as much as leases allow.</summary>
+    ClockDrift,
+
+    /// <summary>The operator chooses another preferred leader.</summary>
+    LeaderChange,
+
+    /// <summary>The network loses a share of all messages.</summary>
+    MessageLoss,
+
+    /// <summary>The network delivers a share of all messages again, much later.</summary>
+    MessageDuplication,
+
+    /// <summary>Nodes crash or pause while they send or receive a snapshot.</summary>
+    InterruptedSnapshots,
+}

@@ -1,0 +1,86 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Faults of a machine's process and disk. See <see cref="FaultKind.Inject"/>.</summary>
+internal static class MachineFaults
+{
+    public static string Crash(FaultContext fault)
+    {
+        CrashAndRestart(fault, fault.Victim);
+        return $"{fault.Victim.Name} crashes";
+    }
+
+    public static string CrashAll(FaultContext fault)
+    {
+        fault.World.Machines.ForEach(machine => CrashAndRestart(fault, machine));
+        return "all nodes crash";
+    }
+
+    public static string FailNextSync(FaultContext fault)
+    {
+        var outcome = fault.Random.Pick(SyncOutcome.CrashesBeforeSync, SyncOutcome.CrashesAfterSync, SyncOutcome.Fails);
+        fault.Victim.Disk.FailNextSync(outcome);
+        return $"the next fsync of {fault.Victim.Name} has the outcome {outcome}";
+    }
+
+    public static string? Wipe(FaultContext fault)
+    {
+        if (!fault.World.CanLoseStore(fault.Victim))
+        {
+            return null;
+        }
+
+        fault.Victim.Wipe();
+        fault.ScheduleRepair(fault.Victim.Start);
+        return $"{fault.Victim.Name} loses its disk and is down";
+    }
+
+    public static string Pause(FaultContext fault)
+    {
+        var duration = fault.PickDuration();
+        fault.Victim.Pause(duration);
+        return $"{fault.Victim.Name} pauses, for {duration.TotalSeconds:0.0} s";
+    }
+
+    // Faults at random times rarely hit a transfer.
+    public static string InterruptSnapshotTransfers(FaultContext fault)
+    {
+        var world = fault.World;
+        world.Network.Filter = (from, to, message) =>
+        {
+            if (message is InstallSnapshot chunk
+                && !world.AreFaultsOver
+                && fault.Random.OneIn(chunk.ChunkNumber == 0 ? 4 : 40))
+            {
+                var victim = world.GetMachine(fault.Random.Pick(from, to, to));
+                world.Count("fault during snapshot");
+                world.Time.Schedule(TimeSpan.Zero, () => CrashOrPause(fault, victim));
+            }
+
+            return true;
+        };
+        return "nodes crash or pause during snapshot transfers";
+    }
+
+    private static void CrashOrPause(FaultContext fault, Machine machine)
+    {
+        if (fault.Random.OneIn(3))
+        {
+            CrashAndRestart(fault, machine);
+        }
+        else
+        {
+            machine.Pause(fault.Random.PickDuration(maxMs: 10_000));
+        }
+    }
+
+    private static void CrashAndRestart(FaultContext fault, Machine machine)
+    {
+        if (machine.IsRunning)
+        {
+            machine.Crash();
+        }
+
+        machine.Format = FormatVersions.Latest; // Restarts double as the steps of a rolling upgrade.
+        fault.ScheduleRepair(machine.Start);
+    }
+}

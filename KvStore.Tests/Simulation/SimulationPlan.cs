@@ -1,0 +1,126 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>What a seed simulates: the size of the cluster, the workloads, and the schedule of faults.</summary>
+internal sealed record SimulationPlan
+{
+    public const int MinNodeCount = 2;
+    public const int MaxNodeCount = 9;
+
+    /// <summary>The time during which faults are injected.</summary>
+    public static readonly TimeSpan FaultPhaseDuration = TimeSpan.FromSeconds(60);
+
+    // The classic plan is a yardstick for the simulation's speed, so nothing is added to these two lists.
+    private static readonly Fault[] ClassicFaults =
+    [
+        Fault.Crash, Fault.PowerFailure, Fault.FailedSync, Fault.Wipe, Fault.Pause, Fault.Isolation, Fault.OneWayLink,
+        Fault.Split, Fault.PausedReplication, Fault.SettingsChange, Fault.ClockJump, Fault.ClockDrift,
+        Fault.LeaderChange,
+    ];
+
+    private static readonly Workload[] ClassicWorkloads =
+    [
+        Workload.LinearizableReads, Workload.SessionReads, Workload.LeaseReads, Workload.SortedSets,
+        Workload.Expiration, Workload.IdempotentRetries, Workload.LongRunningCommands,
+    ];
+
+    public required int Seed { get; init; }
+
+    /// <summary>Whether the plan was made by <see cref="CreateClassic"/>.</summary>
+    public bool IsClassic { get; init; }
+
+    public required int NodeCount { get; init; }
+
+    public required IReadOnlySet<Workload> Workloads { get; init; }
+
+    /// <summary>The kinds of fault that the seed enables. Shrinking does not change them.</summary>
+    public required IReadOnlySet<Fault> Faults { get; init; }
+
+    /// <summary>The faults to inject, in order.</summary>
+    public required IReadOnlyList<PlannedFault> Schedule { get; init; }
+
+    /// <summary>Whether the nodes retain so little log that any node that was down needs a snapshot.</summary>
+    public bool HasShortLog { get; init; }
+
+    /// <summary>
+    /// Plans a run of swarm testing (Groce et al., 2012), with a random subset of the faults and workloads. With all of
+    /// them enabled, each would be rare, and some would undo what others need to build up.
+    /// </summary>
+    public static SimulationPlan Create(int seed)
+    {
+        var random = CreateRandom(seed);
+        var nodeCount = random.OneIn(4) ? random.Pick(3, 5, 6) : random.Next(MinNodeCount, MaxNodeCount + 1);
+        var faults = PickSubset<Fault>(random, share: random.Pick(0.2, 0.5, 0.5, 0.9));
+        return new SimulationPlan
+        {
+            Seed = seed,
+            NodeCount = nodeCount,
+            Workloads = PickSubset<Workload>(random, share: random.Pick(0.3, 0.6, 0.9)),
+            Faults = faults,
+            Schedule = CreateSchedule(random, faults),
+            HasShortLog = random.OneIn(faults.Contains(Fault.InterruptedSnapshots) ? 3 : 8),
+        };
+    }
+
+    /// <summary>Plans a run of six nodes under a fixed mix of faults and workloads.</summary>
+    public static SimulationPlan CreateClassic(int seed)
+    {
+        var random = CreateRandom(seed);
+        var hasShortLog = seed % 5 == 0;
+        HashSet<Fault> faults =
+        [
+            .. ClassicFaults,
+            .. Only(Fault.MessageLoss, when: random.OneIn(2)),
+            .. Only(Fault.MessageDuplication, when: !random.OneIn(3)),
+            .. Only(Fault.InterruptedSnapshots, when: hasShortLog),
+        ];
+        return new SimulationPlan
+        {
+            Seed = seed,
+            IsClassic = true,
+            NodeCount = World.DefaultMachineCount,
+            Workloads = ClassicWorkloads.Concat(Only(Workload.Databases, when: random.OneIn(3))).ToHashSet(),
+            Faults = faults,
+            Schedule = CreateSchedule(random, faults),
+            HasShortLog = hasShortLog,
+        };
+    }
+
+    // The first numbers of consecutive seeds are correlated, and the world draws from the plain seed.
+    private static Random CreateRandom(int seed)
+    {
+        var hash = SHA256.HashData(Encoding.ASCII.GetBytes($"{seed}"));
+        return new Random(BinaryPrimitives.ReadInt32LittleEndian(hash));
+    }
+
+    private static T[] Only<T>(T item, bool when) => when ? [item] : [];
+
+    private static HashSet<T> PickSubset<T>(Random random, double share)
+        where T : struct, Enum => [.. Enum.GetValues<T>().Where(_ => random.NextDouble() < share)];
+
+    private static List<PlannedFault> CreateSchedule(Random random, HashSet<Fault> faults)
+    {
+        var schedule = new List<PlannedFault>();
+        var kinds = FaultInjector.Kinds.Where(kind => faults.Contains(kind.Fault)).ToList();
+        foreach (var kind in kinds.Where(kind => kind.Weight == FaultKind.Continuous))
+        {
+            Add(TimeSpan.Zero, kind.Fault);
+        }
+
+        var weighted = kinds.SelectMany(kind => Enumerable.Repeat(kind.Fault, kind.Weight)).ToArray();
+        var maxIntervalMs = random.Pick(1_000, 4_000, 12_000);
+        var at = random.PickDuration(maxIntervalMs);
+        while (at < FaultPhaseDuration && weighted.Length > 0)
+        {
+            Add(at, random.Pick<Fault>(weighted));
+            at += random.PickDuration(maxIntervalMs);
+        }
+
+        return schedule;
+
+        void Add(TimeSpan time, Fault kind) =>
+            schedule.Add(new PlannedFault(schedule.Count + 1, time, kind, random.Next()));
+    }
+}

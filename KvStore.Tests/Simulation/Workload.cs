@@ -1,0 +1,19 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>
+/// What runs besides plain writes. Each seed enables its own subset. To add a workload, name it here and start it in
+/// <see cref="Simulation.StartWorkloads"/>.
+/// </summary>
+internal enum Workload
+{
+    LinearizableReads,
+    SessionReads,
+    LeaseReads,
+    SortedSets,
+    Expiration,
+    IdempotentRetries,
+    LongRunningCommands,
+
+    /// <summary>Several databases and binary keys; clients also move keys, and swap and flush databases.</summary>
+    Databases,
+}

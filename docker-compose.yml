@@ -15,6 +15,13 @@ x-node-environment: &node-environment
   WRITE_QUORUM: ${WRITE_QUORUM:-3}
   WRITE_TIMEOUT_MS: ${WRITE_TIMEOUT_MS:-5000}
   ALLOW_FLUSH: ${ALLOW_FLUSH:-false}
+  BACKUP_URL: ${BACKUP_URL:-}
+  BACKUP_S3_PATH_STYLE: ${BACKUP_S3_PATH_STYLE:-}
+  AWS_ENDPOINT_URL: ${AWS_ENDPOINT_URL:-}
+  AWS_REGION: ${AWS_REGION:-}
+  AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:-}
+  AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
+  AWS_SESSION_TOKEN: ${AWS_SESSION_TOKEN:-}
   OTEL_EXPORTER_OTLP_ENDPOINT: http://dashboard:18889
 x-node: &node
   image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
@@ -61,6 +68,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - leader-data:/data
+    - backups:/backups
   follower1:
     <<: *node
     environment:
@@ -76,6 +84,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower1-data:/data
+    - backups:/backups
   follower2:
     <<: *node
     environment:
@@ -91,6 +100,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower2-data:/data
+    - backups:/backups
   follower3:
     <<: *node
     environment:
@@ -106,6 +116,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower3-data:/data
+    - backups:/backups
   follower4:
     <<: *node
     environment:
@@ -121,6 +132,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower4-data:/data
+    - backups:/backups
   follower5:
     <<: *node
     environment:
@@ -136,6 +148,7 @@ services:
     volumes:
     - cluster-secret:/secret
     - follower5-data:/data
+    - backups:/backups
   primary:
     image: ${KVSTORE_NODE_IMAGE:-kvstore-node}
     build:
@@ -247,6 +260,7 @@ services:
 volumes:
   cluster-secret: {}
   leader-data: {}
+  backups: {}
   follower1-data: {}
   follower2-data: {}
   follower3-data: {}

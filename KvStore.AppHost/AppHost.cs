@@ -18,6 +18,7 @@ var kvstore = builder.AddKvStore("kvstore", redisPassword, prefix: "")
     .WithEnvironment("MAX_DELAY_MS", builder.AddSetting("max-delay-ms", 1000))
     .WithEnvironment("WRITE_TIMEOUT_MS", builder.AddSetting("write-timeout-ms", 5000))
     .WithEnvironment("ALLOW_FLUSH", builder.AddSetting("allow-flush", "false"))
+    .WithBackup(builder.AddSetting("backup-url", ""))
     .WithDataVolume(builder.Configuration["Data:Path"] ?? "data")
     .WithoutHttpsCertificate() // The examples in docs/ use plaintext connections, which work on every machine.
     .WithFixedPorts(primaryPorts: (Http: 8090, Redis: 6390), firstNodePorts: (Http: 8000, Redis: 6380), pagePort: 8010);

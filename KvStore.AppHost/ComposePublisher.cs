@@ -4,6 +4,12 @@ using Microsoft.Extensions.DependencyInjection;
 /// <summary>Adds the pipeline step that writes <c>docker-compose.yaml</c> when the application is published.</summary>
 internal static class ComposePublisher
 {
+    private static readonly string[] BackupVariables =
+    [
+        "BACKUP_S3_PATH_STYLE", "AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
+        "AWS_SESSION_TOKEN",
+    ];
+
     /// <summary>
     /// In publish mode, adds the step along with the resources and settings that only containers need. Does nothing in
     /// run mode.
@@ -15,6 +21,7 @@ internal static class ComposePublisher
         {
             AddDashboard(builder);
             SetPublicAddresses(builder, cluster.Resource);
+            PassThroughBackupVariables(cluster);
             builder.Pipeline.AddStep("publish-compose", WriteFileAsync, requiredBy: WellKnownPipelineSteps.Publish);
         }
     }
@@ -52,6 +59,15 @@ internal static class ComposePublisher
 
         void SetVariable(ExecutableResource resource, string name, string value) =>
             builder.CreateResourceBuilder(resource).WithEnvironment(name, value);
+    }
+
+    // In run mode the nodes inherit the AppHost's environment. A container gets only the variables that the file names.
+    private static void PassThroughBackupVariables(IResourceBuilder<KvStoreResource> cluster)
+    {
+        foreach (var name in BackupVariables)
+        {
+            cluster.WithEnvironment(name, "${" + name + ":-}");
+        }
     }
 
     private static async Task WriteFileAsync(PipelineStepContext context)

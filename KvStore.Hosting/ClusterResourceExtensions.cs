@@ -14,6 +14,9 @@ namespace KvStore.Hosting;
 /// </summary>
 internal static class ClusterResourceExtensions
 {
+    /// <summary>Where the nodes' containers mount the volume that they share for backups.</summary>
+    public const string ContainerBackupDirectory = "/backups";
+
     private const string ContainerSecretDirectory = "/secret";
     private const string ContainerDataDirectory = "/data";
     private const int ContainerHttpPort = 8080;
@@ -38,6 +41,22 @@ internal static class ClusterResourceExtensions
             .WithArgs(context => AddClusterArgumentsAsync(cluster.Resource, context))
             .WithEnvironment(context => AddNodeEnvironmentAsync(node, isPublishMode, context))
             .PublishAsDockerFile(container => container.WithVolume($"{node.Name}-data", ContainerDataDirectory));
+        if (cluster.Resource.HasBackupVolume)
+        {
+            cluster.MountBackupVolume(node);
+        }
+    }
+
+    /// <summary>Mounts one volume in the containers of all nodes, because any of them can become the leader.</summary>
+    public static IResourceBuilder<KvStoreResource> WithBackupVolume(this IResourceBuilder<KvStoreResource> cluster)
+    {
+        if (!cluster.Resource.HasBackupVolume)
+        {
+            cluster.Resource.HasBackupVolume = true;
+            cluster.Resource.MutableNodes.ForEach(cluster.MountBackupVolume);
+        }
+
+        return cluster;
     }
 
     /// <summary>Adds the primary endpoint, which is the node's program running as a proxy.</summary>
@@ -167,6 +186,10 @@ internal static class ClusterResourceExtensions
             }
         }
     }
+
+    private static void MountBackupVolume(this IResourceBuilder<KvStoreResource> cluster, KvStoreNodeResource node) =>
+        cluster.ApplicationBuilder.CreateResourceBuilder(node).PublishAsDockerFile(container =>
+            container.WithVolume($"{cluster.Resource.Prefix}backups", ContainerBackupDirectory));
 
     private static IResourceBuilder<T> WithRedisEndpoint<T>(this IResourceBuilder<T> program, int containerPort)
         where T : ExecutableResource =>

@@ -1,8 +1,8 @@
 # The images of a published cluster. The build context is this package's tools folder, which contains the programs.
 FROM mcr.microsoft.com/dotnet/aspnet:10.0 AS base
 
-# A volume mounted at either path inherits this owner.
-RUN mkdir /data /secret && chown $APP_UID:$APP_UID /data /secret
+# A volume mounted at one of these paths inherits this owner.
+RUN mkdir /data /secret /backups && chown $APP_UID:$APP_UID /data /secret /backups
 RUN printf '#!/bin/sh\nexec dotnet /app/KvStore.Cli.dll "$@"\n' >/usr/local/bin/kvstore \
     && chmod 755 /usr/local/bin/kvstore
 WORKDIR /

@@ -92,6 +92,9 @@ public sealed class KvStoreResource
     /// <summary>Whether <see cref="DataPath"/> is deleted when the application stops.</summary>
     internal bool IsDataTemporary { get; set; } = true;
 
+    /// <summary>Whether the nodes' containers share a volume for backups.</summary>
+    internal bool HasBackupVolume { get; set; }
+
     /// <summary>The value of the <c>NODES</c> setting.</summary>
     internal ReferenceExpression NodesExpression
     {

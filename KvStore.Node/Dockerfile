@@ -33,8 +33,8 @@ RUN for project in KvStore.Cli KvStore.Node; do \
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0
 
-# A volume mounted at either path inherits this owner. DATA_DIR defaults to /data/<NODE_ID>.
-RUN mkdir /data /secret && chown $APP_UID:$APP_UID /data /secret
+# A volume mounted at one of these paths inherits this owner. DATA_DIR defaults to /data/<NODE_ID>.
+RUN mkdir /data /secret /backups && chown $APP_UID:$APP_UID /data /secret /backups
 RUN printf '#!/bin/sh\nexec dotnet /app/KvStore.Cli.dll "$@"\n' >/usr/local/bin/kvstore \
     && chmod 755 /usr/local/bin/kvstore
 VOLUME /data

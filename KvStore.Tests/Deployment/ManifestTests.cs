@@ -112,6 +112,20 @@ public sealed class ManifestTests
     }
 
     [Fact]
+    public void The_restore_pod_has_the_volume_user_and_backup_settings_of_the_first_node()
+    {
+        var yaml = File.ReadAllText(Repository.GetPath("deploy", "kubernetes", "restore.yaml"));
+        var pod = ((V1Pod)Manifests.Parse(YamlDocuments.Parse(yaml).Single())).Spec;
+        var node = StatefulSet.Spec.Template.Spec;
+
+        var claim = $"{StatefulSet.Spec.VolumeClaimTemplates.Single().Metadata.Name}-{NodePodNames[0]}";
+        Assert.Equal(claim, pod.Volumes[0].PersistentVolumeClaim.ClaimName);
+        Assert.Equal(node.SecurityContext.RunAsUser, pod.SecurityContext.RunAsUser);
+        Assert.Equal(node.Containers[0].Image, pod.Containers[0].Image);
+        Assert.Equal(node.Containers[0].EnvFrom[0].SecretRef.Name, pod.Containers[0].EnvFrom[0].SecretRef.Name);
+    }
+
+    [Fact]
     public void The_TLS_overlays_list_the_same_nodes_with_https()
     {
         var composeOverlay = ReadFile("docker-compose.tls.yml");

@@ -31,6 +31,7 @@ internal static class Manifests
         return $"{resource["apiVersion"]} {resource["kind"]}" switch
         {
             "v1 Namespace" => KubernetesJson.Deserialize<V1Namespace>(resource),
+            "v1 Pod" => KubernetesJson.Deserialize<V1Pod>(resource),
             "v1 Service" => KubernetesJson.Deserialize<V1Service>(resource),
             "apps/v1 StatefulSet" => KubernetesJson.Deserialize<V1StatefulSet>(resource),
             "apps/v1 Deployment" => KubernetesJson.Deserialize<V1Deployment>(resource),

@@ -45,6 +45,27 @@ public sealed class KvStoreResourceTests
             Assert.Single(error.InnerExceptions).Message);
     }
 
+    [Theory]
+    [InlineData("s3://bucket/shop", false)]
+    [InlineData("backups", true)]
+    public async Task WithBackup_resolves_a_directory_against_the_AppHost(string url, bool isDirectory)
+    {
+        await using var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>();
+        var expected = isDirectory ? Path.Combine(builder.AppHostDirectory, url) : url;
+        IResourceBuilder<KvStoreResource>[] clusters =
+        [
+            builder.AddKvStore("literal").WithBackup(url),
+            builder.AddKvStore("parameter").WithBackup(builder.AddParameter("url", url)),
+        ];
+
+        foreach (var cluster in clusters)
+        {
+            var context = new EnvironmentCallbackContext(builder.ExecutionContext);
+            await cluster.Resource.Annotations.OfType<EnvironmentCallbackAnnotation>().Last().Callback(context);
+            Assert.Equal(expected, context.EnvironmentVariables["BACKUP_URL"]);
+        }
+    }
+
     [Fact]
     public async Task In_the_dashboard_graph_each_process_is_linked_only_to_the_cluster()
     {

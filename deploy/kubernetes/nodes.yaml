@@ -36,6 +36,9 @@ spec:
           ports:
             - {name: http, containerPort: 8080}
             - {name: redis, containerPort: 6379}
+          # BACKUP_URL and the AWS_… variables. Without this Secret, the cluster makes no backups.
+          envFrom:
+            - secretRef: {name: kvstore-backup, optional: true}
           env:
             - name: NODE_ID
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -1,0 +1,58 @@
+using Aspire.Hosting.ApplicationModel;
+using KvStore.Hosting;
+
+namespace Aspire.Hosting;
+
+/// <summary>Configures the backups of a KvStore cluster.</summary>
+public static class KvStoreBackupExtensions
+{
+    private const string UrlSetting = "BACKUP_URL";
+
+    /// <summary>Enables scheduled snapshots and continuous archiving of the log, for point-in-time restore.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="url">
+    /// <c>s3://bucket/prefix</c>, or a directory relative to the AppHost's directory. For a directory, a published
+    /// cluster uses a volume that all nodes share.
+    /// </param>
+    /// <remarks>
+    /// For S3, the nodes read the standard <c>AWS_*</c> variables. Set them on the cluster with <c>WithEnvironment</c>.
+    /// </remarks>
+    /// <exception cref="ArgumentException"><paramref name="url"/> is empty.</exception>
+    public static IResourceBuilder<KvStoreResource> WithBackup(
+        this IResourceBuilder<KvStoreResource> cluster, string url)
+    {
+        ArgumentException.ThrowIfNullOrWhiteSpace(url);
+        var isDirectory = IsPath(url) || url.StartsWith("file:", StringComparison.OrdinalIgnoreCase);
+        return isDirectory && cluster.ApplicationBuilder.ExecutionContext.IsPublishMode
+            ? cluster.WithBackupVolume().WithEnvironment(UrlSetting, ClusterResourceExtensions.ContainerBackupDirectory)
+            : cluster.WithEnvironment(UrlSetting, Resolve(cluster, url));
+    }
+
+    /// <summary>Enables backups to a location that is chosen when the application is started or deployed.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="url">
+    /// A parameter whose value is <c>s3://bucket/prefix</c>, a directory relative to the AppHost's directory, or empty
+    /// for no backups. In a published cluster, <c>/backups</c> is a volume that all nodes share.
+    /// </param>
+    public static IResourceBuilder<KvStoreResource> WithBackup(
+        this IResourceBuilder<KvStoreResource> cluster, IResourceBuilder<ParameterResource> url)
+    {
+        if (cluster.ApplicationBuilder.ExecutionContext.IsPublishMode)
+        {
+            return cluster.WithBackupVolume().WithEnvironment(UrlSetting, url);
+        }
+
+        return cluster.WithEnvironment(async context =>
+        {
+            var value = await url.Resource.GetValueAsync(context.CancellationToken);
+            context.EnvironmentVariables[UrlSetting] = string.IsNullOrWhiteSpace(value) ? "" : Resolve(cluster, value);
+        });
+    }
+
+    // A mistyped URL such as s3:/bucket is not a path: it reaches the nodes, which explain the mistake.
+    private static bool IsPath(string url) => Path.IsPathRooted(url) || !url.Contains(':', StringComparison.Ordinal);
+
+    // The nodes' working directory is inside the package.
+    private static string Resolve(IResourceBuilder<KvStoreResource> cluster, string url) =>
+        IsPath(url) ? Path.GetFullPath(url, cluster.ApplicationBuilder.AppHostDirectory) : url;
+}

@@ -73,6 +73,7 @@ internal static class NodeApplication
         app.Lifetime.ApplicationStarted.Register(() => app.Logger.Listening(string.Join(", ", app.Urls)));
         app.UseProblemDetails();
         app.UseRequestRewriting();
+        app.UseStoreAvailability();
         app.UseRouting();
         app.MapDefaultEndpoints(mapHealth: false);
         app.MapOpenApi("/openapi/v1.json");
@@ -98,6 +99,9 @@ internal static class NodeApplication
                 provider => ActivatorUtilities.CreateInstance<SocketTransport>(provider, MaxUnsentHttpBytes));
         }
 
+        services.AddSingleton<IDataDirectory>(
+            new DataDirectory(options.DataDirectory, options.NodeId, options.CacheBytes, reservedBytes: 0));
+        services.AddSingleton<StoreSupervisor>();
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton(provider => provider.GetRequiredService<ReplicationLoop>().Alarms);
         services.AddSingleton<PubSubRelay>();

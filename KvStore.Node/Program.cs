@@ -1,6 +1,5 @@
 using KvStore.Node;
 using KvStore.Node.Proxy;
-using KvStore.Node.Replication;
 using KvStore.ServiceDefaults.Hosting;
 using KvStore.Storage;
 using Microsoft.Extensions.Options;
@@ -43,18 +42,11 @@ switch (args)
     default:
         KeyComparer.RandomizeHashes();
         NativeHeap.LimitRetainedMemory();
-        return await RunAsync("node", () => RunNodeAsync(args));
+        return await RunAsync("node", () => NodeHost.RunAsync(args));
 }
 
 // Settings have the form --NAME=value, /NAME=value or NAME=value.
 static bool IsCommandName(string argument) => argument is [not ('-' or '/'), ..] && !argument.Contains('=');
-
-static async Task RunNodeAsync(string[] args)
-{
-    await using var node = NodeApplication.Build(args);
-    using var compactor = new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
-    await node.RunAsync();
-}
 
 static async Task RunProxyAsync(string[] args)
 {

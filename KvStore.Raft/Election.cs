@@ -36,7 +36,11 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
     // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
-    private bool IsBootstrapNode => !state.BelongsToCluster && state.Options.Nodes[0] == state.Options.NodeId;
+    private bool IsBootstrapNode =>
+        !state.BelongsToCluster && !ReplacesStore && state.Options.Nodes[0] == state.Options.NodeId;
+
+    // Rule 20: however empty such a store is, the cluster of the damaged one exists.
+    private bool ReplacesStore => state.StoreState != StoreState.Normal;
 
     /// <summary>Estimates each peer's current clock reading from its last pre-vote response.</summary>
     /// <remarks>
@@ -193,7 +197,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
             IsGranted: couldVote && isUpToDate,
             HasNewerLog: couldVote && !isUpToDate,
             state.Log.LastPosition,
-            BelongsToCluster: state.LastIndex > 0,
+            BelongsToCluster: state.LastIndex > 0 || ReplacesStore,
             request.RequestId,
             state.ClockReading));
     }

@@ -148,6 +148,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             WallClockMs = state.WallClockMs,
             HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
             IsDiskSlow = state.IsDiskSlow,
+            IsDamaged = state.IsDamaged,
             LeaseRequestMs = _leaseRequestMs,
         });
         _needsResponse = false;

@@ -91,4 +91,16 @@ public enum InjectedBug
 
     /// <summary>A leader with a lease returns a value without waiting for it to be committed.</summary>
     LeaseReadSkipsCommit,
+
+    /// <summary>The leader counts damaged voters towards the quorum that must remain after a rebuild.</summary>
+    DamagedVotersCountAsHealthy,
+
+    /// <summary>A node whose store cannot be opened acknowledges entries, which its placeholder discards.</summary>
+    PlaceholderAcceptsEntries,
+
+    /// <summary>A node that is rebuilding its store serves reads from it.</summary>
+    RebuildingStoreServesReads,
+
+    /// <summary>A node carries on after a write has failed on a full disk, as if the write had succeeded.</summary>
+    IgnoresFullDisk,
 }

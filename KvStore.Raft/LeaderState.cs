@@ -32,6 +32,7 @@ internal sealed class LeaderState(
     private static readonly TimeSpan InitialHeartbeatPeriod = TimeSpan.FromSeconds(3);
 
     private readonly Progress[] _followers = [.. state.Peers.Select(peer => new Progress(peer))];
+    private readonly RebuildGrants _rebuildGrants = new(state);
     private readonly long _termStartIndex = state.LastIndex + 1;
     private readonly TimeSpan _electedAt = state.Now;
     private TimeSpan _lastCommitQuorumAt = state.Now;
@@ -280,6 +281,11 @@ internal sealed class LeaderState(
             state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
             membership.PromoteLearner(_followers, _termStartIndex);
             membership.UpgradeFormat();
+            if (state.CommitIndex >= _termStartIndex)
+            {
+                _rebuildGrants.Send(_followers); // Only now is the leader certain to know the current voters.
+            }
+
             Transfer.MaybeStart();
             BroadcastHeartbeat();
         }
@@ -395,6 +401,7 @@ internal sealed class LeaderState(
     private bool CanSendEntries(Progress follower) =>
         follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }
         && follower.NextIndex <= state.LastIndex
+        && (follower.IsVoter || !follower.IsDamaged || BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries))
         && IsWithinFlowControlLimits(follower);
 
     // Rule 12: bounds the entries that a follower has not acknowledged, and those that are not yet visible on it.

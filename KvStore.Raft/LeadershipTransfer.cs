@@ -2,7 +2,7 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// Transfers leadership (Rule 13; section 3.10 of Ongaro's thesis): to the preferred leader when that node is ready,
-/// and to the most up-to-date follower when this node is shutting down or its disk is slow.
+/// and to the most up-to-date follower when this node is shutting down, its disk is slow or its store is damaged.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
@@ -29,7 +29,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         StartToMostUpToDateFollower();
     }
 
-    /// <summary>Starts a transfer if the preferred leader is ready or the disk is slow. Called per heartbeat.</summary>
+    /// <summary>Transfers if the preferred leader is ready or this node is unfit. Called per heartbeat.</summary>
     public void MaybeStart()
     {
         var preferredId = state.Settings?.PreferredLeader;
@@ -41,6 +41,11 @@ internal sealed class LeadershipTransfer(RaftState state)
         if (state.IsDiskSlow)
         {
             StartToMostUpToDateFollower();
+        }
+        else if (state.IsDamaged)
+        {
+            // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
+            StartToMostUpToDateFollower(minMatchIndex: _lastIndexAtPreviousHeartbeat);
         }
 
         _lastIndexAtPreviousHeartbeat = state.LastIndex;
@@ -85,12 +90,12 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
     }
 
-    private void StartToMostUpToDateFollower()
+    private void StartToMostUpToDateFollower(long minMatchIndex = 0)
     {
         var target = state.Followers!
             .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower) != true)
             .MaxBy(follower => follower.MatchIndex);
-        if (target is not null && state.HasActiveLeader)
+        if (target?.MatchIndex >= minMatchIndex && state.HasActiveLeader)
         {
             Start(target);
         }
@@ -98,6 +103,7 @@ internal sealed class LeadershipTransfer(RaftState state)
 
     private bool IsEligible(Progress follower) =>
         follower is { IsProbed: true, IsVoter: true, IsPaused: false, LastResponse: not { IsDiskSlow: true } }
+        && !follower.IsDamaged
         && state.IsActive(follower.Peer);
 
     private void Start(Progress target)

@@ -40,6 +40,22 @@ internal sealed class Membership(RaftState state)
         state.Emit(new RaftEvent.StaleStoreDetected());
     }
 
+    /// <summary>Ends a rebuild once the store's promotion is committed, persisted and visible (Rule 20).</summary>
+    public void MaybeCompleteRebuild()
+    {
+        if (state.StoreState != StoreState.Rebuilding)
+        {
+            return;
+        }
+
+        var index = Math.Min(state.ApplicableIndex, state.PersistedIndex);
+        if (state.Log.ConfigAt(index)?.GetStoreId(state.Options.NodeId) == state.StoreId)
+        {
+            state.StoreState = StoreState.Normal;
+            state.Emit(new RaftEvent.RebuildCompleted(index));
+        }
+    }
+
     /// <summary>
     /// Checks a message's cluster ID. A probe or a bootstrap vote request from another cluster makes this node join
     /// that cluster if its log is empty. Otherwise this node rejects it with an explanation for the operator.
@@ -153,7 +169,7 @@ internal sealed class Membership(RaftState state)
         }
 
         var config = state.Log.ConfigAt(state.LastIndex)!;
-        var learner = Array.Find(followers, follower => follower.IsProbed
+        var learner = Array.Find(followers, follower => follower is { IsProbed: true, IsDamaged: false }
             && follower.MatchIndex >= follower.CatchUpIndex
             && config.GetStoreId(follower.Peer.Id) != follower.StoreId);
         if (learner is null)

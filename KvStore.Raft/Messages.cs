@@ -180,7 +180,14 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 
     /// <summary>The latest <see cref="AppendEntries.LeaseRequestMs"/> that the follower has granted.</summary>
     public long LeaseRequestMs { get; init; }
+
+    /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>
+    public bool IsDamaged { get; init; }
 }
+
+/// <summary>The leader's permission for a follower to replace its damaged store with an empty one (Rule 20).</summary>
+/// <param name="DamagedStoreId">The store that the permission applies to.</param>
+public sealed record RebuildGrant(string DamagedStoreId) : Message;
 
 /// <summary>Asks a peer with a more up-to-date log for the entries that the sender lacks (Rule 5).</summary>
 /// <param name="Terms">The term starts of the sender's log, from its commit index on.</param>

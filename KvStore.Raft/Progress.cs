@@ -29,6 +29,9 @@ public sealed class Progress(Peer peer)
     /// <summary>The entries that are visible to readers on the follower.</summary>
     public VisibleEntries Visible { get; } = new();
 
+    /// <summary>Whether the follower's last response reported a damaged store (Rule 20).</summary>
+    public bool IsDamaged => LastResponse is { IsDamaged: true };
+
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
 

@@ -52,6 +52,12 @@ public abstract record RaftEvent
     /// <summary>This node's store has lost acknowledged entries, so the node rejoins as a learner (Rule 11).</summary>
     public sealed record StaleStoreDetected : RaftEvent;
 
+    /// <summary>The leader has allowed a follower to replace its damaged store (Rule 20).</summary>
+    public sealed record RebuildGranted(string PeerId, int HealthyVoters) : RaftEvent;
+
+    /// <summary>This node's store, which replaces a damaged one, has caught up and is a voter (Rule 20).</summary>
+    public sealed record RebuildCompleted(long Index) : RaftEvent;
+
     /// <summary>This node refuses a peer's log because that log lacks entries that are committed locally.</summary>
     public sealed record CommittedEntriesMissing(string PeerId, long CommitIndex) : RaftEvent;
 }

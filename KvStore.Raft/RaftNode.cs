@@ -140,6 +140,28 @@ public sealed class RaftNode : RaftState
     /// <summary>On the leader, transfers leadership to the most up-to-date follower before a shutdown.</summary>
     public void TransferLeadership() => Leader?.Transfer.StartForShutdown();
 
+    /// <summary>
+    /// Reports that the store is damaged (Rule 20). The node keeps voting and replicating until
+    /// <see cref="RaftState.MayRebuild"/>, but hands leadership to a healthy node and sends no snapshots.
+    /// </summary>
+    public void MarkDamaged() => IsDamaged = true;
+
+    /// <summary>
+    /// Ends this node's part in the protocol, as a crash does, because the driver cannot persist its steps. The node
+    /// has no role and no peers from now on. The driver may still read its state, but must not run another step.
+    /// </summary>
+    public void Halt()
+    {
+        IsHalted = true;
+        IsCandidate = false;
+        Leader = null;
+        Follower = null;
+        foreach (var peer in Peers)
+        {
+            peer.IsConnected = false;
+        }
+    }
+
     /// <summary>Resets the failback delay to its minimum, at the operator's request (Rule 13).</summary>
     public void ResetFailbackBackoff() => FailbackBackoff.Reset();
 
@@ -169,6 +191,7 @@ public sealed class RaftNode : RaftState
     /// <returns>The work that the driver must do before it calls <see cref="Advance"/>.</returns>
     public Ready Ready()
     {
+        _membership.MaybeCompleteRebuild();
         var isCompacted = CompactLog();
         if (Leader is null)
         {
@@ -224,6 +247,12 @@ public sealed class RaftNode : RaftState
     {
         switch (message)
         {
+            case EntriesMessage { Count: > 0 } or InstallSnapshot when StoreState == StoreState.Placeholder
+                && !BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries):
+                break;
+            case RebuildGrant grant:
+                MayRebuild |= IsDamaged && Options.CanRebuild && grant.DamagedStoreId == StoreId;
+                break;
             case PreVote request:
                 _election.HandlePreVote(peer, request);
                 break;

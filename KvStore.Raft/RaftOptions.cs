@@ -27,6 +27,12 @@ public record RaftOptions
     /// <summary>The latest format that this node can read.</summary>
     public int Format { get; init; } = FormatVersions.Latest;
 
+    /// <summary>The state of the store that the node starts with.</summary>
+    public StoreState StoreState { get; init; }
+
+    /// <summary>Whether the node accepts the leader's permission to rebuild a damaged store.</summary>
+    public bool CanRebuild { get; init; } = true;
+
     /// <summary>The resource limits. Operators cannot change them; tests lower them.</summary>
     public RaftLimits Limits { get; init; } = new();
 }

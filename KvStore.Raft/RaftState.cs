@@ -72,6 +72,18 @@ public abstract class RaftState(
     /// <summary>Why this node cannot participate and what the operator should do; null if it can.</summary>
     public string? ExclusionReason { get; internal set; }
 
+    /// <summary>What this node's store stands for.</summary>
+    public StoreState StoreState { get; internal set; } = options.StoreState;
+
+    /// <summary>Whether this node's store is damaged, so that the node avoids leading and asks to rebuild.</summary>
+    public bool IsDamaged { get; internal set; } = options.StoreState == StoreState.Placeholder;
+
+    /// <summary>Whether the leader has allowed this node to replace its damaged store (Rule 20).</summary>
+    public bool MayRebuild { get; internal set; }
+
+    /// <summary>Whether <see cref="RaftNode.Halt"/> was called. The log may then be ahead of the store.</summary>
+    public bool IsHalted { get; internal set; }
+
     /// <summary>The ID of this node's cluster; empty until the node has bootstrapped or joined one.</summary>
     public string ClusterId { get; internal set; } = hardState.ClusterId;
 
@@ -193,8 +205,9 @@ public abstract class RaftState(
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }
 
+    /// <summary>Whether this node is the preferred leader and is fit to lead.</summary>
     internal bool IsPreferredLeader =>
-        (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
+        !IsDamaged && (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
 
     internal ClockReading ClockReading => Clock.IsSynchronized
         ? new ClockReading(Clock.GetTimeMs(Now), IsClusterTime: true)

@@ -29,6 +29,11 @@ internal sealed class SnapshotTransfer(RaftState state)
     /// <param name="matchIndex">For a log fetch, the match index of the two logs.</param>
     public void StartSending(Peer peer, LogPosition? requesterPosition = null, long matchIndex = 0)
     {
+        if (state.IsDamaged)
+        {
+            return; // Rule 20: the state machine may be wrong in a way that no checksum shows.
+        }
+
         var index = state.Log.AppliedIndex;
         peer.SnapshotIndex = index;
         peer.SnapshotId = state.Random.NextInt64();
@@ -71,13 +76,15 @@ internal sealed class SnapshotTransfer(RaftState state)
     }
 
     /// <summary>
-    /// Aborts outgoing transfers in which a chunk or its response was lost. A later attempt uses a new snapshot.
+    /// Aborts outgoing transfers in which a chunk or its response was lost, and all of them if the store is damaged. A
+    /// later attempt uses a new snapshot.
     /// </summary>
     public void AbortStalledTransfers()
     {
         foreach (var peer in state.Peers)
         {
-            if (peer.SnapshotIndex > 0 && state.Now - peer.LastSnapshotActivityAt > RaftState.ResponseTimeout)
+            if (peer.SnapshotIndex > 0
+                && (state.IsDamaged || state.Now - peer.LastSnapshotActivityAt > RaftState.ResponseTimeout))
             {
                 peer.SnapshotIndex = 0;
             }

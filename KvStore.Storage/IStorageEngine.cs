@@ -9,6 +9,12 @@ internal interface IStorageEngine : IDisposable
     /// <summary>The size of the engine's own cache, and how much of it is in use. Thread-safe.</summary>
     (long CapacityBytes, long UsedBytes) BlockCache => default;
 
+    /// <summary>Called by the thread whose read meets corrupt data, before the read throws.</summary>
+    Action<CorruptionException>? OnCorruption { get; set; }
+
+    /// <summary>Completes once the engine is disposed and its last view is released. Thread-safe.</summary>
+    Task Closed => Task.CompletedTask;
+
     /// <summary>Returns the value of <paramref name="key"/>, or null if the key does not exist.</summary>
     byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
 
@@ -52,7 +58,7 @@ internal interface IStorageEngine : IDisposable
     /// True to fsync before returning. An unsynced batch becomes durable with the next synced one. A crash before
     /// that can lose it, but only together with every batch committed after it.
     /// </param>
-    /// <exception cref="StorageException">The batch may or may not be on disk. The process must exit.</exception>
+    /// <exception cref="StorageException">The batch may or may not be on disk. No write may follow.</exception>
     void Commit(IStorageBatch batch, bool sync = true);
 
     /// <summary>

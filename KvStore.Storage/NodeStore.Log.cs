@@ -160,9 +160,8 @@ internal sealed partial class NodeStore
     private static TermStart DecodeTermStart(ReadOnlySpan<byte> value) =>
         new(BinaryPrimitives.ReadInt64BigEndian(value), BinaryPrimitives.ReadInt64BigEndian(value[sizeof(long)..]));
 
-    private static StorageException CreateMissingEntryException(long index) =>
-        new($"The store is corrupt: entry {index} is missing from the log. Stop the node and move its DATA_DIR away. "
-            + "A node that starts with an empty directory recovers all data from the cluster.");
+    private static CorruptionException CreateMissingEntryException(long index) =>
+        new($"The store is corrupt: entry {index} is missing from the log.");
 
     // Scans the log at startup, checks that it is contiguous, and loads the unapplied entries into memory.
     private LogBounds LoadLog()

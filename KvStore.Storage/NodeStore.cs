@@ -117,6 +117,12 @@ internal sealed partial class NodeStore : IDisposable
     /// </summary>
     public Action<Entry?>? OnVisible { get; set; }
 
+    /// <inheritdoc cref="IStorageEngine.OnCorruption"/>
+    public Action<CorruptionException>? OnCorruption { set => _engine.OnCorruption = value; }
+
+    /// <inheritdoc cref="IStorageEngine.Closed"/>
+    public Task Closed => _engine.Closed;
+
     // The replication loop sees an installed snapshot before it is durable. Readers do not.
     private StateCache LatestCache => _incomingCache ?? _cache;
 
@@ -128,13 +134,15 @@ internal sealed partial class NodeStore : IDisposable
     /// <summary>Opens or creates the RocksDB-backed store in a data directory.</summary>
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
     /// <param name="cacheBytes">The memory for cached rows and for RocksDB's block cache together.</param>
+    /// <param name="isDamaged">Whether the store is known to be damaged, and must stay writable regardless.</param>
     /// <exception cref="StorageException">
     /// The store is corrupt, locked, too new, or owned by another node. The message tells the operator what to do.
     /// </exception>
-    public static NodeStore Open(string directory, string? nodeId, long cacheBytes = DefaultCacheBytes)
+    public static NodeStore Open(
+        string directory, string? nodeId, long cacheBytes = DefaultCacheBytes, bool isDamaged = false)
     {
         var blockCacheBytes = cacheBytes / BlockCacheShare;
-        var engine = new RocksDbEngine(Path.Combine(directory, "db"), blockCacheBytes);
+        var engine = new RocksDbEngine(Path.Combine(directory, DataDirectory.DatabaseName), blockCacheBytes, isDamaged);
         try
         {
             var archive = new TruncatedEntryArchive(Path.Combine(directory, "cut"));
@@ -151,7 +159,7 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="random">The source of store and collection IDs. Any thread that runs a transaction uses it.</param>
     /// <param name="archive">Receives truncated entries, or null to discard them.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
-    /// <inheritdoc cref="Open(string, string?, long)"/>
+    /// <inheritdoc cref="Open(string, string?, long, bool)"/>
     public static NodeStore Open(
         IStorageEngine engine,
         string? nodeId,
@@ -200,7 +208,7 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="hardState">The new hard state, or null if it is unchanged.</param>
     /// <param name="sync">False only to inject a bug in the simulation.</param>
     /// <returns>False if there was nothing to write.</returns>
-    /// <exception cref="StorageException">The state of the disk is unknown. The process must exit.</exception>
+    /// <exception cref="StorageException">The state of the disk is unknown. No write may follow.</exception>
     public bool Commit(HardState? hardState, bool sync = true)
     {
         if (hardState is not null)
@@ -260,6 +268,8 @@ internal sealed partial class NodeStore : IDisposable
     public void Dispose()
     {
         _pendingBatch?.Dispose();
+        _applyInProgress?.Batch.Dispose();
+        _applyInProgress?.SortedBatch?.Dispose();
         ResetIncomingRows();
         _engine.Dispose();
     }

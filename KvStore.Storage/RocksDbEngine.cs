@@ -11,10 +11,6 @@ namespace KvStore.Storage;
 /// </remarks>
 internal sealed unsafe class RocksDbEngine : IStorageEngine
 {
-    private const string CorruptionRemedy =
-        "stop the node and move its data directory away. "
-        + "A node that starts with an empty directory recovers all data from the cluster.";
-
     private const int BlockCacheTier = 1; // RocksDB's kBlockCacheTier: read only from memtables and the block cache.
 
     // A cache-only scan gives up after this many consecutive deleted rows, because it must be quick.
@@ -66,6 +62,10 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     // lost (Durability), so the recovered sequence number is checked against this one at startup.
     private readonly SafeFileHandle _syncedSequenceFile;
 
+    // An ingestion can advance the sequence number without the WAL, and would then hide the loss of earlier writes from
+    // that check. A synced write after it closes the gap.
+    private bool _mustSyncNextWrite;
+
     static RocksDbEngine()
     {
         rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions, 1);
@@ -76,41 +76,50 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     /// <summary>Opens the database in <paramref name="directory"/>, or creates it if there is none.</summary>
     /// <param name="blockCacheBytes">The size of the block cache, which all column families share.</param>
-    /// <exception cref="StorageException">The database is corrupt or open in another process.</exception>
+    /// <param name="isDamaged">
+    /// Whether to turn compactions off. RocksDB refuses all writes once a compaction has met corrupt data.
+    /// </param>
+    /// <exception cref="CorruptionException">The database is corrupt.</exception>
+    /// <exception cref="DiskFullException">There is no room for the files that opening creates.</exception>
+    /// <exception cref="StorageException">The database is open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
-    public RocksDbEngine(string directory, long blockCacheBytes = 32 << 20)
+    public RocksDbEngine(string directory, long blockCacheBytes = 32 << 20, bool isDamaged = false)
     {
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
         Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete); // Left by a crash before their ingestion.
 
+        _syncedSequenceFile = File.OpenHandle(
+            Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);
+        var syncedSequence = 0L;
+        RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
+
         _blockCacheBytes = blockCacheBytes;
         _options = CreateOptions(blockCacheBytes);
+        rocksdb_options_set_disable_auto_compactions(_options, isDamaged ? 1 : 0);
         nint[] familyOptions = [.. FamilyNames.Select(_ => _options)];
         _db = rocksdb_open_column_families(
             _options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
         _handle = new DatabaseHandle(_db, _families, _options);
         if (ConsumeError(error) is { } message)
         {
-            throw new StorageException(message.Contains("/LOCK", StringComparison.Ordinal)
-                ? $"The database in '{directory}' is open in another process. Stop that process first ({message})."
-                : $"The database in '{directory}' cannot be opened: {message}. If the disk is full, free some space. "
-                    + $"If the database is corrupt, {CorruptionRemedy}");
+            rocksdb_options_destroy(_options);
+            _syncedSequenceFile.Dispose();
+            throw RocksDbErrors.FromOpen(message, directory);
         }
 
-        _syncedSequenceFile =
-            File.OpenHandle(Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite);
-        var syncedSequence = 0L;
-        RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
         if (rocksdb_get_latest_sequence_number(_db) < syncedSequence)
         {
             Dispose();
-            throw new StorageException(
-                $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log. "
-                + $"To recover, {CorruptionRemedy}");
+            throw new CorruptionException(
+                $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
         }
     }
+
+    public Action<CorruptionException>? OnCorruption { get; set; }
+
+    public Task Closed => _handle.Closed.Task;
 
     public (long CapacityBytes, long UsedBytes) BlockCache
     {
@@ -124,7 +133,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
-        ThrowIfError(GetCore(family, key, ReadOptions, out var value));
+        ThrowIfReadFailed(GetCore(family, key, ReadOptions, out var value));
         return value;
     }
 
@@ -138,7 +147,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     public IStorageView OpenView(ColumnFamily family)
     {
         var lease = _handle.AcquireLease();
-        return new View(rocksdb_create_iterator_cf(_db, ScanReadOptions, _families[(int)family]), lease);
+        return new View(this, rocksdb_create_iterator_cf(_db, ScanReadOptions, _families[(int)family]), lease);
     }
 
     public void Scan(
@@ -162,7 +171,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 rocksdb_readoptions_set_iterate_lower_bound(options, lowerBound, start.Length);
                 rocksdb_readoptions_set_iterate_upper_bound(options, upperBound, end.Length);
                 using var view =
-                    new View(rocksdb_create_iterator_cf(_db, options, _families[(int)family]), lease, cacheOnly);
+                    new View(this, rocksdb_create_iterator_cf(_db, options, _families[(int)family]), lease, cacheOnly);
                 view.VisitAll(isReverse, visit);
             }
             finally
@@ -181,9 +190,12 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         if (batch is SstBatch sstBatch)
         {
             Ingest(sstBatch);
+            _mustSyncNextWrite = true;
             return;
         }
 
+        sync |= _mustSyncNextWrite;
+        _mustSyncNextWrite = false;
         rocksdb_write(_db, sync ? SyncedWriteOptions : UnsyncedWriteOptions, ((WriteBatch)batch).Handle, out var error);
         ThrowIfError(error);
         if (sync)
@@ -221,8 +233,24 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         if (ConsumeError(error) is { } message)
         {
-            throw new StorageException($"The database failed: {message}. If it is corrupt, {CorruptionRemedy}");
+            throw RocksDbErrors.FromWrite(message);
         }
+    }
+
+    private void ThrowIfReadFailed(nint error)
+    {
+        if (ConsumeError(error) is not { } message)
+        {
+            return;
+        }
+
+        var exception = RocksDbErrors.FromRead(message);
+        if (exception is CorruptionException corruption)
+        {
+            OnCorruption?.Invoke(corruption);
+        }
+
+        throw exception;
     }
 
     /// <returns>The native error message, which the caller must free, or 0 on success.</returns>
@@ -248,6 +276,8 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     {
         public override bool IsInvalid => handle == 0;
 
+        public TaskCompletionSource Closed { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
         /// <exception cref="StorageException">The database is closed.</exception>
         public Lease AcquireLease()
         {
@@ -269,6 +299,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
             Array.ForEach(families, rocksdb_column_family_handle_destroy);
             rocksdb_close(handle);
             rocksdb_options_destroy(options);
+            Closed.SetResult();
             return true;
         }
     }
@@ -369,7 +400,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
     }
 
     /// <summary>Wraps a RocksDB iterator, which sees the database as it was when the iterator was created.</summary>
-    private sealed class View(nint iterator, Lease lease, bool cacheOnly = false) : IStorageView
+    private sealed class View(RocksDbEngine engine, nint iterator, Lease lease, bool cacheOnly = false) : IStorageView
     {
         private ReadOnlySpan<byte> Key => new(rocksdb_iter_key(iterator, out var length), (int)length);
 
@@ -436,7 +467,7 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
                 throw new OffloadRequiredException();
             }
 
-            ThrowIfError(error);
+            engine.ThrowIfReadFailed(error);
             return false;
         }
     }

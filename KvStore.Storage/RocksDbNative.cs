@@ -28,6 +28,9 @@ internal static unsafe partial class RocksDbNative
     public static partial void rocksdb_options_destroy(nint options);
 
     [LibraryImport(Library)]
+    public static partial void rocksdb_options_set_disable_auto_compactions(nint options, int value);
+
+    [LibraryImport(Library)]
     public static partial void rocksdb_options_add_compact_on_deletion_collector_factory(
         nint options, nint windowSize, nint deletionTrigger);
 

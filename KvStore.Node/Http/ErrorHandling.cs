@@ -1,3 +1,4 @@
+using KvStore.Node.Replication;
 using KvStore.Storage;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Diagnostics;
@@ -34,6 +35,7 @@ internal static class ErrorHandling
     private static bool IsExpected(Exception exception, HttpContext context) => exception switch
     {
         ApiException or BadHttpRequestException or ConnectionResetException => true,
+        CorruptionException or StorageException { InnerException: StorageException } => true, // An alarm reports it.
         OperationCanceledException or IOException => context.RequestAborted.IsCancellationRequested,
         _ => false,
     };
@@ -51,6 +53,7 @@ internal static class ErrorHandling
             $"The request is not valid HTTP ({badRequest.Message.TrimEnd('.')}). Correct it before you retry."),
         ConnectionResetException =>
             new ApiProblem(StatusCodes.Status499ClientClosedRequest, "The client closed the connection."),
+        CorruptionException => ApiProblem.Unavailable(Replica.DamagedDataMessage),
         StorageException => ApiProblem.Unavailable(exception.Message),
         _ => new ApiProblem(
             StatusCodes.Status500InternalServerError, "An internal error occurred. See the node's log for details."),

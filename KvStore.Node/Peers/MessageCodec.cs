@@ -49,6 +49,7 @@ internal static class MessageCodec
         MessageJsonContext.Default.InstallSnapshot,
         MessageJsonContext.Default.SnapshotResponse,
         MessageJsonContext.Default.Rejected,
+        MessageJsonContext.Default.RebuildGrant,
     ];
 
     /// <summary>Appends a message's frame to a buffer.</summary>
@@ -252,6 +253,7 @@ internal static class MessageCodec
             WallClockMs = response.WallClockMs,
             HasActiveMajority = response.HasActiveMajority,
             IsDiskSlow = response.IsDiskSlow,
+            IsDamaged = response.IsDamaged,
             LeaseRequestMs = response.LeaseRequestMs,
         },
         _ => null,
@@ -293,6 +295,7 @@ internal static class MessageCodec
             WallClockMs = fields.WallClockMs,
             HasActiveMajority = fields.HasActiveMajority,
             IsDiskSlow = fields.IsDiskSlow,
+            IsDamaged = fields.IsDamaged,
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

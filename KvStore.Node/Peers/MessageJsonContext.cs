@@ -17,4 +17,5 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(InstallSnapshot))]
 [JsonSerializable(typeof(SnapshotResponse))]
 [JsonSerializable(typeof(Rejected))]
+[JsonSerializable(typeof(RebuildGrant))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

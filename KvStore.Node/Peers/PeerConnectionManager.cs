@@ -60,10 +60,12 @@ internal sealed partial class PeerConnectionManager(
     /// <inheritdoc cref="ReplicationLoop.Poller"/>
     public Poller? Poller => loop.Poller;
 
-    /// <summary>The error for peer connections while <see cref="Isolate"/> is in effect; otherwise null.</summary>
+    /// <summary>
+    /// The error for peer connections while <see cref="Isolate"/> is in effect or the replica is halted, or null.
+    /// </summary>
     public string? IsolationReason => time.GetTimestamp() < Volatile.Read(ref _isolatedUntil)
         ? $"{options.NodeId} is isolated from the other nodes at the operator's request."
-        : null;
+        : loop.HaltReason;
 
     /// <summary>Simulates a network partition between this node and all peers. Clients can still reach it.</summary>
     public void Isolate(TimeSpan duration)

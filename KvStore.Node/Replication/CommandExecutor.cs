@@ -46,9 +46,6 @@ internal sealed class CommandExecutor(
     /// </summary>
     public const int MaxSharedThreadSteps = 5_000;
 
-    /// <summary>The reason given to a client whose command ended as <see cref="ExecutionOutcome.Failed"/>.</summary>
-    public const string FailureReason = "The command failed unexpectedly; see the leader's log for details.";
-
     // Re-execution can need more steps than the first attempt. A command that exceeds this budget is long-running.
     private const int MaxReexecutionSteps = 10 * MaxSharedThreadSteps;
 
@@ -64,6 +61,11 @@ internal sealed class CommandExecutor(
 
     /// <summary>The number of commands that are running on a worker thread or waiting for one. Thread-safe.</summary>
     public int OffloadedCount => Volatile.Read(ref _offloadedCount);
+
+    /// <summary>Returns the reason to give a client whose command could not be executed.</summary>
+    public static string DescribeFailure(PendingCommand command) => command.Outcome == ExecutionOutcome.DataDamaged
+        ? Replica.DamagedDataMessage
+        : "The command failed unexpectedly; see the leader's log for details.";
 
     /// <summary>Sets the step budget and the disk access that a transaction is allowed on a kind of thread.</summary>
     public static void ApplyLimits(Transaction txn, ExecutionThread thread)
@@ -148,9 +150,9 @@ internal sealed class CommandExecutor(
 
     private void EnqueueOrReject(PendingCommand command)
     {
-        if (command.Outcome == ExecutionOutcome.Failed)
+        if (command.Outcome is ExecutionOutcome.Failed or ExecutionOutcome.DataDamaged)
         {
-            queue.Reject(command, FailureReason);
+            queue.Reject(command, DescribeFailure(command));
         }
         else
         {
@@ -181,6 +183,10 @@ internal sealed class CommandExecutor(
         catch (OffloadRequiredException)
         {
             return ExecutionOutcome.NeedsOffload;
+        }
+        catch (CorruptionException)
+        {
+            return ExecutionOutcome.DataDamaged;
         }
         catch (StorageException) when (thread == ExecutionThread.Loop)
         {

@@ -14,4 +14,7 @@ internal enum ExecutionOutcome
 
     /// <summary>The handler threw an unexpected exception, which has been logged.</summary>
     Failed,
+
+    /// <summary>The handler read damaged data, which the store has reported. The command is rejected.</summary>
+    DataDamaged,
 }

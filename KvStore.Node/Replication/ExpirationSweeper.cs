@@ -33,7 +33,7 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
             return false;
         }
 
-        var keys = ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep, out var hasMoreKeys);
+        var keys = FindExpired(out var hasMoreKeys);
         if (keys.Count > 0)
         {
             _deletion = new PendingCommand(StoredKey.Decode(keys[0]).ToArray(), arrivedAt: 0)
@@ -48,6 +48,20 @@ internal sealed class ExpirationSweeper(NodeStore store, CommandExecutor executo
         void DeleteExpired(Transaction txn)
         {
             _hasMoreExpired = ActiveExpiration.DeleteExpired(txn, keys);
+        }
+    }
+
+    private List<byte[]> FindExpired(out bool hasMoreKeys)
+    {
+        try
+        {
+            return ActiveExpiration.FindExpired(store.LogTail, clock.NowMs, MaxKeysPerSweep, out hasMoreKeys);
+        }
+        catch (CorruptionException)
+        {
+            // The store has reported the damage, so another node takes over the leadership and the sweep.
+            hasMoreKeys = false;
+            return [];
         }
     }
 }

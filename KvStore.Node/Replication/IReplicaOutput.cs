@@ -13,6 +13,9 @@ internal interface IReplicaOutput
     /// <summary>Transmits the buffered messages, in one write per peer. Called before and after each fsync.</summary>
     void Flush();
 
+    /// <summary>Closes all peer connections, so that the peers need no timeout to notice a halted replica.</summary>
+    void DisconnectPeers();
+
     /// <summary>
     /// Returns the configuration error that keeps a peer from connecting, as a message for the operator; null if none
     /// is known.

@@ -31,6 +31,14 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
         }
     }
 
+    public void DisconnectPeers()
+    {
+        foreach (var peer in Peers.Values)
+        {
+            peer.Connection?.Abort();
+        }
+    }
+
     public string? GetHandshakeError(string peer) =>
         Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 

@@ -112,6 +112,7 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
 
     private ReadOutcome? CheckSessionRead(LogPosition after) => raft.ContainsEntry(after) switch
     {
+        _ when raft.IsHalted && after.Index > 0 => ReadOutcome.TimedOut,
         true when after.Index <= raft.VisibleIndex => ReadOutcome.Ready,
         false => ReadOutcome.SessionLost,
         _ => null,

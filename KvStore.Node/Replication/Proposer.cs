@@ -37,12 +37,12 @@ internal sealed partial class Proposer(
     // Expensive commands must not keep the leader from sending heartbeats.
     private static readonly TimeSpan MaxTimePerIteration = TimeSpan.FromMilliseconds(100);
 
-    private bool _isStopping;
+    private WriteResult.Rejected? _stopResult;
 
     /// <summary>Whether <see cref="ProposePending"/> has a command or a fragment to process.</summary>
     public bool HasPending => scheduler.HasPending(CanRetryBlocked) || CanContinueRun;
 
-    private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && !_isStopping;
+    private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
@@ -51,8 +51,8 @@ internal sealed partial class Proposer(
     private bool IsLogFull => raft.LastIndex - raft.CommitIndex >= options.Limits.MaxPendingEntries
         || raft.UncommittedBytes >= options.Limits.MaxPendingBytes;
 
-    /// <summary>Rejects all commands from now on.</summary>
-    public void Stop() => _isStopping = true;
+    /// <summary>Rejects all commands from now on, with the given result.</summary>
+    public void Stop(WriteResult.Rejected result) => _stopResult = result;
 
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
@@ -201,9 +201,9 @@ internal sealed partial class Proposer(
     /// <returns>Null if the command proceeds to validation.</returns>
     private Verdict? CheckAdmission(PendingCommand command, bool isLogFull)
     {
-        if (_isStopping)
+        if (_stopResult is not null)
         {
-            return new Verdict.Respond(WriteResult.Rejected.Stopping);
+            return new Verdict.Respond(_stopResult);
         }
 
         var accessError = reads.CheckLeaderAccess(command.SessionPosition);
@@ -276,7 +276,7 @@ internal sealed partial class Proposer(
         {
             ExecutionOutcome.Completed => GetVerdict(command, command.Transaction!),
             ExecutionOutcome.NeedsOffload => Verdict.Offload.Instance,
-            _ => Reject(CommandExecutor.FailureReason),
+            _ => Reject(CommandExecutor.DescribeFailure(command)),
         };
     }
 
@@ -357,8 +357,16 @@ internal sealed partial class Proposer(
 
     private void TrackDuplicate(PendingCommand command, long index)
     {
-        // The original quorum of a compacted entry is unknown, so the current setting applies.
-        var writeQuorum = index < raft.FirstIndex ? raft.Settings!.WriteQuorum : store.ReadEntry(index)!.WriteQuorum;
+        var writeQuorum = raft.Settings!.WriteQuorum;
+        try
+        {
+            writeQuorum = index < raft.FirstIndex ? writeQuorum : store.ReadEntry(index)!.WriteQuorum;
+        }
+        catch (CorruptionException)
+        {
+            // As for a compacted entry, the original quorum is unknown, so the current setting applies.
+        }
+
         Track(command, new LogPosition(raft.Terms.TermAt(index), index), writeQuorum, isDuplicate: true);
     }
 

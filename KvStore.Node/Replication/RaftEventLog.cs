@@ -27,6 +27,12 @@ internal static partial class RaftEventLog
             case RaftEvent.LeadershipTransferFailed e:
                 LeadershipTransferFailed(logger, e.PeerId, e.Term);
                 break;
+            case RaftEvent.RebuildGranted e:
+                RebuildGranted(logger, e.PeerId, e.HealthyVoters);
+                break;
+            case RaftEvent.RebuildCompleted e:
+                RebuildCompleted(logger, e.Index);
+                break;
             case RaftEvent.LogTruncated e:
                 LogTruncated(logger, e.LastIndex, e.PeerId);
                 break;
@@ -127,4 +133,11 @@ internal static partial class RaftEventLog
     [LoggerMessage(1045, LogLevel.Information,
         "No node knew the cluster time. Initialized it to {Time:O} from the nodes' wall clocks.")]
     private static partial void ClusterTimeInitialized(ILogger logger, DateTimeOffset time);
+
+    [LoggerMessage(
+        1046, LogLevel.Warning, "Allowed {PeerId} to rebuild its damaged store; {HealthyVoters} healthy voters remain")]
+    private static partial void RebuildGranted(ILogger logger, string peerId, int healthyVoters);
+
+    [LoggerMessage(1047, LogLevel.Information, "Rebuilt the store, which is a voter as of index {Index}")]
+    private static partial void RebuildCompleted(ILogger logger, long index);
 }

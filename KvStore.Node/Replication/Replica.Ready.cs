@@ -143,7 +143,16 @@ internal sealed partial class Replica
 
         var skipFsync = BugInjection.IsActive(InjectedBug.LeaderCountsBeforeFsync) && _raft.Role == Role.Leader;
         var startedAt = Now;
-        var isSynced = _store.Commit(ready.HardState, sync: !skipFsync);
+        var isSynced = false;
+        try
+        {
+            isSynced = _store.Commit(ready.HardState, sync: !skipFsync);
+        }
+        catch (DiskFullException) when (BugInjection.IsActive(InjectedBug.IgnoresFullDisk))
+        {
+            // The step continues as if it were durable.
+        }
+
         var duration = Now - startedAt;
         _spans.OnPersisted();
         if (isSynced)

@@ -1,4 +1,5 @@
 using KvStore.Node.Telemetry;
+using KvStore.Storage;
 
 namespace KvStore.Node.Replication;
 
@@ -39,9 +40,19 @@ internal sealed partial class Replica
         }
 
         var readEntries = _store.PrepareEntryRead(Math.Max(follower.VisibleIndex + 1, _raft.FirstIndex));
-        return () => readEntries()?.FirstOrDefault() is { } oldest
-            ? TimeSpan.FromMilliseconds(NowMs - oldest.TimeMs)
-            : TimeSpan.Zero;
+        return () =>
+        {
+            try
+            {
+                return readEntries()?.FirstOrDefault() is { } oldest
+                    ? TimeSpan.FromMilliseconds(NowMs - oldest.TimeMs)
+                    : TimeSpan.Zero;
+            }
+            catch (CorruptionException)
+            {
+                return TimeSpan.Zero; // The status must stay readable, because it reports the damage.
+            }
+        };
     }
 
     /// <summary>Returns each follower's lag in entries and in time; empty unless this node is the leader.</summary>
@@ -97,8 +108,8 @@ internal sealed partial class Replica
             AppliedIndex: _store.AppliedIndex,
             FirstIndex: _raft.FirstIndex,
             Settings: _raft.Settings,
-            Problem: exclusion ?? DescribeProblem(),
-            IsExcluded: exclusion is not null,
+            Problem: _storeProblem ?? exclusion ?? DescribeProblem(),
+            IsExcluded: _storeProblem is not null || exclusion is not null,
             Peers: [.. _raft.Peers.Select(CreatePeerStatus)]);
     }
 
@@ -196,6 +207,7 @@ internal sealed partial class Replica
         _ when !_raft.IsActive(peer) =>
             ("unreachable", $"{peer.Id} is connected but not responding: its disk hangs or its machine is overloaded."),
         _ when progress is null => ("healthy", null),
+        _ when progress.IsDamaged => ("damaged", $"The data of {peer.Id} is damaged, and the node asks to rebuild it."),
         _ when progress.IsPaused => ("paused", $"The operator has paused replication to {peer.Id}."),
         { SnapshotIndex: > 0 } => ("snapshot", $"{peer.Id} is installing a snapshot at version {peer.SnapshotIndex}."),
         _ when !progress.IsProbed => ("catching-up", $"{peer.Id} has not reported its log position yet."),

@@ -69,8 +69,10 @@ internal sealed partial class Replica
         _reads = new PendingReads(_raft, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
         _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, _clock);
+        _storeState = options.StoreState;
         Tick();
         _status = CreateStatus();
+        store.OnCorruption = e => ReportDamage(e.Message);
     }
 
     /// <summary>The Raft core, for inspection and for operator requests such as a leadership transfer.</summary>
@@ -117,10 +119,102 @@ internal sealed partial class Replica
     /// <returns>
     /// The time until the next call is due, unless <see cref="IReplicaOutput.Wake"/> requests an earlier one.
     /// </returns>
-    /// <exception cref="StorageException">The disk failed; the process must exit.</exception>
+    /// <exception cref="StorageException">
+    /// The disk failed, and the process must exit. A full disk or damaged data sets <see cref="Failure"/> instead.
+    /// </exception>
     public TimeSpan RunIteration()
     {
+        try
+        {
+            return _failure is null ? RunStep() : RunHaltedIteration();
+        }
+        catch (StorageException e) when (e is CorruptionException or DiskFullException)
+        {
+            Halt(e);
+        }
+        catch (IOException e) when (DiskFullException.IsCauseOf(e))
+        {
+            Halt(new DiskFullException($"{e.Message}.", e));
+        }
+
+        return TimeSpan.Zero;
+    }
+
+    /// <inheritdoc cref="Proposer.CancelBlocking"/>
+    public void CancelBlocking(PendingCommand command) => _proposer.CancelBlocking(command);
+
+    /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
+    /// <param name="condition">Evaluated after each iteration.</param>
+    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
+        _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
+
+    /// <summary>
+    /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.
+    /// </summary>
+    /// <returns>
+    /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
+    /// A large write lacks its rows until it is passed to <see cref="NodeStore.TryReadFragments"/>.
+    /// </returns>
+    public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
+    {
+        ThrowIfHalted();
+        var lastIndex = _raft.ApplicableIndex;
+        if (from > lastIndex)
+        {
+            return static () => [];
+        }
+
+        if (from < _raft.FirstIndex)
+        {
+            return static () => null;
+        }
+
+        var read = _store.PrepareEntryRead(from);
+        return () => read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
+    }
+
+    /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
+    /// <param name="prefixOnly">
+    /// Whether the view stops before the first entry that is not visible, so that it reflects a prefix of the log.
+    /// </param>
+    public StateView OpenView(bool prefixOnly)
+    {
+        ThrowIfHalted();
+        return _store.OpenView(_raft.VisibleIndex, prefixOnly, _clock.NowMs);
+    }
+
+    /// <summary>
+    /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
+    /// </summary>
+    public SnapshotReader OpenBackup() => _store.OpenBackup(_clock.NowMs);
+
+    /// <summary>
+    /// Opens a view of the state machine at <see cref="ReplicaStatus.AppliedIndex"/>. It is identical on all nodes that
+    /// have applied the same index.
+    /// </summary>
+    public StateView OpenAppliedView() => _store.OpenAppliedView();
+
+    /// <inheritdoc cref="NodeStore.GetCatalogAt"/>
+    public DatabaseCatalog GetCatalogAt(long index) => _store.GetCatalogAt(index);
+
+    /// <summary>Reads the write at a log index; null if the entry is missing, compacted or no write.</summary>
+    public Entry? FindWrite(long index) =>
+        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsWrite: true } entry ? entry : null;
+
+    /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
+    public void Stop()
+    {
+        _proposer.Stop(WriteResult.Rejected.Stopping);
+        _writes.CompleteAllAsUnknown("The node is stopping.");
+        _reads.Stop();
+    }
+
+    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
+
+    private TimeSpan RunStep()
+    {
         RunPostedActions();
+        PublishStoreState();
         Tick();
         _leaderReads?.StartConfirmation(_reads, _clock);
 
@@ -137,6 +231,7 @@ internal sealed partial class Replica
         _raftInputs.ForEach(static deliver => deliver());
         _raftInputs.Clear();
         ProcessReady(_raft.Ready());
+        PublishStoreState();
 
         _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
@@ -161,72 +256,6 @@ internal sealed partial class Replica
         return wait > TimeSpan.Zero ? wait : TimeSpan.Zero;
     }
 
-    /// <inheritdoc cref="Proposer.CancelBlocking"/>
-    public void CancelBlocking(PendingCommand command) => _proposer.CancelBlocking(command);
-
-    /// <summary>Calls <paramref name="complete"/> once a condition is true or a timeout has elapsed.</summary>
-    /// <param name="condition">Evaluated after each iteration.</param>
-    public void WaitUntil(Func<RaftNode, bool> condition, TimeSpan timeout, Action complete) =>
-        _reads.Add(() => condition(_raft) ? ReadOutcome.Ready : null, Now + timeout, _ => complete());
-
-    /// <summary>
-    /// Prepares to read a batch of committed, visible log entries that starts at <paramref name="from"/>.
-    /// </summary>
-    /// <returns>
-    /// A function that does the disk read, to be called off the loop. It returns null if the entries were compacted.
-    /// A large write lacks its rows until it is passed to <see cref="NodeStore.TryReadFragments"/>.
-    /// </returns>
-    public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
-    {
-        var lastIndex = _raft.ApplicableIndex;
-        if (from > lastIndex)
-        {
-            return static () => [];
-        }
-
-        if (from < _raft.FirstIndex)
-        {
-            return static () => null;
-        }
-
-        var read = _store.PrepareEntryRead(from);
-        return () => read()?.TakeWhile(entry => entry.Index <= lastIndex).ToList();
-    }
-
-    /// <summary>Opens a point-in-time view of the visible keys. Any single thread can read it.</summary>
-    /// <param name="prefixOnly">
-    /// Whether the view stops before the first entry that is not visible, so that it reflects a prefix of the log.
-    /// </param>
-    public StateView OpenView(bool prefixOnly) => _store.OpenView(_raft.VisibleIndex, prefixOnly, _clock.NowMs);
-
-    /// <summary>
-    /// Opens a snapshot that includes the whole log, committed or not. A new cluster can be bootstrapped from it.
-    /// </summary>
-    public SnapshotReader OpenBackup() => _store.OpenBackup(_clock.NowMs);
-
-    /// <summary>
-    /// Opens a view of the state machine at <see cref="ReplicaStatus.AppliedIndex"/>. It is identical on all nodes that
-    /// have applied the same index.
-    /// </summary>
-    public StateView OpenAppliedView() => _store.OpenAppliedView();
-
-    /// <inheritdoc cref="NodeStore.GetCatalogAt"/>
-    public DatabaseCatalog GetCatalogAt(long index) => _store.GetCatalogAt(index);
-
-    /// <summary>Reads the write at a log index; null if the entry is missing, compacted or no write.</summary>
-    public Entry? FindWrite(long index) =>
-        index >= _raft.FirstIndex && _store.ReadEntry(index) is { IsWrite: true } entry ? entry : null;
-
-    /// <summary>Completes all pending requests and rejects new writes, because the node is shutting down.</summary>
-    public void Stop()
-    {
-        _proposer.Stop();
-        _writes.CompleteAllAsUnknown("The node is stopping.");
-        _reads.Stop();
-    }
-
-    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
-
     private void RunPostedActions()
     {
         var deadline = Now + MaxPostedActionTime;
@@ -248,8 +277,8 @@ internal sealed partial class Replica
         Commands.FlushCompletions();
     }
 
-    // Runs disk work on the thread pool and its continuation on the loop. A failure means that the disk has failed, so
-    // it is rethrown on the loop, which kills the process.
+    // Runs disk work on the thread pool and its continuation on the loop. A failure is rethrown on the loop, which
+    // handles it like one of its own.
     private void RunOnWorker(Action work, Action continuation)
     {
         _ = _output.RunOnWorkerAsync(Run, isLongRunning: false);
@@ -259,11 +288,19 @@ internal sealed partial class Replica
             try
             {
                 work();
-                Post(_ => continuation());
+                Post(Continue);
             }
             catch (Exception e)
             {
                 Post(_ => ExceptionDispatchInfo.Throw(e));
+            }
+        }
+
+        void Continue(Replica replica)
+        {
+            if (_failure is null)
+            {
+                continuation();
             }
         }
     }

@@ -14,7 +14,7 @@ namespace KvStore.Node.Replication;
 /// <param name="LastIndex">The index of the last entry that is on disk.</param>
 /// <param name="FirstIndex">The index of the oldest entry that has not been compacted.</param>
 /// <param name="Problem">Why the node cannot serve normally, as a message for the operator; null if it can.</param>
-/// <param name="IsExcluded">Whether a problem of this node keeps it out of the cluster, whatever its peers do.</param>
+/// <param name="IsExcluded">Whether a problem of this node makes it unhealthy, whatever its peers do.</param>
 internal sealed record ReplicaStatus(
     string NodeId,
     string Role,

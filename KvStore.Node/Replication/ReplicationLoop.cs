@@ -26,25 +26,27 @@ internal sealed partial class ReplicationLoop : IDisposable
 
     /// <summary>Opens the store and starts the loop.</summary>
     /// <exception cref="StorageException">
-    /// The store cannot be opened, is corrupt, or belongs to a cluster with different members.
+    /// The store is locked or too new, or belongs to another node or to a cluster with different members.
     /// </exception>
     public ReplicationLoop(
-        NodeOptions options, SocketThreads threads, NodeMetrics metrics, TimeProvider time, ILogger<Replica> logger)
+        NodeOptions options,
+        StoreSupervisor supervisor,
+        SocketThreads threads,
+        NodeMetrics metrics,
+        TimeProvider time,
+        ILogger<Replica> logger)
     {
         Poller = options.UsesRuntimeSockets ? null : new Poller();
         var signal = new LoopSignal(Poller);
         _time = time;
         Alarms = new Alarms(time, logger);
         _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
-        _store = NodeStore.Open(options.DataDirectory, options.NodeId, options.CacheBytes);
-        _store.DefaultKeyspaceEvents = options.KeyspaceEvents;
         try
         {
-            _replica = new Replica(options, _store, _output, time, Random.Shared, logger, Alarms);
+            (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
         }
         catch (ArgumentException e)
         {
-            _store.Dispose();
             throw new StorageException(e.Message, e); // The stored membership differs from NODES.
         }
 
@@ -62,6 +64,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         metrics.ObserveAlarms(Alarms);
         metrics.ObserveCache(() => CacheUsage);
         metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);
+        metrics.ObserveRebuilds(() => supervisor.RebuildCount);
+
+        Replica CreateReplica(ReplicaOptions replicaOptions, NodeStore store)
+        {
+            store.DefaultKeyspaceEvents = options.KeyspaceEvents;
+            return new Replica(replicaOptions, store, _output, time, Random.Shared, logger, Alarms);
+        }
     }
 
     /// <summary>The node's alarms.</summary>
@@ -86,6 +95,12 @@ internal sealed partial class ReplicationLoop : IDisposable
     public ReplicaStatus Status => _thread.Problem is { } problem
         ? _replica.Status with { IsExcluded = true, Problem = problem }
         : _replica.Status;
+
+    /// <inheritdoc cref="Replica.Unavailability"/>
+    public string? Unavailability => _replica.Unavailability;
+
+    /// <summary>Why the replica is halted (see <see cref="Replica.Failure"/>); null while it runs.</summary>
+    public string? HaltReason => _replica.Failure is null ? null : _replica.Status.Problem;
 
     /// <inheritdoc cref="BlockedCommands.Count"/>
     public int BlockedCommandCount => _replica.Commands.Blocked.Count;
@@ -181,6 +196,11 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <returns>Whether this node was the leader and no longer is.</returns>
     public async Task<bool> ResignLeadershipAsync(TimeSpan timeout)
     {
+        if (HaltReason is not null)
+        {
+            return false; // A halted replica neither leads nor learns of a leader.
+        }
+
         var wasLeader = Status.IsLeader;
         await InvokeAsync(static replica => replica.Raft.TransferLeadership());
         return await ReadWhenAsync(
@@ -192,6 +212,11 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <summary>Registers a new connection to a peer, and aborts the one that it replaces.</summary>
     public void OnPeerConnected(RemoteNode peer, IPeerConnection connection) => Post(replica =>
     {
+        if (replica.Failure is not null)
+        {
+            connection.Abort(); // The handshake began before the replica halted.
+        }
+
         if (peer.Connection is { } previous)
         {
             previous.Abort();

@@ -53,12 +53,19 @@ internal sealed class SnapshotSender(
         runOnWorker(() => chunk = ReadChunk(), () => OnChunkRead(chunk));
     }
 
-    // Runs on a worker thread. Returns null if the transfer has been canceled.
+    // Runs on a worker thread. Returns null if the transfer has been canceled or cannot continue.
     private SnapshotChunk? ReadChunk()
     {
         lock (_readerGate)
         {
-            return _isDisposed ? null : reader.ReadChunk();
+            try
+            {
+                return _isDisposed ? null : reader.ReadChunk();
+            }
+            catch (CorruptionException)
+            {
+                return null; // The store has reported the damage, which aborts the transfer.
+            }
         }
     }
 

@@ -118,6 +118,10 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             "Keys and groups of elements that were dropped from memory to stay within the budget.");
     }
 
+    /// <summary>Creates the counter of rebuilt stores.</summary>
+    public void ObserveRebuilds(Func<long> getCount) => _meter.CreateObservableCounter(
+        "kvstore.rebuilds", getCount, "{rebuild}", "Number of times that the node has replaced a damaged store.");
+
     /// <summary>Creates the counters that show how often concurrent writes conflict.</summary>
     public void CreateExecutionCounters(Func<long> getExecutions, Func<long> getReexecutions)
     {

@@ -255,6 +255,10 @@ public sealed class CommandExecutorTests : IDisposable
 
         public void Flush() => throw new NotSupportedException();
 
+        public void DisconnectPeers()
+        {
+        }
+
         public string? GetHandshakeError(string peer) => throw new NotSupportedException();
 
         public void DispatchCompletions(CompletionBatch completions) => throw new NotSupportedException();

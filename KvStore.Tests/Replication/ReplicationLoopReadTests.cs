@@ -117,7 +117,10 @@ public sealed class ReplicationLoopReadTests : IDisposable
             UsesRuntimeSockets = !OperatingSystem.IsLinux(),
         };
         var metrics = new NodeMetrics(_services.GetRequiredService<IMeterFactory>());
-        return new ReplicationLoop(options, threads, metrics, TimeProvider.System, NullLogger<Replica>.Instance);
+        var directory = new DataDirectory(_folder.Path, options.NodeId, options.CacheBytes, reservedBytes: 0);
+        var supervisor = new StoreSupervisor(directory, TimeProvider.System);
+        return new ReplicationLoop(
+            options, supervisor, threads, metrics, TimeProvider.System, NullLogger<Replica>.Instance);
     }
 
     private sealed class WorkItem(Action run) : IThreadPoolWorkItem

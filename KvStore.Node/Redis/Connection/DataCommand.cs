@@ -1,4 +1,5 @@
 using KvStore.Node.Redis.Metadata;
+using KvStore.Node.Replication;
 using KvStore.Resp;
 using KvStore.Scripting;
 using KvStore.Storage;
@@ -18,6 +19,9 @@ internal delegate Reply DataHandler(Transaction txn, Arguments request);
 /// </summary>
 internal class DataCommand : ExecutableCommand
 {
+    /// <summary>The reply to a command that has met damaged data.</summary>
+    public const string DamagedDataError = $"TRYAGAIN {Replica.DamagedDataMessage}";
+
     private const long MaxReadBytes = Transaction.MaxWrittenBytes;
 
     /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
@@ -65,7 +69,7 @@ internal class DataCommand : ExecutableCommand
 
     /// <summary>
     /// Runs a handler. If it exceeds a limit on reads, writes or script execution, or writes data in a
-    /// format version that some node cannot read, discards its writes and returns an error.
+    /// format version that some node cannot read, or meets damaged data, discards its writes and returns an error.
     /// </summary>
     public static Reply RunWithinLimits(DataHandler handler, Transaction txn, Arguments request)
     {
@@ -84,6 +88,10 @@ internal class DataCommand : ExecutableCommand
         catch (ScriptLimitException e)
         {
             error = e.Message;
+        }
+        catch (CorruptionException)
+        {
+            error = DamagedDataError;
         }
 
         if (!txn.HasCacheMiss) // Otherwise the error means nothing, and the command must still be executed again.

@@ -37,6 +37,7 @@ internal sealed partial class RedisConnection
     private long _requestEnd; // The offset in the input at which the latest request ended.
     private long _unauthenticatedBytes;
     private long _threadPoolRequestCount;
+    private bool _hasSession;
     private bool _isClosing; // Set by the connection itself; no further request is executed.
     private volatile bool _isCloseRequested;
     private volatile bool _isKilled;
@@ -193,6 +194,10 @@ internal sealed partial class RedisConnection
                 {
                     Replies.Add(e.Reply);
                 }
+                catch (CorruptionException)
+                {
+                    Replies.Add(Reply.Error(DataCommand.DamagedDataError));
+                }
 
                 FinishRequest(request);
                 Relay?.OnRequest(_requestEnd - requestStart);
@@ -289,8 +294,13 @@ internal sealed partial class RedisConnection
 
     private ValueTask DispatchAsync(Arguments request)
     {
-        Session.Refresh();
         Calls.Current = null; // A rejected request does not count as a call.
+        if (!_hasSession && TryStartSession() is { } error)
+        {
+            throw new CommandException(error);
+        }
+
+        Session.Refresh();
         if (Relay?.TryRestoreWatch(request) == true)
         {
             return ValueTask.CompletedTask;

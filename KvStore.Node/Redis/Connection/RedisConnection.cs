@@ -49,7 +49,8 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public ReplyQueue Replies { get; } = new(
         transport.Transport.Output, listener.PubSub, listener.Statistics, transport.Transport.Input.CancelPendingRead);
 
-    public AclSession Session => field ??= new(this);
+    /// <summary>The client's user and permissions. It has none before <see cref="TryStartSession"/>.</summary>
+    public AclSession Session { get => field ??= new(this); private set; }
 
     /// <summary>Whether the client has yet to authenticate, in which case its requests must be small.</summary>
     public bool IsUnauthenticated
@@ -131,6 +132,30 @@ internal sealed partial class RedisConnection(ConnectionContext transport, Redis
     public int CountAcknowledgements() => RequiresLeader || listener.Loop.Status.IsWritableLeader
         ? LastWrite.ReplicatedTo
         : throw new CommandException("ERR WAIT cannot be used with replica instances.");
+
+    /// <summary>Gives the client the state of a new connection, unless the users cannot be read.</summary>
+    /// <returns>Null on success; otherwise the error with which the client's requests are answered.</returns>
+    public string? TryStartSession()
+    {
+        IsUnauthenticated = true;
+        if (listener.Loop.Unavailability is { } reason)
+        {
+            return $"LOADING {reason}";
+        }
+
+        try
+        {
+            Session = new AclSession(this);
+        }
+        catch (CorruptionException)
+        {
+            return DataCommand.DamagedDataError;
+        }
+
+        Session.Reset();
+        _hasSession = true;
+        return null;
+    }
 
     /// <summary>
     /// Runs a handler on behalf of this client, subject to <see cref="DataCommand.RunWithinLimits"/>.

@@ -182,7 +182,7 @@ internal sealed class RedisListener(
     private void StartServing(ConnectionContext transport)
     {
         var connection = new RedisConnection(transport, this, Interlocked.Increment(ref _lastClientId));
-        connection.Session.Reset();
+        _ = connection.TryStartSession(); // After an error, each request tries again.
         statistics.Add(Counter.Connections);
 
         // Serving can finish synchronously and remove the entry, so a placeholder goes in first and is only ever

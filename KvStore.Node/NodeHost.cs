@@ -1,0 +1,73 @@
+using System.Runtime.InteropServices;
+using KvStore.Node.Replication;
+
+namespace KvStore.Node;
+
+/// <summary>
+/// Runs a node, and restarts it within the process whenever its <see cref="StoreSupervisor"/> has to reopen the store.
+/// </summary>
+/// <remarks>
+/// Nearly every service holds something that it has read from the store, so all of them are replaced with it. The
+/// listeners are closed for a fraction of a second.
+/// </remarks>
+internal static class NodeHost
+{
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>Runs a node until the process is asked to stop.</summary>
+    /// <inheritdoc cref="NodeApplication.Build" path="/exception"/>
+    public static async Task RunAsync(string[] args)
+    {
+        // The application's own handlers would miss a signal that arrives while it is being replaced.
+        using var stopping = new CancellationTokenSource();
+        using var sigterm = PosixSignalRegistration.Create(PosixSignal.SIGTERM, _ => stopping.Cancel());
+        using var sigint = PosixSignalRegistration.Create(PosixSignal.SIGINT, _ => stopping.Cancel());
+        await RunAsync(args, stopping.Token);
+    }
+
+    /// <summary>Runs a node until <paramref name="stopping"/> is canceled or the application stops itself.</summary>
+    /// <inheritdoc cref="NodeApplication.Build" path="/exception"/>
+    public static async Task RunAsync(string[] args, CancellationToken stopping)
+    {
+        StoreSupervisor? supervisor = null;
+        var mustReopen = true;
+        while (mustReopen && !stopping.IsCancellationRequested)
+        {
+            await using var node = NodeApplication.Build(args, KeepSupervisor);
+            supervisor = node.Services.GetRequiredService<StoreSupervisor>();
+            using var compactor =
+                new HeapCompactor(node.Services.GetRequiredService<ReplicationLoop>().CacheUsage.BudgetBytes);
+            await node.StartAsync(CancellationToken.None);
+            mustReopen = await WaitForReopenAsync(supervisor, node.Lifetime.ApplicationStopping, stopping);
+            await node.StopAsync(CancellationToken.None);
+            await Task.Yield(); // Disposing joins the replication loop's thread, and this might be that thread.
+        }
+
+        void KeepSupervisor(IServiceCollection services)
+        {
+            if (supervisor is not null)
+            {
+                services.AddSingleton(supervisor);
+            }
+        }
+    }
+
+    // Returns false if the node is to stop for good.
+    private static async Task<bool> WaitForReopenAsync(
+        StoreSupervisor supervisor, CancellationToken applicationStopping, CancellationToken stopping)
+    {
+        using var stopped = CancellationTokenSource.CreateLinkedTokenSource(applicationStopping, stopping);
+        while (!stopped.IsCancellationRequested)
+        {
+            if (supervisor.Poll())
+            {
+                return true;
+            }
+
+            await Task.Delay(PollInterval, stopped.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        }
+
+        return false;
+    }
+}

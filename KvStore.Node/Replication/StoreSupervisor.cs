@@ -1,0 +1,157 @@
+using KvStore.Node.Configuration;
+using KvStore.Storage;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// Opens a node's store, and decides when to close it and start a new <see cref="Replica"/> in the same process: when a
+/// full disk has room again, and to replace a damaged store (Rule 20 in docs/replication.md).
+/// </summary>
+/// <remarks>
+/// To the protocol, reopening is a crash and a restart. The class has no thread and its clock is injected, so the
+/// simulation runs it too. Calls must not overlap, and can block on the disk.
+/// </remarks>
+internal sealed partial class StoreSupervisor(IDataDirectory directory, TimeProvider time)
+{
+    /// <summary>The number of rebuilds within an hour after which the disk counts as broken.</summary>
+    public const int MaxRebuilds = 5;
+
+    private static readonly TimeSpan RebuildPeriod = TimeSpan.FromHours(1);
+
+    // A failure within this time of the last reopening doubles the delay before the next one.
+    private static readonly TimeSpan StablePeriod = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan MinReopenDelay = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxReopenDelay = TimeSpan.FromSeconds(30);
+
+    // How long a node waits for permission to rebuild before it tries its store again, in case the error has passed.
+    private static readonly TimeSpan PlaceholderPeriod = TimeSpan.FromSeconds(30);
+
+    private readonly Queue<long> _recentRebuilds = new(); // Timestamps.
+    private ILogger _log = NullLogger.Instance;
+    private Replica? _replica;
+    private StoreState _state;
+    private bool _wasDamagedAtOpen;
+    private long _openedAt;
+    private TimeSpan _reopenDelay; // Counted from _openedAt.
+    private long _rebuildCount;
+
+    /// <summary>The number of damaged stores that this process has set aside. Thread-safe.</summary>
+    public long RebuildCount => Volatile.Read(ref _rebuildCount);
+
+    /// <summary>
+    /// Opens the store and creates a replica on it. If the store is too damaged or the disk too full for that, the
+    /// replica gets a placeholder. The previous replica must have been stopped, and its store disposed.
+    /// </summary>
+    /// <param name="createReplica">Calls the replica's constructor with the options and the store given to it.</param>
+    /// <exception cref="StorageException">The store cannot be used, and only the operator can change that.</exception>
+    public (NodeStore Store, Replica Replica) Open(
+        ReplicaOptions options, Random random, ILogger log, Func<ReplicaOptions, NodeStore, Replica> createReplica)
+    {
+        _log = log;
+        var previous = _replica;
+        var damage = previous?.Damage;
+        DiskFullException? diskFull = null;
+        NodeStore? store = null;
+        try
+        {
+            if (previous is { MayRebuild: true })
+            {
+                SetAside();
+                damage = null;
+                previous = null;
+            }
+
+            // Damage that has halted even a replica that was prepared for it would halt the next one as well.
+            if (previous?.Failure is not CorruptionException || !_wasDamagedAtOpen)
+            {
+                store = directory.Open(isDamaged: damage is not null);
+            }
+        }
+        catch (CorruptionException e)
+        {
+            damage ??= e.Message;
+        }
+        catch (DiskFullException e)
+        {
+            diskFull = e;
+        }
+
+        _state = store is null ? StoreState.Placeholder
+            : directory.IsRebuilding ? StoreState.Rebuilding
+            : StoreState.Normal;
+        store ??= NodeStore.Open(new PlaceholderEngine(), options.NodeId, random);
+        try
+        {
+            _replica = createReplica(options with { StoreState = _state, CanRebuild = CanRebuild() }, store);
+        }
+        catch
+        {
+            store.Dispose();
+            throw;
+        }
+
+        var isStable = previous is null || time.GetElapsedTime(_openedAt) >= StablePeriod;
+        _reopenDelay = isStable ? MinReopenDelay : Min(2 * _reopenDelay, MaxReopenDelay);
+        _openedAt = time.GetTimestamp();
+        _wasDamagedAtOpen = damage is not null;
+        _replica.Resume(damage, diskFull);
+        return (store, _replica);
+    }
+
+    /// <summary>Maintains the data directory, and checks on the replica. Call it several times a second.</summary>
+    /// <returns>Whether the caller must stop the replica, dispose its store and call <see cref="Open"/>.</returns>
+    public bool Poll()
+    {
+        var replica = _replica!;
+        if (_state == StoreState.Rebuilding && replica.StoreState == StoreState.Normal)
+        {
+            directory.EndRebuild();
+            _state = StoreState.Normal;
+        }
+
+        if (directory.DeleteSetAsideIfShortOfSpace())
+        {
+            LogSetAsideDeleted(_log);
+        }
+
+        var uptime = time.GetElapsedTime(_openedAt);
+        return replica.Failure switch
+        {
+            _ when replica.MayRebuild => true,
+            DiskFullException => uptime >= _reopenDelay && directory.HasRoom(),
+            CorruptionException => uptime >= _reopenDelay,
+            _ => _state == StoreState.Placeholder && uptime >= PlaceholderPeriod,
+        };
+    }
+
+    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
+
+    [LoggerMessage(4200, LogLevel.Warning, "Set the damaged store aside in the folder {Folder}, and started a rebuild")]
+    private static partial void LogSetAside(ILogger logger, string folder);
+
+    [LoggerMessage(4201, LogLevel.Warning, "Deleted the damaged store that was set aside, because disk space is short")]
+    private static partial void LogSetAsideDeleted(ILogger logger);
+
+    private void SetAside()
+    {
+        directory.SetAside();
+        _recentRebuilds.Enqueue(time.GetTimestamp());
+        Interlocked.Increment(ref _rebuildCount);
+        LogSetAside(_log, DataDirectory.SetAsideName);
+        if (directory.DeleteSetAsideIfShortOfSpace())
+        {
+            LogSetAsideDeleted(_log);
+        }
+    }
+
+    private bool CanRebuild()
+    {
+        while (_recentRebuilds.TryPeek(out var oldest) && time.GetElapsedTime(oldest) >= RebuildPeriod)
+        {
+            _recentRebuilds.Dequeue();
+        }
+
+        return _recentRebuilds.Count < MaxRebuilds;
+    }
+}

@@ -1,0 +1,49 @@
+namespace KvStore.Raft;
+
+/// <summary>
+/// Decides, for the leader of one term, whether its damaged followers may discard their stores (Rule 20). A discarded
+/// store loses its vote, so a cluster that discards too many could never elect a leader again.
+/// </summary>
+/// <remarks>
+/// Grants need no log entry. A follower accepts one only in its current term, so a store that has responded to a later
+/// leader is not discarded on an earlier leader's grant. Within a term, a store with a grant never counts as healthy
+/// again. The voters that the last grant counted therefore all keep their stores.
+/// </remarks>
+internal sealed class RebuildGrants(RaftState state)
+{
+    private readonly HashSet<string> _grantedStoreIds = [];
+
+    /// <summary>Sends a grant to each damaged follower if an election quorum of healthy voters is active.</summary>
+    public void Send(Progress[] followers)
+    {
+        // The leader's own store must be healthy, because the new stores are copied from it.
+        if (state.IsDamaged || !Array.Exists(followers, static follower => follower.IsDamaged))
+        {
+            return;
+        }
+
+        var healthyVoters = 1 + followers.Count(IsHealthyVoter);
+        if (healthyVoters < state.Quorums.Election)
+        {
+            return;
+        }
+
+        foreach (var follower in followers.Where(static follower => follower is { IsProbed: true, IsDamaged: true }))
+        {
+            if (_grantedStoreIds.Add(follower.StoreId))
+            {
+                state.Emit(new RaftEvent.RebuildGranted(follower.Peer.Id, healthyVoters));
+            }
+
+            state.Send(follower.Peer, new RebuildGrant(follower.StoreId));
+        }
+    }
+
+    private bool IsHealthyVoter(Progress follower)
+    {
+        var isDamaged = follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId);
+        return follower is { IsProbed: true, IsVoter: true }
+            && state.IsActive(follower.Peer)
+            && (!isDamaged || BugInjection.IsActive(InjectedBug.DamagedVotersCountAsHealthy));
+    }
+}

@@ -1,0 +1,119 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// A node's <c>DATA_DIR</c>. It can be a mount point, so a damaged database is set aside inside it, by one rename.
+/// </summary>
+/// <param name="cacheBytes">The memory for the store's caches.</param>
+/// <param name="reservedBytes">The free space below which the cluster stops accepting writes.</param>
+internal sealed class DataDirectory(string path, string nodeId, long cacheBytes, long reservedBytes) : IDataDirectory
+{
+    /// <summary>The folder with the database.</summary>
+    public const string DatabaseName = "db";
+
+    /// <summary>The folder with the database that was last set aside.</summary>
+    public const string SetAsideName = "damaged";
+
+    // Opening flushes the write-ahead log, which holds about one write buffer, and the next writes need room too.
+    private const long MinRoomBytes = 16 << 20;
+
+    // Covers what a rebuild writes between two checks of the free space.
+    private const long SetAsideMarginBytes = 256 << 20;
+
+    private static readonly TimeSpan CloseTimeout = TimeSpan.FromSeconds(30);
+
+    private readonly string _databasePath = Path.Combine(path, DatabaseName);
+    private readonly string _setAsidePath = Path.Combine(path, SetAsideName);
+    private readonly string _markerPath = Path.Combine(path, "rebuilding");
+    private Task _storeClosed = Task.CompletedTask;
+
+    public bool IsRebuilding => File.Exists(_markerPath);
+
+    private long AvailableBytes => new DriveInfo(Path.GetFullPath(path)).AvailableFreeSpace;
+
+    public NodeStore Open(bool isDamaged)
+    {
+        WaitUntilStoreIsClosed();
+        try
+        {
+            var store = NodeStore.Open(path, nodeId, cacheBytes, isDamaged);
+            _storeClosed = store.Closed;
+            return store;
+        }
+        catch (IOException e) when (DiskFullException.IsCauseOf(e))
+        {
+            throw new DiskFullException($"{e.Message}.", e);
+        }
+    }
+
+    public void SetAside()
+    {
+        WaitUntilStoreIsClosed();
+        try
+        {
+            if (Directory.Exists(_setAsidePath))
+            {
+                Directory.Delete(_setAsidePath, recursive: true);
+            }
+
+            // The marker comes first, so that no crash leaves an empty store that passes for a new node's.
+            using (var marker = File.Create(_markerPath))
+            {
+                marker.Flush(flushToDisk: true);
+            }
+
+            Directory.Move(_databasePath, _setAsidePath);
+        }
+        catch (IOException e) when (DiskFullException.IsCauseOf(e))
+        {
+            throw new DiskFullException($"{e.Message}.", e);
+        }
+    }
+
+    public void EndRebuild() => File.Delete(_markerPath);
+
+    public bool DeleteSetAsideIfShortOfSpace()
+    {
+        if (!Directory.Exists(_setAsidePath) || AvailableBytes >= reservedBytes + SetAsideMarginBytes)
+        {
+            return false;
+        }
+
+        Directory.Delete(_setAsidePath, recursive: true);
+        return true;
+    }
+
+    public bool HasRoom()
+    {
+        try
+        {
+            if (Directory.Exists(path) && AvailableBytes < MinRoomBytes)
+            {
+                return false;
+            }
+
+            // The free space shows neither a user's quota nor a lack of inodes.
+            Directory.CreateDirectory(path);
+            using var probe = File.OpenHandle(
+                Path.Combine(path, "probe"),
+                FileMode.Create,
+                FileAccess.Write,
+                options: FileOptions.DeleteOnClose,
+                preallocationSize: MinRoomBytes);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false;
+        }
+    }
+
+    // A read that is in progress keeps the database open, and RocksDB deletes its files by path for as long as it is.
+    private void WaitUntilStoreIsClosed()
+    {
+        if (!_storeClosed.Wait(CloseTimeout))
+        {
+            throw new StorageException(
+                $"The database in '{_databasePath}' did not close within {CloseTimeout.TotalSeconds} s.");
+        }
+    }
+}

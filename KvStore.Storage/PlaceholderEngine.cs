@@ -1,0 +1,76 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// An engine that is always empty. A node whose store cannot be opened runs on it, so that it can still report its
+/// problem (see <see cref="StoreState.Placeholder"/>).
+/// </summary>
+internal sealed class PlaceholderEngine : IStorageEngine
+{
+    public Action<CorruptionException>? OnCorruption { get; set; }
+
+    public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key) => null;
+
+    public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
+    {
+        value = null;
+        return true;
+    }
+
+    public IStorageView OpenView(ColumnFamily family) => new EmptyView();
+
+    public void Scan(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse,
+        bool cacheOnly,
+        Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
+    {
+    }
+
+    public IStorageBatch CreateBatch() => new DiscardedBatch();
+
+    public IStorageBatch CreateSortedBatch(ColumnFamily family) => new DiscardedBatch();
+
+    public void Commit(IStorageBatch batch, bool sync)
+    {
+    }
+
+    public void DeleteFiles(ColumnFamily family, ReadOnlySpan<byte> end)
+    {
+    }
+
+    public void Dispose()
+    {
+    }
+
+    private sealed class EmptyView : IStorageView
+    {
+        public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from) => [];
+
+        public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit) => null;
+
+        public void Dispose()
+        {
+        }
+    }
+
+    private sealed class DiscardedBatch : IStorageBatch
+    {
+        public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+        {
+        }
+
+        public void Delete(ColumnFamily family, ReadOnlySpan<byte> key)
+        {
+        }
+
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end)
+        {
+        }
+
+        public void Dispose()
+        {
+        }
+    }
+}

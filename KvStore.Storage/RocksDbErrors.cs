@@ -1,0 +1,42 @@
+namespace KvStore.Storage;
+
+/// <summary>Turns RocksDB's errors, which its C API reports only as text, into exceptions.</summary>
+internal static class RocksDbErrors
+{
+    /// <summary>Creates the exception for a failed write. An I/O error leaves the state of the disk unknown.</summary>
+    public static StorageException FromWrite(string error)
+    {
+        if (Contains(error, "No space left on device") || Contains(error, "Disk quota exceeded")
+            || Contains(error, "Disc quota exceeded"))
+        {
+            return new DiskFullException($"{error}.");
+        }
+
+        // A write also reports the corruption that a compaction in the background has met.
+        return Contains(error, "Corruption:")
+            ? new CorruptionException($"{error}.")
+            : new StorageException($"The database failed: {error}.");
+    }
+
+    /// <summary>Creates the exception for a failed read. Data that the disk cannot return is corrupt.</summary>
+    public static StorageException FromRead(string error) =>
+        Contains(error, "Input/output error") || Contains(error, "No such file or directory")
+            ? new CorruptionException($"{error}.")
+            : FromWrite(error);
+
+    /// <summary>Creates the exception for a database that cannot be opened.</summary>
+    public static StorageException FromOpen(string error, string directory)
+    {
+        var exception = FromRead(error);
+        if (exception is CorruptionException or DiskFullException)
+        {
+            return exception;
+        }
+
+        return new StorageException(Contains(error, "/LOCK")
+            ? $"The database in '{directory}' is open in another process. Stop that process first ({error})."
+            : $"The database in '{directory}' cannot be opened: {error}.");
+    }
+
+    private static bool Contains(string error, string text) => error.Contains(text, StringComparison.Ordinal);
+}

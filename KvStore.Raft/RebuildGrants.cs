@@ -42,7 +42,10 @@ internal sealed class RebuildGrants(RaftState state)
     private bool IsHealthyVoter(Progress follower)
     {
         var isDamaged = follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId);
-        return follower is { IsProbed: true, IsVoter: true }
+
+        // A store that has just been promoted does not vote until it has learned that the promotion is committed.
+        return follower is { IsProbed: true, IsVoter: true, LastResponse: { } response }
+            && state.Log.ConfigAt(response.CommitIndex)?.GetStoreId(follower.Peer.Id) == follower.StoreId
             && state.IsActive(follower.Peer)
             && (!isDamaged || BugInjection.IsActive(InjectedBug.DamagedVotersCountAsHealthy));
     }

@@ -18,6 +18,15 @@ internal enum Fault
     /// <summary>A node restarts with an empty disk.</summary>
     Wipe,
 
+    /// <summary>Another program fills the disk of one node, or of all.</summary>
+    FullDisk,
+
+    /// <summary>A bit flips in a node's store.</summary>
+    FlippedBit,
+
+    /// <summary>A node's disk fails some of its reads.</summary>
+    ReadErrors,
+
     /// <summary>A node's process is suspended.</summary>
     Pause,
 

@@ -47,6 +47,10 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LeaseIgnoresClockDrift] =
             cluster => LeaseTests.ElectAnotherLeaderDuringLease(cluster, LeaderLease.MaxClockDrift),
         [InjectedBug.LeaseReadSkipsCommit] = ReadUncommittedWrite,
+        [InjectedBug.DamagedVotersCountAsHealthy] = RebuildTests.DamageTooManyStoresAndRepairThem,
+        [InjectedBug.PlaceholderAcceptsEntries] = RebuildTests.WriteWhileAnUnopenableStoreMustBeKept,
+        [InjectedBug.RebuildingStoreServesReads] = cluster => RebuildTests.DamageStore(cluster, "follower1"),
+        [InjectedBug.IgnoresFullDisk] = RebuildTests.WriteWhileAFollowersDiskIsFull,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

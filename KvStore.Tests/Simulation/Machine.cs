@@ -8,7 +8,7 @@ namespace KvStore.Tests.Simulation;
 /// A simulated machine: a disk, and a node process that can crash and restart. It runs the real
 /// <see cref="Node.Replication.Replica"/> in virtual time, in place of the replication loop's thread.
 /// </summary>
-internal sealed class Machine(World world, string name, int index) : IReplicaOutput, ILogger
+internal sealed partial class Machine(World world, string name, int index) : IReplicaOutput, ILogger
 {
     private static readonly TimeSpan ExpirationSweepInterval = TimeSpan.FromMilliseconds(500);
 
@@ -46,7 +46,8 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
     public bool IsStoreDamaged { get; set; }
 
     /// <summary>Whether the store is an undamaged voter. See <see cref="World.CanLoseStore"/>.</summary>
-    public bool HasIntactStore => !IsAwaitingPromotion && !IsStoreDamaged;
+    public bool HasIntactStore =>
+        !IsAwaitingPromotion && !IsStoreDamaged && !Disk.Defects.HasDamage && Replica?.Damage is null;
 
     /// <summary>The latest format that the installed release can read.</summary>
     public int Format { get; set; } = FormatVersions.Latest;
@@ -95,11 +96,9 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         };
         try
         {
-            var random = new Random(world.Random.Next());
-            Store = NodeStore.Open(new MemoryEngine(Disk), Name, random, cacheBytes: world.CacheBytes);
-            Store.MinIngestRows = 3;
             var options = world.Options with { NodeId = Name, Format = Format };
-            Replica = new Replica(options, Store, this, _time, new Random(world.Random.Next()), this);
+            _supervisor ??= new StoreSupervisor(this, _time);
+            (Store, Replica) = _supervisor.Open(options, _placeholderIds, this, CreateReplica);
         }
         catch (Exception e) when (IsInjectedFault(e))
         {
@@ -126,6 +125,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
         }
 
         Replica = null;
+        _supervisor = null;
         _time.SyncDelay = TimeSpan.Zero;
         _pendingWrites.Clear();
         Disk.Crash(world.Random);
@@ -192,8 +192,8 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
 
         var knowledge = world.Oracle.CaptureClientKnowledge(key);
         var ticket = replica.BeginRead();
-        var read = KeyName.Read(Store!.Visible, key, ticket.NowMs);
-        if (!ticket.IsLeader)
+        ReadResult read = default;
+        if (!TryRead(() => read = KeyName.Read(Store!.Visible, key, ticket.NowMs)) || !ticket.IsLeader)
         {
             onOutcome?.Invoke(ReadOutcome.NotLeader);
         }
@@ -384,6 +384,7 @@ internal sealed class Machine(World world, string name, int index) : IReplicaOut
 
             _busyUntil = world.Time.Now + ElapsedSyncTime;
             WakeAt(world.Time.Now + (delay / (1 + ClockDrift)));
+            Supervise(replica);
         }
         catch (InvariantViolationException e)
         {

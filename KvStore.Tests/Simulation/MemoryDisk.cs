@@ -8,6 +8,11 @@ internal sealed class MemoryDisk
     private readonly List<(List<DiskChange> Batch, List<Action> UndoActions)> _unsynced = [];
     private SortedRows[] _families = [.. Enum.GetValues<ColumnFamily>().Select(_ => new SortedRows())];
 
+    public DiskDefects Defects { get; } = new();
+
+    /// <inheritdoc cref="IDataDirectory.IsRebuilding"/>
+    public bool IsRebuilding { get; set; }
+
     /// <summary>Called at each fsync to choose its outcome.</summary>
     public Func<SyncOutcome> NextSync { get; set; } = () => SyncOutcome.Succeeds;
 

@@ -5,11 +5,18 @@ namespace KvStore.Tests.Simulation;
 /// <summary>A storage engine that keeps its data on a <see cref="MemoryDisk"/> instead of in RocksDB.</summary>
 internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
 {
+    /// <summary>Whether a compaction can meet a corrupt row. See <see cref="DiskDefects.FailsCompaction"/>.</summary>
+    public bool HasCompactions { get; init; } = true;
+
+    /// <inheritdoc />
+    public Action<CorruptionException>? OnCorruption { get; set; }
+
     /// <inheritdoc />
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key)
     {
         disk.OnRead();
         disk.ReadCount++;
+        CheckRead(family, key);
         var value = disk[family].Get(key);
         disk.OnReadCompleted();
         return value;
@@ -19,7 +26,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public bool TryGet(ColumnFamily family, ReadOnlySpan<byte> key, out byte[]? value)
     {
         value = disk[family].Get(key);
-        return key.Length % 2 != 0; // Simulates a cache miss for half of the keys.
+        return key.Length % 2 != 0 && !disk.Defects.HasDamage; // Simulates a cache miss for half of the keys.
     }
 
     /// <inheritdoc />
@@ -34,7 +41,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         var rows = disk[family];
         var first = rows.LowerBound(start);
         var count = rows.LowerBound(end) - first;
-        if (cacheOnly && count % 2 != 0)
+        if (cacheOnly && (count % 2 != 0 || disk.Defects.HasDamage))
         {
             throw new OffloadRequiredException(); // Simulates a cache miss for half of the ranges.
         }
@@ -42,6 +49,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         for (var i = 0; i < count; i++)
         {
             var (key, value) = rows[first + (isReverse ? count - 1 - i : i)];
+            CheckRead(family, key);
             if (!visit(key, value))
             {
                 return;
@@ -58,6 +66,8 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     /// <inheritdoc />
     public void Commit(IStorageBatch batch, bool sync)
     {
+        ThrowIfWriteFails((Batch)batch);
+
         // RocksDB ingests a sorted batch as SST files, which are always synced.
         if (sync || ((Batch)batch).IsSorted)
         {
@@ -76,12 +86,37 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     public IStorageView OpenView(ColumnFamily family)
     {
         disk.OpenViewCount++;
-        return new View(disk[family].Copy(), disk);
+        return new View(disk[family].Copy(), disk, this, family);
     }
 
     /// <inheritdoc />
     public void Dispose()
     {
+    }
+
+    private void CheckRead(ColumnFamily family, ReadOnlySpan<byte> key)
+    {
+        if (disk.Defects.GetReadError(family, key) is { } error)
+        {
+            OnCorruption?.Invoke(error);
+            throw error;
+        }
+    }
+
+    private void ThrowIfWriteFails(Batch batch)
+    {
+        var defects = disk.Defects;
+        if (defects.FailsCompaction && HasCompactions)
+        {
+            throw new CorruptionException("A simulated checksum mismatch in a compaction.");
+        }
+
+        if (defects is { IsFull: true, KeepsFailedWrites: true } && !batch.IsSorted)
+        {
+            disk.Apply(batch.Changes);
+        }
+
+        defects.ThrowIfFull();
     }
 
     private sealed class Batch : IStorageBatch
@@ -114,12 +149,13 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         }
     }
 
-    private sealed class View(SortedRows rows, MemoryDisk disk) : IStorageView
+    private sealed class View(SortedRows rows, MemoryDisk disk, MemoryEngine engine, ColumnFamily family) : IStorageView
     {
         public IEnumerable<(byte[] Key, byte[] Value)> Rows(ReadOnlyMemory<byte> from)
         {
             for (var i = rows.LowerBound(from.Span); i < rows.Count; i++)
             {
+                engine.CheckRead(family, rows[i].Key);
                 yield return (rows[i].Key, rows[i].Value);
             }
         }
@@ -128,6 +164,7 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
         {
             for (var i = rows.LowerBound(from); i < rows.Count; i++)
             {
+                engine.CheckRead(family, rows[i].Key);
                 if (!visit(rows[i].Key, rows[i].Value))
                 {
                     return i + 1 < rows.Count ? rows[i + 1].Key : null;

@@ -1,5 +1,6 @@
 using KvStore.Node.Http;
 using KvStore.Node.Replication;
+using KvStore.Storage;
 using KvStore.Storage.Transactions;
 
 namespace KvStore.Tests.Simulation;
@@ -166,7 +167,13 @@ internal sealed class SimulatedClient(World world, int clientId)
         void ReadLinearizable(Replica replica)
         {
             var readAtMs = replica.NowMs;
-            var read = KeyName.Read(machine.Store!.LogTail, key, readAtMs);
+            ReadResult read = default;
+            if (!machine.TryRead(() => read = KeyName.Read(machine.Store!.LogTail, key, readAtMs)))
+            {
+                OnResponse(ReadOutcome.NotLeader, token);
+                return;
+            }
+
             replica.ConfirmLinearizableRead(token, read.Position, outcome =>
             {
                 world.Oracle.OnLinearizableRead(knowledge, key, readAtMs, outcome, read);
@@ -178,9 +185,9 @@ internal sealed class SimulatedClient(World world, int clientId)
         {
             world.Count($"session read {outcome}");
             var newToken = token;
-            if (outcome == ReadOutcome.Ready)
+            if (outcome == ReadOutcome.Ready && !machine.TryRead(() => newToken = ReadVisible(machine, key, token)))
             {
-                newToken = ReadVisible(machine, key, token);
+                outcome = ReadOutcome.TimedOut;
             }
 
             OnResponse(outcome, newToken);

@@ -84,7 +84,12 @@ internal sealed class SimulatedNetwork(World world)
     /// <summary>Connects a running machine to every running machine that it can reach in both directions.</summary>
     public void Connect(Machine machine)
     {
-        foreach (var other in world.Machines.Where(other => other != machine && other.IsRunning && machine.IsRunning))
+        if (!machine.IsReachable)
+        {
+            return;
+        }
+
+        foreach (var other in world.Machines.Where(other => other != machine && other.IsReachable))
         {
             ref var outgoing = ref _links[machine.Index, other.Index];
             ref var incoming = ref _links[other.Index, machine.Index];

@@ -181,6 +181,11 @@ internal static class Simulation
             return $"{stopped.Name} is down";
         }
 
+        if (world.Machines.Find(machine => machine.StoreProblem is not null) is { } broken)
+        {
+            return $"the store of {broken.Name} has not recovered ({broken.StoreProblem})";
+        }
+
         if (world.Machines.Find(machine => machine.PendingWriteCount > 0) is { } busy)
         {
             return $"{busy.Name} has {busy.PendingWriteCount} pending writes";

@@ -136,10 +136,10 @@ public sealed class NodeStoreTests : IDisposable
         wal[wal.Length / 2] ^= 1;
         File.WriteAllBytes(FindWalFile(), wal);
 
-        Assert.Contains("is corrupt", Assert.Throws<StorageException>(Open).Message);
+        Assert.Contains("is corrupt", Assert.Throws<CorruptionException>(Open).Message);
 
         // The failed attempt must not have erased the evidence.
-        Assert.Contains("is corrupt", Assert.Throws<StorageException>(Open).Message);
+        Assert.Contains("is corrupt", Assert.Throws<CorruptionException>(Open).Message);
     }
 
     [Theory]

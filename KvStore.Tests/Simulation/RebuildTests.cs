@@ -1,0 +1,207 @@
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Scenarios with damaged stores (Rule 20) and full disks.</summary>
+public sealed class RebuildTests
+{
+    private readonly Scenario _cluster = new();
+
+    private List<Machine> Machines => _cluster.World.Machines;
+
+    private long SetAsideCount => _cluster.World.Counts.Get("store set aside");
+
+    [Fact]
+    public void A_damaged_leader_hands_over_rebuilds_and_leads_again()
+    {
+        DamageStore(_cluster, "leader");
+
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Equal(1, SetAsideCount);
+        Assert.Empty(Machines[0].Replica!.Alarms.Active);
+    }
+
+    [Fact]
+    public void Two_of_six_stores_are_rebuilt_at_once()
+    {
+        DamageStore(_cluster, "leader", "follower1");
+
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Equal(2, SetAsideCount);
+    }
+
+    [Fact]
+    public void Three_of_six_damaged_stores_are_kept_and_a_healthy_node_leads()
+    {
+        DamageStore(_cluster, "leader", "follower1", "follower2");
+        var term = _cluster.GetRaft("follower3").Term;
+        _cluster.Wait(60);
+
+        Assert.Equal(0, SetAsideCount);
+        Assert.Null(_cluster.World.Leader!.Replica!.Damage);
+        Assert.Equal(term, _cluster.GetRaft("follower3").Term);
+        Assert.True(Machines[0].Replica!.Alarms.IsActive(AlarmKind.Corruption));
+        _cluster.AssertWritesResume();
+    }
+
+    [Fact]
+    public void Wiping_one_of_three_damaged_stores_by_hand_lets_the_others_rebuild()
+    {
+        DamageStore(_cluster, "leader", "follower1", "follower2");
+
+        _cluster.RestartWithEmptyDisk("follower1");
+
+        Simulation.AssertConvergence(_cluster.World);
+    }
+
+    [Fact]
+    public void A_cluster_whose_stores_are_all_damaged_still_elects_a_leader()
+    {
+        DamageStore(_cluster, [.. Machines.Select(machine => machine.Name)]);
+
+        _cluster.Crash(_cluster.Leader);
+
+        _cluster.AssertWritesResume();
+        Assert.Equal(0, SetAsideCount);
+    }
+
+    [Fact]
+    public void A_rebuild_waits_until_enough_healthy_voters_are_up()
+    {
+        _cluster.Crash("follower4", "follower5");
+        DamageStore(_cluster, "follower1");
+        Assert.Equal(0, SetAsideCount);
+
+        _cluster.Start("follower4");
+        _cluster.Wait(10);
+
+        Assert.Equal(1, SetAsideCount);
+    }
+
+    // If it counted, a restart of the leader would leave only three nodes that vote.
+    [Fact]
+    public void A_promoted_store_is_no_healthy_voter_until_it_knows_of_its_promotion()
+    {
+        _cluster.Crash("follower5");
+        _cluster.RestartWithEmptyDisk("follower4");
+        var promotionIndex = _cluster.LastIndexOf("leader") + 1;
+        _cluster.World.Network.Filter = (_, to, message) =>
+            to != "follower4" || message is not AppendEntries { Count: > 0 } entries
+            || entries.FirstIndex < promotionIndex;
+        _cluster.Wait(5);
+
+        DamageStore(_cluster, "follower1");
+
+        Assert.Equal(0, SetAsideCount);
+    }
+
+    [Fact]
+    public void A_store_that_cannot_be_opened_is_rebuilt()
+    {
+        _cluster.Write("leader", count: 3);
+        RestartUnopenable(_cluster, "leader");
+
+        Assert.NotNull(Machines[0].Replica!.Unavailability);
+        Simulation.AssertConvergence(_cluster.World);
+        Assert.Equal(1, SetAsideCount);
+    }
+
+    [Fact]
+    public void A_node_that_is_rebuilding_prevents_a_new_cluster_even_after_a_restart()
+    {
+        Machines[0].Replica!.ReportDamage("Damaged.");
+        for (var i = 0; SetAsideCount == 0; i++)
+        {
+            Assert.True(i < 10_000, "The store was not set aside.");
+            _cluster.Wait(0.001);
+        }
+
+        _cluster.Crash("leader");
+        Machines.Skip(1).ToList().ForEach(machine => machine.Wipe());
+        Machines.ForEach(machine => machine.Start());
+        _cluster.Wait(20);
+
+        Assert.Null(_cluster.World.Leader);
+    }
+
+    [Fact]
+    public void A_failed_compaction_does_not_cost_a_store_its_vote_while_it_must_be_kept()
+    {
+        _cluster.Crash("follower4", "follower5");
+        Machines[0].Disk.Defects.CorruptRow = (ColumnFamily.StateA, [.. "unread"u8]);
+        Machines[0].Disk.Defects.FailsCompaction = true;
+
+        _cluster.Write("leader");
+
+        _cluster.AssertWritesResume();
+        Assert.NotNull(Machines[0].Replica!.Damage);
+        Assert.Equal(0, SetAsideCount);
+    }
+
+    [Fact]
+    public void A_node_stops_rebuilding_on_a_disk_that_keeps_damaging_its_data()
+    {
+        for (var i = 0; i <= StoreSupervisor.MaxRebuilds; i++)
+        {
+            DamageStore(_cluster, "follower1");
+        }
+
+        Assert.Equal(StoreSupervisor.MaxRebuilds, SetAsideCount);
+        Assert.Contains("Replace its disk", Machines[1].Replica!.Status.Problem);
+    }
+
+    [Fact]
+    public void A_leader_with_a_full_disk_is_replaced_and_does_not_reopen_until_there_is_room()
+    {
+        Machines[0].Disk.Defects.IsFull = true;
+        _cluster.Write("leader");
+
+        _cluster.AssertWritesResume();
+        _cluster.Wait(60);
+        Assert.True(Machines[0].Replica!.Alarms.IsActive(AlarmKind.DiskFull));
+        Assert.Equal(0, _cluster.World.Counts.Get("store reopened"));
+
+        Machines[0].Disk.Defects.IsFull = false;
+        Simulation.AssertConvergence(_cluster.World);
+    }
+
+    internal static void DamageStore(Scenario cluster, params string[] names)
+    {
+        cluster.Write(cluster.Leader, count: 3);
+        cluster.Wait(2);
+        Array.ForEach(names, name => cluster.World.GetMachine(name).Replica!.ReportDamage("Damaged."));
+        cluster.Wait(10);
+    }
+
+    internal static void DamageTooManyStoresAndRepairThem(Scenario cluster)
+    {
+        string[] names = ["follower1", "follower2", "follower3"];
+        DamageStore(cluster, names);
+        cluster.Crash(names);
+    }
+
+    internal static void WriteWhileAnUnopenableStoreMustBeKept(Scenario cluster)
+    {
+        cluster.Crash("follower4", "follower5");
+        RestartUnopenable(cluster, "follower1");
+        cluster.Wait(2);
+        cluster.Write("leader", count: 3);
+    }
+
+    internal static void WriteWhileAFollowersDiskIsFull(Scenario cluster)
+    {
+        var defects = cluster.World.GetMachine("follower1").Disk.Defects;
+        defects.IsFull = true;
+        cluster.Write("leader");
+        defects.IsFull = false;
+    }
+
+    private static void RestartUnopenable(Scenario cluster, string name)
+    {
+        cluster.Crash(name);
+        cluster.World.GetMachine(name).Disk.Defects.IsUnopenable = true;
+        cluster.Start(name);
+    }
+}

@@ -41,7 +41,7 @@ internal sealed class DataDirectory(string path, string nodeId, long cacheBytes,
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))
         {
-            throw new DiskFullException($"{e.Message}.", e);
+            throw new DiskFullException(e.Message, e);
         }
     }
 
@@ -65,7 +65,7 @@ internal sealed class DataDirectory(string path, string nodeId, long cacheBytes,
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))
         {
-            throw new DiskFullException($"{e.Message}.", e);
+            throw new DiskFullException(e.Message, e);
         }
     }
 

@@ -9,19 +9,19 @@ internal static class RocksDbErrors
         if (Contains(error, "No space left on device") || Contains(error, "Disk quota exceeded")
             || Contains(error, "Disc quota exceeded"))
         {
-            return new DiskFullException($"{error}.");
+            return new DiskFullException(error);
         }
 
         // A write also reports the corruption that a compaction in the background has met.
         return Contains(error, "Corruption:")
-            ? new CorruptionException($"{error}.")
+            ? new CorruptionException(error)
             : new StorageException($"The database failed: {error}.");
     }
 
     /// <summary>Creates the exception for a failed read. Data that the disk cannot return is corrupt.</summary>
     public static StorageException FromRead(string error) =>
         Contains(error, "Input/output error") || Contains(error, "No such file or directory")
-            ? new CorruptionException($"{error}.")
+            ? new CorruptionException(error)
             : FromWrite(error);
 
     /// <summary>Creates the exception for a database that cannot be opened.</summary>

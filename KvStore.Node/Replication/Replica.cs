@@ -134,7 +134,7 @@ internal sealed partial class Replica
         }
         catch (IOException e) when (DiskFullException.IsCauseOf(e))
         {
-            Halt(new DiskFullException($"{e.Message}.", e));
+            Halt(new DiskFullException(e.Message, e));
         }
 
         return TimeSpan.Zero;

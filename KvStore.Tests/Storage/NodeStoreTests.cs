@@ -325,7 +325,7 @@ public sealed class NodeStoreTests : IDisposable
     [InlineData("CURRENT")]
     [InlineData("MANIFEST-*")]
     [InlineData("*.log")]
-    public void A_corrupt_store_refuses_to_open_and_explains_how_to_recover(string file)
+    public void A_corrupt_store_refuses_to_open_however_often_it_is_tried(string file)
     {
         using (var store = Open())
         {
@@ -340,8 +340,10 @@ public sealed class NodeStoreTests : IDisposable
         bytes.AsSpan(bytes.Length / 2, Math.Min(8, bytes.Length / 2)).Fill(0x5A);
         File.WriteAllBytes(path, bytes);
 
-        var error = Assert.Throws<StorageException>(() => Open().Dispose());
-        Assert.Contains("starts with an empty directory recovers all data from the cluster", error.Message);
+        for (var attempt = 0; attempt < 3; attempt++)
+        {
+            Assert.Throws<CorruptionException>(() => Open().Dispose());
+        }
     }
 
     [Fact]

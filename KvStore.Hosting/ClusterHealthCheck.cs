@@ -8,6 +8,10 @@ namespace KvStore.Hosting;
 /// Reports a cluster as healthy once a probe write has succeeded, and from then on while it has a healthy leader that
 /// the primary endpoint reaches.
 /// </summary>
+/// <remarks>
+/// Alarms degrade only the nodes. <c>WaitFor</c> does not start an application while the cluster is degraded, although
+/// the application may be what deletes the data that exceeds the quota.
+/// </remarks>
 internal sealed class ClusterHealthCheck(KvStoreResource cluster) : IHealthCheck
 {
     // Written and immediately deleted.

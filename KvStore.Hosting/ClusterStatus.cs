@@ -14,6 +14,8 @@ internal sealed record ClusterStatus(int NodeCount, IReadOnlyList<NodeStatus> Re
     public override string ToString()
     {
         var leadership = Leader is { } leader ? $"Leader: {leader.Id}, term {leader.Term}" : "No leader";
-        return $"{leadership}; {ReachableNodes.Count} of {NodeCount} nodes up";
+        var summary = $"{leadership}; {ReachableNodes.Count} of {NodeCount} nodes up";
+        var alarms = ReachableNodes.SelectMany(node => node.Alarms ?? []).Select(alarm => alarm.Kind).ToHashSet();
+        return alarms.Count == 0 ? summary : $"{summary}; alarms: {string.Join(", ", alarms)}";
     }
 }

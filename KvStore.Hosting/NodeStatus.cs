@@ -6,4 +6,12 @@ namespace KvStore.Hosting;
 /// <param name="Leader">The leader's ID, or null if the node knows of no leader.</param>
 /// <param name="Term">The node's current term.</param>
 /// <param name="Problem">What is wrong with the node, or null if it is healthy.</param>
-internal sealed record NodeStatus(string Role, string Id, string? Leader, long Term, string? Problem);
+/// <param name="Alarms">The alarms that the node has raised.</param>
+internal sealed record NodeStatus(
+    string Role, string Id, string? Leader, long Term, string? Problem, IReadOnlyList<NodeStatus.Alarm>? Alarms)
+{
+    /// <summary>A condition that needs an operator's attention.</summary>
+    /// <param name="Kind">The alarm's name, such as <c>quota</c>.</param>
+    /// <param name="Message">What is wrong and what to do.</param>
+    internal sealed record Alarm(string Kind, string Message);
+}

@@ -1,7 +1,7 @@
 namespace KvStore.Cli.Cluster;
 
 /// <summary>The state of a whole cluster. <c>kvstore status --json</c> serializes this type.</summary>
-/// <param name="Healthy">Whether there is a leader and no node has a problem.</param>
+/// <param name="Healthy">Whether there is a leader and no node has a problem or an alarm.</param>
 /// <param name="Leader">The leader's node ID, or null if there is no leader.</param>
 /// <param name="Term">The highest term that a node reported.</param>
 /// <param name="ClusterId">Null until the cluster is bootstrapped.</param>

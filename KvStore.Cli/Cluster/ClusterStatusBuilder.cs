@@ -81,6 +81,12 @@ internal sealed class ClusterStatusBuilder
             node = node with { LagEntries = progress.LagEntries, LagSeconds = progress.LagSeconds };
         }
 
+        // A node that cannot use its store may have closed its connections. It knows why, and the leader does not.
+        if (node is { State: NodeStatus.UnhealthyState, Alarms.Count: > 0 })
+        {
+            return node;
+        }
+
         // Only the leader knows that a follower is paused, catching up or partitioned from it.
         return progress.State == NodeStatus.HealthyState
             ? node
@@ -90,18 +96,26 @@ internal sealed class ClusterStatusBuilder
     private static NodeStatus FromOwnResponse(NodeResponse response)
     {
         var info = response.Info;
+        var alarms = info.Alarms ?? [];
+        var (state, problem) = (info.Problem, alarms.Count) switch
+        {
+            (null, 0) => (NodeStatus.HealthyState, null),
+            (null, _) => (NodeStatus.DegradedState, $"Alarm: {string.Join(", ", alarms.Select(alarm => alarm.Kind))}"),
+            _ => (NodeStatus.UnhealthyState, info.Problem),
+        };
         return new NodeStatus(
             info.Id,
             response.Address.GetLeftPart(UriPartial.Authority),
             Responded: true,
             info.Role,
-            State: info.Problem is null ? NodeStatus.HealthyState : NodeStatus.UnhealthyState,
+            state,
             info.Term,
             info.LastIndex,
             info.CommitIndex,
             LagEntries: null,
             LagSeconds: null,
-            info.Problem);
+            problem,
+            alarms);
     }
 
     /// <param name="progress">The leader's view of the node, or null if the leader did not respond.</param>

@@ -1,3 +1,5 @@
+using KvStore.ServiceDefaults.Cluster;
+
 namespace KvStore.Cli.Cluster;
 
 /// <summary>One member of a <see cref="ClusterStatus"/>. A value that no node could report is null.</summary>
@@ -10,6 +12,7 @@ namespace KvStore.Cli.Cluster;
 /// <param name="LagEntries">How many of the leader's log entries are not yet visible on this follower.</param>
 /// <param name="LagSeconds">The age of the oldest such entry.</param>
 /// <param name="Problem">What is wrong with the node, or null if nothing is.</param>
+/// <param name="Alarms">The alarms that the node has raised; null if it did not respond.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -21,13 +24,17 @@ internal sealed record NodeStatus(
     long? CommitIndex,
     long? LagEntries,
     double? LagSeconds,
-    string? Problem)
+    string? Problem,
+    IReadOnlyList<AlarmInfo>? Alarms = null)
 {
     public const string LeaderRole = "leader";
 
     public const string FollowerRole = "follower";
 
     public const string HealthyState = "healthy";
+
+    /// <summary>The node takes part in the cluster normally, but has raised an alarm.</summary>
+    public const string DegradedState = "degraded";
 
     /// <summary>The node responds, and reports a problem.</summary>
     public const string UnhealthyState = "unhealthy";

@@ -4,7 +4,7 @@ using KvStore.Cli.Infrastructure;
 
 namespace KvStore.Cli.Commands;
 
-/// <summary><c>kvstore status</c>: prints the role, log position and health of every node.</summary>
+/// <summary><c>kvstore status</c>: prints the role, log position, health and alarms of every node.</summary>
 internal sealed class StatusCommand : CliCommand
 {
     private const string NoValue = "-";
@@ -27,10 +27,10 @@ internal sealed class StatusCommand : CliCommand
               kvstore status --json | jq -r .leader
 
             Exit codes:
-              0  The cluster has a leader and no node has a problem.
+              0  The cluster has a leader and no node has a problem or an alarm.
               1  No node responded.
               2  Invalid usage.
-              3  The cluster has no leader, or a node has a problem.
+              3  The cluster has no leader, or a node has a problem or an alarm.
             """;
         _connection.AddTo(this);
         Options.Add(_json);
@@ -58,6 +58,7 @@ internal sealed class StatusCommand : CliCommand
         string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "PROBLEM"];
         TextTable.Write(output, [header, .. status.Nodes.Select(FormatRow)]);
         output.WriteLine();
+        WriteAlarms(output, status);
         output.WriteLine(Summarize(status));
 
         var reportedByPeers = status.Nodes.Where(node => !node.Responded && node.Role is not null).ToList();
@@ -65,6 +66,27 @@ internal sealed class StatusCommand : CliCommand
         {
             var ids = string.Join(", ", reportedByPeers.Select(node => node.Id));
             output.WriteLine($"Not reachable from this machine, and shown as other nodes see them: {ids}.");
+        }
+    }
+
+    // Nodes that report the same alarm share a row.
+    private static void WriteAlarms(TextWriter output, ClusterStatus status)
+    {
+        var rows = status.Nodes
+            .SelectMany(node => node.Alarms ?? [], (node, alarm) => (NodeId: node.Id, Alarm: alarm))
+            .GroupBy(raised => (raised.Alarm.Kind, raised.Alarm.Message))
+            .Select(group => new[]
+            {
+                group.Key.Kind,
+                group.Count() == status.Nodes.Count ? "all" : string.Join(',', group.Select(raised => raised.NodeId)),
+                group.Min(raised => raised.Alarm.Since).ToString("u", CultureInfo.InvariantCulture),
+                group.Key.Message,
+            })
+            .ToList();
+        if (rows.Count > 0)
+        {
+            TextTable.Write(output, [["ALARM", "NODES", "SINCE", "MESSAGE"], .. rows]);
+            output.WriteLine();
         }
     }
 

@@ -100,9 +100,11 @@ internal sealed class TransferLeaderCommand : CliCommand
         return target;
     }
 
+    // A degraded follower is the second choice. Some alarms, such as that of the quota, are raised on every node.
     private static NodeStatus ChooseTarget(ClusterStatus status) =>
         status.Nodes
-            .Where(node => node.Id != status.Leader && node.State == NodeStatus.HealthyState)
-            .MaxBy(node => node.LastIndex)
+            .Where(node => node.Id != status.Leader)
+            .Where(node => node.State is NodeStatus.HealthyState or NodeStatus.DegradedState)
+            .MaxBy(node => (node.State == NodeStatus.HealthyState, node.LastIndex))
         ?? throw new CliException("No follower is healthy enough to take over. Run 'kvstore status' to see why.");
 }

@@ -39,6 +39,20 @@ public sealed class ClusterStatusBuilderTests
     }
 
     [Fact]
+    public void A_node_whose_store_is_unusable_explains_that_although_the_leader_cannot_reach_it()
+    {
+        var damaged = Follower("b", leader: null, isConnected: false) with
+        {
+            Problem = "The store is damaged.",
+            Alarms = [new AlarmInfo("corruption", "A checksum is wrong.", DateTime.UnixEpoch)],
+        };
+
+        var node = Build(Leader("a", term: 1, "unreachable"), damaged).Nodes[1];
+
+        Assert.Equal(("unhealthy", "The store is damaged."), (node.State, node.Problem));
+    }
+
+    [Fact]
     public void A_node_with_the_same_ID_in_another_cluster_is_ignored()
     {
         var foreign = Leader("a", term: 9, "healthy") with { ClusterId = "another" };

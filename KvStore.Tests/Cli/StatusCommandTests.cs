@@ -28,7 +28,7 @@ public sealed class StatusCommandTests
         Assert.Equal(
             [
                 "id", "address", "responded", "role", "state", "term", "last_index", "commit_index", "lag_entries",
-                "lag_seconds", "problem",
+                "lag_seconds", "problem", "alarms",
             ],
             GetNodes(status)[0].EnumerateObject().Select(property => property.Name));
         Assert.Equal(

@@ -31,6 +31,9 @@ internal static class DisplayFormat
         _ => $"{rank}th",
     };
 
+    /// <summary>Formats the kind of an alarm: <c>disk_full</c> becomes <c>Disk full</c>.</summary>
+    public static string AlarmName(string kind) => char.ToUpperInvariant(kind[0]) + kind[1..].Replace('_', ' ');
+
     /// <summary>Formats a number for CSS or SVG: no separators, and at most two decimals.</summary>
     public static string CssNumber(double number) => $"{number:0.##}";
 

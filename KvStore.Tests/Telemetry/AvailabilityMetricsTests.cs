@@ -1,0 +1,31 @@
+using KvStore.Tests.Api;
+
+namespace KvStore.Tests.Telemetry;
+
+/// <summary>Checks the values that the alerts about leaders and quorums rely on.</summary>
+public sealed class AvailabilityMetricsTests
+{
+    [Fact]
+    public async Task The_metrics_follow_a_leadership_transfer_and_the_loss_of_nodes()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 3, Settings = { ["WRITE_QUORUM"] = "2" } });
+        var (first, second) = (cluster.Leader, cluster.Followers[0]);
+        await first.WaitForMetricAsync("kvstore_follower_healthy", "follower2", 1);
+        await first.WaitForMetricAsync("kvstore_quorum_followers", "write", 2);
+        await first.WaitForMetricAsync("kvstore_quorum_followers", "election", 1);
+        await second.WaitForMetricAsync("kvstore_has_leader", labelValue: null, 1);
+
+        await cluster.PostAdminAsync("/admin/handover/follower1");
+
+        await second.WaitForMetricAsync("kvstore_follower_healthy", "leader", 1);
+        await first.WaitForMetricAsync("kvstore_follower_healthy", labelValue: null, expected: null);
+        await first.WaitForMetricAsync("kvstore_replication_lag_time_seconds", labelValue: null, expected: null);
+
+        await cluster.StopNodeAsync("follower2");
+        await cluster.StopNodeAsync("leader");
+
+        await second.WaitForMetricAsync("kvstore_follower_healthy", "follower2", 0);
+        await second.WaitForMetricAsync("kvstore_has_leader", labelValue: null, 0);
+    }
+}

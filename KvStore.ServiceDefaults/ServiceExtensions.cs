@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using KvStore.ServiceDefaults.Configuration;
 using KvStore.ServiceDefaults.Telemetry;
 using Microsoft.AspNetCore.Builder;
@@ -117,8 +118,8 @@ public static class ServiceExtensions
                 .AddHttpClientInstrumentation()
                 .AddRuntimeInstrumentation()
                 .AddMeter(InstrumentationPattern)
-                .AddView(_ => new MetricStreamConfiguration { CardinalityLimit = MaxSeriesPerInstrument })
                 .AddPrometheusExporter());
+        builder.Services.ConfigureOpenTelemetryMeterProvider(ConfigureMetricStreams);
         if (!hasOtlpEndpoint)
         {
             return;
@@ -135,6 +136,16 @@ public static class ServiceExtensions
         {
             builder.Services.AddHttpClient(clientName).WithoutResilience().RemoveAllLoggers();
         }
+    }
+
+    // The SDK listens to every meter in the process. Where several services share one, as in tests, each would export
+    // the others' measurements, and would lose an instrument when another service stops.
+    private static void ConfigureMetricStreams(IServiceProvider services, MeterProviderBuilder metrics)
+    {
+        var ownFactory = services.GetRequiredService<IMeterFactory>();
+        metrics.AddView(instrument => instrument.Meter.Scope is IMeterFactory factory && factory != ownFactory
+            ? MetricStreamConfiguration.Drop
+            : new MetricStreamConfiguration { CardinalityLimit = MaxSeriesPerInstrument });
     }
 
     private static void ConfigureTracing(TracerProviderBuilder tracing, TraceSampler? sampler)

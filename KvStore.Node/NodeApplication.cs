@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Serialization;
+using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Listeners;
@@ -104,6 +105,8 @@ internal static class NodeApplication
         services.AddSingleton<StoreSupervisor>();
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton(provider => provider.GetRequiredService<ReplicationLoop>().Alarms);
+        services.AddSingleton<BackupService>();
+        services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
         services.AddSingleton<PubSubRelay>();
         services.AddSingleton<PeerConnectionManager>();
         services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());

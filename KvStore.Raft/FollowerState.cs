@@ -89,6 +89,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         _leaderCommitIndex = Math.Max(_leaderCommitIndex, message.CommitIndex);
         _readIndexRound = Math.Max(_readIndexRound, message.Round);
         _followerVisibleIndexes = message.VisibleIndexes;
+        state.ArchivedIndex = message.ArchivedIndex > 0 ? message.ArchivedIndex : state.ArchivedIndex;
         _needsResponse |= message.Count == 0 || !_isProbed;
         IsCaughtUp = message.FirstIndex == state.LastIndex + 1;
         if (!_isProbed || message.FirstIndex > state.LastIndex + 1)

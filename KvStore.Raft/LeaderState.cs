@@ -336,6 +336,7 @@ internal sealed class LeaderState(
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
             VisibleIndexes = Array.ConvertAll(_followers, static follower => follower.Visible.UpTo),
             LeaseRequestMs = Lease.RequestMs,
+            ArchivedIndex = state.ArchivedIndex,
         };
     }
 

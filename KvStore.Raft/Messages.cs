@@ -141,6 +141,9 @@ public sealed record AppendEntries(
 
     /// <summary>Asks for a lease from this time on the leader's monotonic clock; 0 for no request (Rule 17).</summary>
     public long LeaseRequestMs { get; init; }
+
+    /// <inheritdoc cref="RaftState.ArchivedIndex"/>
+    public long ArchivedIndex { get; init; }
 }
 
 /// <summary>

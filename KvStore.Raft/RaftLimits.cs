@@ -45,4 +45,10 @@ public sealed record RaftLimits
     /// before it needs a snapshot.
     /// </summary>
     public long RetainedLogBytes { get; init; } = 64 << 20;
+
+    /// <summary>
+    /// The size up to which compaction keeps the entries after <see cref="RaftState.ArchivedIndex"/>; 0 without
+    /// backups. A higher value uses more disk while the backup target is down; a lower value causes a gap sooner.
+    /// </summary>
+    public long MaxUnarchivedLogBytes { get; init; }
 }

@@ -218,7 +218,7 @@ public sealed class RaftNode : RaftState
         }
 
         IsDiskSlow = _averageSyncTime > SlowSyncThreshold;
-        _compactionLimit = compactionLimit;
+        _compactionLimit = Math.Min(compactionLimit, GetArchiveCompactionLimit());
         CompleteStep();
         Leader?.MaybeCommit(); // Rule 6: the leader's own copy counts only now that it is persisted.
     }
@@ -340,6 +340,13 @@ public sealed class RaftNode : RaftState
         var limit = Math.Min(_snapshots.CompactionLimit ?? long.MaxValue, Leader?.CompactionLimit ?? long.MaxValue);
         var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
         return Log.Compact(retainedBytes, canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit);
+    }
+
+    // Keeps the entries that are not archived yet, within a bound (the Bounded Resources invariant).
+    private long GetArchiveCompactionLimit()
+    {
+        var maxBytes = Options.Limits.MaxUnarchivedLogBytes;
+        return maxBytes > 0 && Log.BytesBetween(ArchivedIndex, LastIndex) <= maxBytes ? ArchivedIndex : long.MaxValue;
     }
 
     private Peer GetPeer(string id)

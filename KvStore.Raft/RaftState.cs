@@ -122,6 +122,12 @@ public abstract class RaftState(
     /// <summary>The highest index that this node knows to be committed. Never decreases.</summary>
     public long CommitIndex => Log.CommitIndex;
 
+    /// <summary>
+    /// The index up to which the backups no longer need the log; 0 if that is unknown. The driver sets it on the
+    /// leader, which passes it on, so that the next leader still has the entries that follow. It is not persisted.
+    /// </summary>
+    public long ArchivedIndex { get; set; }
+
     /// <summary>The approximate size of the entries after <see cref="CommitIndex"/>.</summary>
     public long UncommittedBytes => Log.BytesBetween(CommitIndex, LastIndex);
 

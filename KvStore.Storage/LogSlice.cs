@@ -29,6 +29,9 @@ internal readonly record struct LogSlice(long FirstIndex, int Count, ByteString 
         return new LogSlice(first, count, UnsafeByteOperations.UnsafeWrap(Batch.Memory[start..end]));
     }
 
+    /// <summary>Decodes only the last entry.</summary>
+    public Entry DecodeLast() => EntryBatch.Parser.ParseFrom(Slice(LastIndex, LastIndex).Batch).Entries[0];
+
     private static void SkipEntries(CodedInputStream input, long count)
     {
         for (var i = 0L; i < count; i++)

@@ -78,6 +78,9 @@ internal sealed partial class NodeStore
         return UnsafeByteOperations.UnsafeWrap(joined.WrittenMemory);
     }
 
+    /// <summary>Opens an inclusive range of entries that are on disk and not compacted.</summary>
+    public LogReader OpenLog(long first, long last) => new(_engine.OpenView(ColumnFamily.Log), first, last);
+
     /// <summary>Prepares to read the entries from an index to the end of the log row that contains it.</summary>
     /// <returns>
     /// A function that performs the read on any thread, since it may block on disk. It returns null if the log no
@@ -142,16 +145,21 @@ internal sealed partial class NodeStore
     /// </summary>
     public void Compact(long firstIndex) => _engine.DeleteFiles(ColumnFamily.Log, CreateLogKey(firstIndex, 0));
 
-    private static byte[] CreateLogKey(long lastIndex, int count) =>
+    internal static byte[] CreateLogKey(long lastIndex, int count) =>
         [.. ToBigEndian(lastIndex), .. ToBigEndian(count).AsSpan(sizeof(int))];
+
+    internal static (long FirstIndex, int Count) DecodeLogKey(ReadOnlySpan<byte> key)
+    {
+        var count = BinaryPrimitives.ReadInt32BigEndian(key[sizeof(long)..]);
+        return (BinaryPrimitives.ReadInt64BigEndian(key) - count + 1, count);
+    }
 
     private static byte[] CreateTermKey(long position) => [.. TermKeyPrefix, .. ToBigEndian(position)];
 
     private static LogSlice DecodeLogRow((byte[] Key, byte[] Value) row)
     {
-        var lastIndex = BinaryPrimitives.ReadInt64BigEndian(row.Key);
-        var count = BinaryPrimitives.ReadInt32BigEndian(row.Key.AsSpan(sizeof(long)));
-        return new LogSlice(lastIndex - count + 1, count, UnsafeByteOperations.UnsafeWrap(row.Value));
+        var (firstIndex, count) = DecodeLogKey(row.Key);
+        return new LogSlice(firstIndex, count, UnsafeByteOperations.UnsafeWrap(row.Value));
     }
 
     private static IEnumerable<Entry> DecodeEntries(LogSlice row, long from) =>
@@ -160,7 +168,7 @@ internal sealed partial class NodeStore
     private static TermStart DecodeTermStart(ReadOnlySpan<byte> value) =>
         new(BinaryPrimitives.ReadInt64BigEndian(value), BinaryPrimitives.ReadInt64BigEndian(value[sizeof(long)..]));
 
-    private static CorruptionException CreateMissingEntryException(long index) =>
+    internal static CorruptionException CreateMissingEntryException(long index) =>
         new($"The store is corrupt: entry {index} is missing from the log.");
 
     // Scans the log at startup, checks that it is contiguous, and loads the unapplied entries into memory.

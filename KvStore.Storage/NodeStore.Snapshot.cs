@@ -73,12 +73,28 @@ internal sealed partial class NodeStore
     public SnapshotReader OpenBackup(long timeMs)
     {
         var unapplied = CopyEntries(LatestCache, _ => true);
-        var termStarts = Terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex });
-        var firstChunk = new SnapshotChunk { Terms = { termStarts }, TimeMs = timeMs, Format = HardState.Format };
+        var firstChunk = CreateFirstBackupChunk(Terms, timeMs);
         var idempotencyRows = Idempotency.Applied.ToArray()
             .Concat(unapplied.Where(entry => entry.IdempotencyKey.Length > 0).Select(IdempotencyKeys.CreateRow));
         var view = new StateView(_engine.OpenView(LatestCache.Family), unapplied) { Index = LastIndex };
         return new SnapshotReader(view, firstChunk, idempotencyRows, BackupChunkBytes);
+    }
+
+    /// <summary>Opens a backup of the state machine at the applied index, which has only committed data.</summary>
+    /// <param name="nowMs">The current cluster time.</param>
+    /// <param name="chunkBytes">The approximate size of each chunk.</param>
+    public SnapshotReader OpenAppliedBackup(long nowMs, int chunkBytes)
+    {
+        // The state lasted until the next entry, so a restore to a later time must replay the log.
+        var timeMs = _cache.GetEntry(AppliedIndex + 1)?.Entry.TimeMs ?? nowMs;
+        var firstChunk = CreateFirstBackupChunk(Terms.Truncate(AppliedIndex), timeMs);
+        var state = _engine.OpenView(_cache.Family);
+        var view = new StateView(state, []) { Index = AppliedIndex };
+        return new SnapshotReader(view, firstChunk, [.. Idempotency.Applied], chunkBytes)
+        {
+            RawRows = state,
+            MaxRawBlockBytes = 2 * chunkBytes,
+        };
     }
 
     /// <summary>
@@ -87,21 +103,37 @@ internal sealed partial class NodeStore
     /// <exception cref="StorageException">The backup is corrupt or was written by a newer release.</exception>
     public void Restore(IEnumerable<SnapshotChunk> backup)
     {
-        var state = new HardState();
+        var restorer = new StoreRestorer(this);
         foreach (var chunk in backup)
         {
-            ThrowIfFormatUnsupported(chunk.Format, "The snapshot");
-            InstallSnapshot(chunk);
-            if (chunk.Number == 0)
-            {
-                var terms = chunk.Terms.Chunk(2).Select(pair => new TermStart(pair[0], pair[1])).ToList();
-                var lastTerm = terms is [.., var last] ? last.Term : 0;
-                state = new HardState(lastTerm, ClusterTimeMs: chunk.TimeMs, Format: chunk.Format) { Terms = terms };
-            }
+            restorer.AddChunk(chunk);
         }
 
-        Commit(state);
+        restorer.Finish();
     }
+
+    /// <summary>
+    /// Marks the store as an unfinished restore, which cannot be opened, or removes the mark. The change becomes
+    /// durable with the next <see cref="Commit"/>.
+    /// </summary>
+    public void SetRestoring(bool isRestoring)
+    {
+        if (isRestoring)
+        {
+            PendingBatch.Put(ColumnFamily.Meta, RestoringKey, [1]);
+        }
+        else
+        {
+            PendingBatch.Delete(ColumnFamily.Meta, RestoringKey);
+        }
+    }
+
+    private SnapshotChunk CreateFirstBackupChunk(LogTerms terms, long timeMs) => new()
+    {
+        Terms = { terms.Starts.SelectMany(start => new[] { start.Term, start.FirstIndex }) },
+        TimeMs = timeMs,
+        Format = HardState.Format,
+    };
 
     private void StageSwitchToSnapshot(long index)
     {

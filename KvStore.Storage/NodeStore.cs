@@ -25,6 +25,7 @@ internal sealed partial class NodeStore : IDisposable
     private static readonly byte[] AppliedIndexKey = "applied"u8.ToArray();
     private static readonly byte[] ApplyIntentKey = "applying"u8.ToArray(); // The last index of the latest ingestion.
     private static readonly byte[] ActiveFamilyKey = "active"u8.ToArray(); // 0 for StateA, 1 for StateB.
+    private static readonly byte[] RestoringKey = "restoring"u8.ToArray(); // Present until a restore has finished.
     private static readonly byte[] IdempotencyKeyPrefix = "key/"u8.ToArray(); // Followed by the entry's index.
 
     // An upper bound for range deletions. No stored key starts with 0xFF; see StoredKey.
@@ -178,6 +179,12 @@ internal sealed partial class NodeStore : IDisposable
                 + $"Set NODE_ID={owner.NodeId}, or give this node its own DATA_DIR.");
         }
 
+        if (engine.Get(ColumnFamily.Meta, RestoringKey) is not null)
+        {
+            throw new StorageException(
+                "The store is the result of a restore that did not finish. Empty DATA_DIR, and restore again.");
+        }
+
         // Load first, so that a store that this release cannot read is left untouched.
         var store = new NodeStore(engine, owner.StoreId, random, archive, cacheBytes);
         if (owner.NodeId.Length == 0)
@@ -190,6 +197,17 @@ internal sealed partial class NodeStore : IDisposable
         }
 
         return store;
+    }
+
+    /// <summary>Enforces Rule 16: a node must not touch data in a format that it cannot read.</summary>
+    public static void ThrowIfFormatUnsupported(int format, string subject)
+    {
+        if (format > FormatVersions.Latest)
+        {
+            throw new StorageException(
+                $"{subject} was written by a newer release: it has format {format}, and this release reads formats "
+                + $"up to {FormatVersions.Latest}. Use the newer release.");
+        }
     }
 
     /// <summary>
@@ -282,17 +300,6 @@ internal sealed partial class NodeStore : IDisposable
         var bytes = new byte[sizeof(long)];
         BinaryPrimitives.WriteInt64BigEndian(bytes, number);
         return bytes;
-    }
-
-    // Rule 16 of docs/replication.md: a node must not touch data in a format that it cannot read.
-    private static void ThrowIfFormatUnsupported(int format, string subject)
-    {
-        if (format > FormatVersions.Latest)
-        {
-            throw new StorageException(
-                $"{subject} was written by a newer release: it has format {format}, and this release reads formats "
-                + $"up to {FormatVersions.Latest}. Use the newer release.");
-        }
     }
 
     private StateCache CreateCache(ColumnFamily family, SpaceCounts counts) =>

@@ -60,6 +60,9 @@ internal sealed record NodeOptions : ReplicaOptions
     /// </summary>
     public bool UsesRuntimeSockets { get; init; } = !OperatingSystem.IsLinux();
 
+    /// <summary>The <c>BACKUP_…</c> settings; null if <c>BACKUP_URL</c> is not set.</summary>
+    public BackupOptions? Backup { get; init; }
+
     public int FollowerCount => Nodes.Count - 1;
 
     /// <summary>The zero-based position of this node in <c>NODES</c>.</summary>
@@ -82,6 +85,7 @@ internal sealed record NodeOptions : ReplicaOptions
         var followers = Math.Max(1, nodes.Count - 1);
         var defaultQuorum = Math.Min(3, followers);
         var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
+        var backup = BackupOptions.Read(settings);
         var options = new NodeOptions
         {
             NodeId = nodeId,
@@ -105,6 +109,8 @@ internal sealed record NodeOptions : ReplicaOptions
             UsesRuntimeSockets = settings.GetUsesRuntimeSockets(),
             AllowFlush = settings.GetString("ALLOW_FLUSH") == "true",
             KeyspaceEvents = GetKeyspaceEvents(settings),
+            Backup = backup,
+            Limits = new RaftLimits { MaxUnarchivedLogBytes = backup?.MaxLogBytes ?? 0 },
         };
         options.ValidateCombinations(settings);
         ValidateSyntax(settings);

@@ -1,3 +1,5 @@
+using KvStore.Backup;
+using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
@@ -41,6 +43,11 @@ internal static class AdminEndpoints
             .WithSummary("Download a snapshot of the store")
             .RequireClusterSecret()
             .Produces(StatusCodes.Status200OK, contentType: SnapshotMediaType);
+        app.MapPost("/admin/backup", BackUpAsync)
+            .WithSummary("Write a snapshot to the backup target now, and wait until it is complete")
+            .RequireClusterSecret()
+            .RequireLeader()
+            .Produces<BackupInfo>();
     }
 
     private static Task<IResult> PauseAsync(string follower, ReplicationLoop loop, ILogger<ReplicationLoop> logger) =>
@@ -89,6 +96,34 @@ internal static class AdminEndpoints
         using var backup = await loop.QueryAsync(static replica => replica.OpenBackup());
         await Task.Yield(); // Read the disk on the thread pool, never on a socket thread (see SocketThreads).
         await SnapshotFile.WriteAsync(backup, context.Response.Body, SnapshotDutyCycle, context.RequestAborted);
+    }
+
+    // The snapshot continues if the client stops waiting.
+    private static async Task<IResult> BackUpAsync(
+        BackupService backups, ReplicationLoop loop, IHostApplicationLifetime lifetime, HttpContext context)
+    {
+        if (backups.Agent is not { } agent)
+        {
+            return new ApiProblem(
+                StatusCodes.Status409Conflict, "Backups are not configured. Set BACKUP_URL on every node.");
+        }
+
+        using var stopWaiting =
+            CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, lifetime.ApplicationStopping);
+        try
+        {
+            var snapshot = await agent.TakeSnapshotAsync().WaitAsync(stopWaiting.Token);
+            return JsonResponse.Create(
+                new BackupInfo(loop.Status.ClusterId!, snapshot.Index, snapshot.Time.UtcDateTime, snapshot.SizeBytes));
+        }
+        catch (BackupException e)
+        {
+            return ApiProblem.Unavailable($"The snapshot failed. {e.Message}");
+        }
+        catch (OperationCanceledException)
+        {
+            return ApiProblem.Unavailable("The node is stopping. Send the request to the next leader.");
+        }
     }
 
     private static ApiProblem UnknownFollower(string nodeId, ReplicationLoop loop)

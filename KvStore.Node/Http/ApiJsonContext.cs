@@ -25,5 +25,6 @@ namespace KvStore.Node.Http;
 [JsonSerializable(typeof(QuorumChange))]
 [JsonSerializable(typeof(LagInfo))]
 [JsonSerializable(typeof(AdminInfo))]
+[JsonSerializable(typeof(BackupInfo))]
 [JsonSerializable(typeof(ApiProblem))]
 internal sealed partial class ApiJsonContext : JsonSerializerContext;

@@ -94,3 +94,8 @@ internal sealed record StateInfo(
 /// <summary>A key that is not text in <c>GET /state</c>. It has one of a value, a binary value and a type.</summary>
 /// <param name="Type">The data type of a collection.</param>
 internal sealed record BinaryKeyInfo(string KeyBase64, string? Value, string? ValueBase64, string? Type, long Version);
+
+/// <summary>The response of <c>POST /admin/backup</c>: the snapshot that was written.</summary>
+/// <param name="Version">The index of the last entry that the snapshot reflects.</param>
+/// <param name="SizeBytes">The size in the target, after compression.</param>
+internal sealed record BackupInfo(string ClusterId, long Version, DateTime Time, long SizeBytes);

@@ -239,6 +239,7 @@ internal static class MessageCodec
             ClusterTimeMs = entries.ClusterTimeMs,
             VisibleIndexes = { entries.VisibleIndexes },
             LeaseRequestMs = entries.LeaseRequestMs,
+            ArchivedIndex = entries.ArchivedIndex,
         },
         AppendResponse response => new AppendResponseFields
         {
@@ -278,6 +279,7 @@ internal static class MessageCodec
             HasMajority = fields.HasMajority,
             ClusterTimeMs = fields.ClusterTimeMs,
             VisibleIndexes = fields.VisibleIndexes,
+            ArchivedIndex = fields.ArchivedIndex,
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 

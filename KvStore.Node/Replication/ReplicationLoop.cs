@@ -76,6 +76,9 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <summary>The node's alarms.</summary>
     public Alarms Alarms { get; }
 
+    /// <summary>The replica, for code that also runs in the simulation. Use only its thread-safe members.</summary>
+    public Replica Replica => _replica;
+
     /// <summary>The other nodes of the cluster, in the order of <c>NODES</c>.</summary>
     public IReadOnlyCollection<RemoteNode> Peers => _output.Peers.Values;
 

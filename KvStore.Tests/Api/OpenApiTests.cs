@@ -70,6 +70,7 @@ public sealed class OpenApiTests(TestCluster cluster)
             select path.Name;
         Assert.Equal(
             [
+                "/admin/backup",
                 "/admin/cut/{seconds}",
                 "/admin/handover/{node}",
                 "/admin/replication/{follower}/pause",

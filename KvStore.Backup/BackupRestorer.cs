@@ -1,0 +1,187 @@
+using KvStore.Backup.Targets;
+using KvStore.Storage;
+
+namespace KvStore.Backup;
+
+/// <summary>The outcome of a restore.</summary>
+/// <param name="ClusterId">The cluster whose backups were used.</param>
+/// <param name="Index">The last log entry that the store reflects.</param>
+/// <param name="Time">The cluster time of that entry, or of the snapshot if no entry was replayed.</param>
+/// <param name="SnapshotIndex">The index of the snapshot after which the log was replayed.</param>
+/// <param name="Warnings">What the operator should know, such as a damaged snapshot, in full sentences.</param>
+internal sealed record RestoreResult(
+    string ClusterId, long Index, DateTimeOffset Time, long SnapshotIndex, IReadOnlyList<string> Warnings);
+
+/// <summary>Restores a point in time: installs the last intact snapshot before it, and replays the log.</summary>
+internal sealed class BackupRestorer
+{
+    private readonly IBackupTarget _target;
+    private readonly RestorePoint _point;
+    private readonly BackupRange _range;
+    private readonly StoreRestorer _store;
+    private readonly IProgress<BackupProgress>? _progress;
+    private readonly List<string> _warnings = [];
+    private readonly HashSet<string> _unusableSegments = [];
+    private BackupHistory _history;
+    private long _doneBytes;
+    private long _totalBytes;
+
+    private BackupRestorer(
+        IBackupTarget target,
+        BackupCatalog catalog,
+        RestorePoint point,
+        NodeStore store,
+        IProgress<BackupProgress>? progress)
+    {
+        _target = target;
+        _point = point;
+        (_history, _range) = catalog.Locate(point);
+        _store = new StoreRestorer(store);
+        _progress = progress;
+    }
+
+    private long LastIndex => _point.Index ?? _range.LastIndex;
+
+    /// <summary>Restores a point into an empty store, which can then bootstrap a new cluster.</summary>
+    /// <remarks>After an exception, the store is unusable and the caller should delete it.</remarks>
+    /// <exception cref="BackupException">The backups lack the point, or what it needs is damaged.</exception>
+    /// <exception cref="BackupTargetException">The target failed.</exception>
+    /// <exception cref="StorageException">The store failed, or a newer release wrote the backups.</exception>
+    public static async Task<RestoreResult> RestoreAsync(
+        IBackupTarget target,
+        RestorePoint point,
+        NodeStore store,
+        IProgress<BackupProgress>? progress,
+        CancellationToken cancellationToken)
+    {
+        var catalog = await BackupCatalog.LoadAsync(target, cancellationToken);
+        return await new BackupRestorer(target, catalog, point, store, progress).RunAsync(cancellationToken);
+    }
+
+    private async Task<RestoreResult> RunAsync(CancellationToken cancellationToken)
+    {
+        if (_point.IsLatest && _history.Gaps is [.., var gap] && gap.FirstIndex > _range.LastIndex)
+        {
+            _warnings.Add($"Later writes cannot be restored, because the backups have a gap from {gap}.");
+        }
+
+        var snapshot = await InstallLatestSnapshotAsync(cancellationToken);
+        await ReplayLogAsync(cancellationToken);
+        _store.Finish();
+        var time = DateTimeOffset.FromUnixTimeMilliseconds(_store.TimeMs);
+        return new RestoreResult(_history.ClusterId, _store.Index, time, snapshot.Index, _warnings);
+    }
+
+    private async Task<BackupSnapshot> InstallLatestSnapshotAsync(CancellationToken cancellationToken)
+    {
+        var candidates = _history.Snapshots.Where(snapshot => snapshot.Index >= _range.FirstIndex
+            && snapshot.Index <= _range.LastIndex
+            && !_point.IsBefore(snapshot.Index, snapshot.TimeMs));
+        foreach (var snapshot in candidates.Reverse())
+        {
+            try
+            {
+                await InstallAsync(snapshot, cancellationToken);
+                return snapshot;
+            }
+            catch (DamagedObjectException e)
+            {
+                _warnings.Add($"The snapshot at index {snapshot.Index} was skipped. {e.Message}");
+            }
+        }
+
+        throw new BackupException(
+            $"Cannot restore to {_point}: no snapshot before it is intact. {string.Join(' ', _warnings)} "
+            + "Verify the backups to see which points can be restored.");
+    }
+
+    private async Task InstallAsync(BackupSnapshot snapshot, CancellationToken cancellationToken)
+    {
+        _totalBytes = snapshot.SizeBytes + PlanReplay(snapshot.Index).Sum(segment => segment.Object.SizeBytes);
+        var parts = await snapshot.ReadPartNamesAsync(_target, cancellationToken);
+        await foreach (var content in _target.ReadAllVerifiedAsync(parts, cancellationToken))
+        {
+            var chunk = SnapshotChunk.Parser.ParseFrom(content);
+            _store.AddChunk(chunk);
+            _doneBytes = snapshot.SizeBytes * (chunk.Number + 1) / parts.Count;
+            _progress?.Report(new BackupProgress(BackupPhase.Snapshot, _doneBytes, _totalBytes));
+        }
+    }
+
+    private async Task ReplayLogAsync(CancellationToken cancellationToken)
+    {
+        var damage = new List<string>();
+        while (_store.Index < LastIndex)
+        {
+            var segments = PlanReplay(_store.Index);
+            if (segments.Count == 0)
+            {
+                throw new BackupException(
+                    $"Cannot restore to {_point}: the log after index {_store.Index} is damaged. "
+                    + string.Concat(damage.Select(message => $"{message} "))
+                    + $"Restore to index {_store.Index}, or verify the backups to see which points can be restored.");
+            }
+
+            try
+            {
+                if (await ReplayAsync(segments, cancellationToken))
+                {
+                    return;
+                }
+            }
+            catch (DamagedObjectException e)
+            {
+                // An overlapping segment may have the same entries. It may also be new: a running cluster replaces
+                // small segments with larger ones.
+                damage.Add(e.Message);
+                _unusableSegments.Add(e.Name);
+                _history = await BackupHistory.LoadAsync(_target, _history.ClusterId, cancellationToken);
+            }
+        }
+    }
+
+    /// <returns>Whether an entry after the point was found.</returns>
+    private async Task<bool> ReplayAsync(List<LogSegment> segments, CancellationToken cancellationToken)
+    {
+        _totalBytes = _doneBytes + segments.Sum(segment => segment.Object.SizeBytes);
+        var names = segments.ConvertAll(segment => segment.Name);
+        var position = 0;
+        await foreach (var content in _target.ReadAllVerifiedAsync(names, cancellationToken))
+        {
+            var segment = segments[position++];
+            var isPointReached = Replay(segment, content);
+            _doneBytes = isPointReached ? _totalBytes : _doneBytes + segment.Object.SizeBytes;
+            _progress?.Report(new BackupProgress(BackupPhase.Log, _doneBytes, _totalBytes));
+            if (isPointReached)
+            {
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    /// <returns>Whether the segment has an entry after the point.</returns>
+    private bool Replay(LogSegment segment, byte[] content)
+    {
+        foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
+        {
+            if (_point.IsBefore(entry.Index, entry.TimeMs))
+            {
+                return true;
+            }
+
+            _store.AddEntry(entry, segment.Format);
+        }
+
+        return false;
+    }
+
+    // Returns the segments after an index, up to the first that extends beyond the point.
+    private List<LogSegment> PlanReplay(long afterIndex)
+    {
+        var segments = afterIndex < LastIndex ? _history.FindSegmentsAfter(afterIndex, _unusableSegments) : [];
+        var last = segments.FindIndex(segment => segment.LastIndex >= LastIndex || segment.TimeMs > _point.TimeMs);
+        return last < 0 ? segments : segments[..(last + 1)];
+    }
+}

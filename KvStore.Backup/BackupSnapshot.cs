@@ -1,0 +1,115 @@
+using Google.Protobuf;
+using KvStore.Backup.Targets;
+using KvStore.Storage;
+
+namespace KvStore.Backup;
+
+/// <summary>The objects that hold a snapshot of the state machine.</summary>
+/// <remarks>
+/// They share the folder <c>CLUSTER/snapshots/INDEX-TIME-RANDOM/</c>. Each <c>part-NUMBER-…</c> is an encoded
+/// <see cref="SnapshotChunk"/>. The <c>manifest-COUNT-…</c> is written last, and has the parts' names, one per line.
+/// </remarks>
+/// <param name="Folder">The prefix of the objects' names, with a final slash.</param>
+/// <param name="Index">The last log entry that the snapshot reflects.</param>
+/// <param name="TimeMs">The cluster time, in Unix milliseconds, at which the cluster had this state.</param>
+internal sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
+{
+    /// <summary>The manifest's name; null if the snapshot is still being written, or was abandoned.</summary>
+    public string? Manifest { get; init; }
+
+    /// <summary>All objects in the folder, with the manifest first.</summary>
+    public IReadOnlyList<BackupObject> Objects { get; init; } = [];
+
+    /// <summary>Whether the listing has the manifest, and as many parts as the manifest's name announces.</summary>
+    public bool IsComplete { get; init; }
+
+    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimeMs);
+
+    /// <summary>The stored size of all objects.</summary>
+    public long SizeBytes => Objects.Sum(item => item.SizeBytes);
+
+    /// <summary>Chooses the folder for a new snapshot.</summary>
+    public static BackupSnapshot Create(BackupLocation location, long index, long timeMs)
+    {
+        var folder = string.Create(
+            CultureInfo.InvariantCulture,
+            $"{location.ClusterId}/snapshots/{index:D16}-{timeMs}-{location.Random.Next()}/");
+        return new BackupSnapshot(folder, index, timeMs);
+    }
+
+    /// <summary>Returns the snapshots, complete or not, in a sorted listing.</summary>
+    public static IEnumerable<BackupSnapshot> ParseAll(IEnumerable<BackupObject> listing) => listing
+        .Where(item => VerifiedObjects.GetStem(item.Name) is not null)
+        .GroupBy(item => item.Name[..(item.Name.LastIndexOf('/') + 1)])
+        .Select(folder => Parse(folder.Key, [.. folder]))
+        .OfType<BackupSnapshot>();
+
+    /// <summary>Uploads one part and reads it back.</summary>
+    /// <inheritdoc cref="VerifiedObjects.WriteVerifiedAsync" path="/exception"/>
+    public Task<BackupObject> WritePartAsync(
+        BackupLocation location, SnapshotChunk chunk, CancellationToken cancellationToken)
+    {
+        var stem = string.Create(CultureInfo.InvariantCulture, $"{Folder}part-{chunk.Number:D6}");
+        return location.Target.WriteVerifiedAsync(stem, chunk.ToByteArray(), location.Random, cancellationToken);
+    }
+
+    /// <summary>Uploads the manifest, and returns the complete snapshot.</summary>
+    /// <inheritdoc cref="VerifiedObjects.WriteVerifiedAsync" path="/exception"/>
+    public async Task<BackupSnapshot> WriteManifestAsync(
+        BackupLocation location, IReadOnlyList<BackupObject> parts, CancellationToken cancellationToken)
+    {
+        var stem = string.Create(CultureInfo.InvariantCulture, $"{Folder}manifest-{parts.Count}");
+        var content = Encoding.ASCII.GetBytes(string.Join('\n', parts.Select(part => part.Name[Folder.Length..])));
+        var manifest = await location.Target.WriteVerifiedAsync(stem, content, location.Random, cancellationToken);
+        return this with { Manifest = manifest.Name, Objects = [manifest, .. parts], IsComplete = true };
+    }
+
+    /// <summary>Downloads the manifest, and returns the names of the parts in order.</summary>
+    /// <inheritdoc cref="VerifiedObjects.ReadVerifiedAsync" path="/exception"/>
+    public async Task<IReadOnlyList<string>> ReadPartNamesAsync(
+        IBackupTarget target, CancellationToken cancellationToken)
+    {
+        var content = await target.ReadVerifiedAsync(Manifest!, cancellationToken);
+        return [.. Encoding.ASCII.GetString(content).Split('\n').Select(name => Folder + name)];
+    }
+
+    private static BackupSnapshot? Parse(string folder, List<BackupObject> objects)
+    {
+        if (folder.Split('/') is not [_, "snapshots", var id, ""]
+            || NameFields.ParseNumbers(id.Split('-')) is not [var index, var timeMs, _]
+            || !NameFields.IsTime(timeMs))
+        {
+            return null;
+        }
+
+        // A part can be there twice, if its upload was repeated.
+        var partNumbers = new HashSet<long>();
+        string? manifest = null;
+        var partCount = 0L;
+        foreach (var item in objects)
+        {
+            if (item.Name[folder.Length..].Split('-') is not [var kind, var text, ..]
+                || NameFields.ParseNumbers([text]) is not [var number])
+            {
+                continue;
+            }
+
+            if (kind == "manifest")
+            {
+                manifest = item.Name;
+                partCount = number;
+            }
+            else
+            {
+                partNumbers.Add(number);
+            }
+        }
+
+        return new BackupSnapshot(folder, index, timeMs)
+        {
+            Manifest = manifest,
+            Objects = objects,
+            IsComplete = manifest is not null && partNumbers.Count == partCount,
+        };
+    }
+}

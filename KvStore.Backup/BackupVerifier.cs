@@ -1,0 +1,101 @@
+using KvStore.Backup.Targets;
+
+namespace KvStore.Backup;
+
+/// <summary>An object that is missing or damaged.</summary>
+/// <param name="Problem">A phrase that follows the name, such as <c>is missing</c>.</param>
+internal sealed record DamagedObject(string Name, string Problem);
+
+/// <summary>The outcome of verifying one cluster's backups.</summary>
+/// <param name="Intact">The history without the damaged objects. Its ranges are what can be restored.</param>
+/// <param name="ObjectCount">The number of objects that were checked.</param>
+/// <param name="SizeBytes">The stored size of those objects.</param>
+internal sealed record VerifyResult(
+    BackupHistory Intact, IReadOnlyList<DamagedObject> Damaged, int ObjectCount, long SizeBytes);
+
+/// <summary>Downloads every object of a history, and checks its hash and its content.</summary>
+internal static class BackupVerifier
+{
+    /// <summary>Verifies the backups of one cluster. It changes nothing, and the cluster can be running.</summary>
+    /// <param name="history">One of <see cref="BackupCatalog.GetHistories"/>.</param>
+    /// <exception cref="BackupException">A newer release wrote the backups.</exception>
+    /// <exception cref="BackupTargetException">The target failed.</exception>
+    public static async Task<VerifyResult> VerifyAsync(
+        IBackupTarget target,
+        BackupHistory history,
+        IProgress<BackupProgress>? progress,
+        CancellationToken cancellationToken)
+    {
+        var snapshots = history.Snapshots.Concat(history.IncompleteSnapshots.Where(HasManifest)).ToList();
+        var totalBytes = snapshots.Sum(snapshot => snapshot.SizeBytes)
+            + history.Segments.Sum(segment => segment.Object.SizeBytes);
+        var damaged = new List<(string Owner, DamagedObject Object)>(); // The owner is a manifest or a segment.
+        var doneBytes = 0L;
+        var objectCount = 0;
+        foreach (var snapshot in snapshots)
+        {
+            IReadOnlyList<string> parts = [];
+            await CheckAsync(
+                snapshot.Manifest!, async () => parts = await snapshot.ReadPartNamesAsync(target, cancellationToken));
+            foreach (var (position, part) in parts.Index())
+            {
+                await CheckAsync(snapshot.Manifest!, () => target.ReadVerifiedAsync(part, cancellationToken));
+                var partBytes = snapshot.SizeBytes * (position + 1) / parts.Count;
+                progress?.Report(new BackupProgress(BackupPhase.Snapshot, doneBytes + partBytes, totalBytes));
+            }
+
+            doneBytes += snapshot.SizeBytes;
+        }
+
+        foreach (var segment in history.Segments)
+        {
+            await CheckSegmentAsync(segment);
+            doneBytes += segment.Object.SizeBytes;
+            progress?.Report(new BackupProgress(BackupPhase.Log, doneBytes, totalBytes));
+        }
+
+        // A running cluster has meanwhile merged segments and deleted expired objects, which is no damage.
+        var current = await BackupHistory.LoadAsync(target, history.ClusterId, cancellationToken);
+        var listed = current.Snapshots.Concat(current.IncompleteSnapshots).Select(snapshot => snapshot.Manifest)
+            .Concat(current.Segments.Select(segment => segment.Name))
+            .ToHashSet();
+        var lastIndex = history.Segments.Select(segment => segment.LastIndex).DefaultIfEmpty().Max();
+        var merged = current.Segments.Except(history.Segments)
+            .Where(segment => segment.FirstIndex <= lastIndex)
+            .ToList();
+        foreach (var segment in merged)
+        {
+            await CheckSegmentAsync(segment);
+        }
+
+        var failed = damaged.Select(damage => damage.Owner).ToHashSet();
+        var intact = snapshots.Where(snapshot => !failed.Contains(snapshot.Manifest!))
+            .SelectMany(snapshot => snapshot.Objects)
+            .Concat(history.Segments.Concat(merged).Select(segment => segment.Object))
+            .Where(item => !failed.Contains(item.Name));
+        return new VerifyResult(
+            new BackupHistory(history.ClusterId, [.. intact]),
+            [.. damaged.Where(damage => listed.Contains(damage.Owner)).Select(damage => damage.Object)],
+            objectCount,
+            totalBytes);
+
+        Task CheckSegmentAsync(LogSegment segment) => CheckAsync(
+            segment.Name, async () => segment.Decode(await target.ReadVerifiedAsync(segment.Name, cancellationToken)));
+
+        async Task CheckAsync(string owner, Func<Task> read)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            objectCount++;
+            try
+            {
+                await read();
+            }
+            catch (DamagedObjectException e)
+            {
+                damaged.Add((owner, new DamagedObject(e.Name, e.Problem)));
+            }
+        }
+    }
+
+    private static bool HasManifest(BackupSnapshot snapshot) => snapshot.Manifest is not null;
+}

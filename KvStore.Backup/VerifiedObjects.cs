@@ -1,0 +1,160 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Compression;
+using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using KvStore.Backup.Targets;
+
+namespace KvStore.Backup;
+
+/// <summary>Writes and reads objects without trusting the target to keep them intact.</summary>
+/// <remarks>
+/// An object consists of a version byte, the length of its content (32 bits, little-endian), and the content compressed
+/// with Brotli. Its name ends with a random number, so that no two uploads share a name, and with the object's SHA-256.
+/// </remarks>
+internal static class VerifiedObjects
+{
+    private const byte Version = 1;
+    private const int HeaderBytes = 1 + sizeof(int);
+    private const int HashDigits = 2 * SHA256.HashSizeInBytes;
+    private const int NonceDigits = 8;
+    private const int BrotliQuality = 0;
+    private const int BrotliWindowBits = 18;
+    private const int ReadAheadCount = 4;
+
+    /// <summary>Uploads an object and reads it back.</summary>
+    /// <param name="stem">The beginning of the object's name.</param>
+    /// <exception cref="DamagedObjectException">The target did not return what was written.</exception>
+    /// <exception cref="BackupTargetException">The target failed.</exception>
+    public static async Task<BackupObject> WriteVerifiedAsync(
+        this IBackupTarget target,
+        string stem,
+        ReadOnlyMemory<byte> content,
+        Random random,
+        CancellationToken cancellationToken)
+    {
+        var buffer = ArrayPool<byte>.Shared.Rent(HeaderBytes + BrotliEncoder.GetMaxCompressedLength(content.Length));
+        var stored = buffer.AsMemory(0, Encode(content.Span, buffer));
+        var name = $"{stem}-{random.GetHexString(NonceDigits, lowercase: true)}-{ComputeHash(stored.Span)}";
+        await target.PutAsync(name, stored, cancellationToken);
+        var copy = await target.GetAsync(name, cancellationToken);
+        var isIntact = copy is not null && stored.Span.SequenceEqual(copy);
+        ArrayPool<byte>.Shared.Return(buffer); // Not after an exception, when the upload may still be reading it.
+        if (!isIntact)
+        {
+            await target.DeleteIfDamagedAsync(name, cancellationToken);
+            throw new DamagedObjectException(name, $"was not stored correctly by {target.Location}");
+        }
+
+        return new BackupObject(name, stored.Length);
+    }
+
+    /// <summary>Downloads an object, checks its hash, and returns its content.</summary>
+    /// <exception cref="DamagedObjectException">The object is missing or damaged.</exception>
+    /// <exception cref="BackupException">A newer release wrote the object.</exception>
+    /// <exception cref="BackupTargetException">The target failed.</exception>
+    public static async Task<byte[]> ReadVerifiedAsync(
+        this IBackupTarget target, string name, CancellationToken cancellationToken) =>
+        Decode(name, await target.GetIntactAsync(name, cancellationToken));
+
+    /// <summary>Returns the contents of several objects in order, and downloads a few ahead.</summary>
+    /// <inheritdoc cref="ReadVerifiedAsync" path="/exception"/>
+    public static async IAsyncEnumerable<byte[]> ReadAllVerifiedAsync(
+        this IBackupTarget target,
+        IReadOnlyList<string> names,
+        [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var downloads = new Queue<Task<byte[]>>();
+        try
+        {
+            for (var next = 0; next < names.Count || downloads.Count > 0;)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                while (next < names.Count && downloads.Count < ReadAheadCount)
+                {
+                    downloads.Enqueue(target.ReadVerifiedAsync(names[next++], abandoned.Token));
+                }
+
+                yield return await downloads.Dequeue();
+            }
+        }
+        finally
+        {
+            abandoned.Cancel();
+            foreach (Task download in downloads)
+            {
+                await download.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+    }
+
+    /// <summary>Downloads an object and checks its hash, but does not decompress it.</summary>
+    /// <exception cref="DamagedObjectException">The object is missing or damaged.</exception>
+    /// <exception cref="BackupTargetException">The target failed.</exception>
+    public static async Task<byte[]> GetIntactAsync(
+        this IBackupTarget target, string name, CancellationToken cancellationToken)
+    {
+        var stored = await target.GetAsync(name, cancellationToken);
+        if (stored is not null && !MatchesName(stored, name))
+        {
+            stored = await target.GetAsync(name, cancellationToken); // The download may have been at fault.
+        }
+
+        if (stored is null || !MatchesName(stored, name))
+        {
+            throw new DamagedObjectException(name, stored is null ? "is missing" : "does not match its SHA-256");
+        }
+
+        return stored;
+    }
+
+    /// <summary>Deletes an object if two downloads return the same wrong bytes.</summary>
+    /// <remarks>One bad download proves nothing, and another node may have read the object and rely on it.</remarks>
+    public static async Task DeleteIfDamagedAsync(
+        this IBackupTarget target, string name, CancellationToken cancellationToken)
+    {
+        if (await target.GetAsync(name, cancellationToken) is { } first
+            && !MatchesName(first, name)
+            && await target.GetAsync(name, cancellationToken) is { } second
+            && first.AsSpan().SequenceEqual(second))
+        {
+            await target.DeleteAsync(name, cancellationToken);
+        }
+    }
+
+    /// <summary>Returns the stem with which an object was written; null if the name has another form.</summary>
+    public static string? GetStem(string name)
+    {
+        var length = name.Length - (NonceDigits + HashDigits + 2);
+        return length > 0 && name[length] == '-' && name[^(HashDigits + 1)] == '-' ? name[..length] : null;
+    }
+
+    private static string ComputeHash(ReadOnlySpan<byte> stored) => Convert.ToHexStringLower(SHA256.HashData(stored));
+
+    private static bool MatchesName(byte[] stored, string name) =>
+        name.EndsWith(ComputeHash(stored), StringComparison.Ordinal);
+
+    private static int Encode(ReadOnlySpan<byte> content, Span<byte> stored)
+    {
+        stored[0] = Version;
+        BinaryPrimitives.WriteInt32LittleEndian(stored[1..], content.Length);
+        return BrotliEncoder.TryCompress(content, stored[HeaderBytes..], out var bytes, BrotliQuality, BrotliWindowBits)
+            ? HeaderBytes + bytes
+            : throw new InvalidOperationException("The buffer for the compressed object is too small.");
+    }
+
+    private static byte[] Decode(string name, byte[] stored)
+    {
+        if (stored is not [Version, _, _, _, _, ..])
+        {
+            throw new BackupException($"The backup object {name} was written by a newer release. Use that release.");
+        }
+
+        var content = GC.AllocateUninitializedArray<byte>(BinaryPrimitives.ReadInt32LittleEndian(stored.AsSpan(1)));
+        var isDecoded = BrotliDecoder.TryDecompress(stored.AsSpan(HeaderBytes), content, out var bytes);
+        return isDecoded && bytes == content.Length
+            ? content
+            : throw new DamagedObjectException(name, "cannot be decompressed");
+    }
+}

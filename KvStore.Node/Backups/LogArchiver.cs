@@ -1,0 +1,287 @@
+using Google.Protobuf;
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Storage;
+
+namespace KvStore.Node.Backups;
+
+/// <summary>Copies the committed log to the target during one term as leader.</summary>
+/// <remarks>
+/// Segments are written one at a time, and each is read back before the next begins. Whatever precedes a segment has
+/// therefore been checked, so a new leader checks only the last one. The properties are thread-safe.
+/// </remarks>
+internal sealed class LogArchiver(BackupContext context)
+{
+    private const long Unknown = -1;
+    private const long MsPerHour = 3_600_000;
+
+    // A segment is small if it has less than this part of the full size.
+    private const int SmallSegmentDivisor = 16;
+
+    // The small segments since the last merge, and their entries. Uploading those entries once more as one segment
+    // reduces a day of light writes from 86,400 objects to 288.
+    private readonly List<LogSegment> _smallSegments = [];
+    private readonly MemoryStream _entries = new();
+
+    private long _archivedIndex = Unknown;
+    private long _completeUntilMs = context.NowMs; // Everything that was committed by this time is archived.
+    private long _restartIndex;
+    private volatile string? _failure;
+
+    /// <summary>The index after which the archive continues; null until the end of the archive is known.</summary>
+    public long? ArchivedIndex => Volatile.Read(ref _archivedIndex) is >= 0 and var index ? index : null;
+
+    /// <summary>Where the archive resumed after its last gap in this term; 0 if there was none.</summary>
+    public long RestartIndex => Volatile.Read(ref _restartIndex);
+
+    /// <summary>Why the last attempt failed; null if it succeeded.</summary>
+    public string? Failure => _failure;
+
+    /// <summary>
+    /// How long the oldest committed entry that is not archived has waited in this term, overestimated by up to one
+    /// interval; zero if there is none.
+    /// </summary>
+    public TimeSpan Lag => context.Status.CommitIndex <= ArchivedIndex
+        ? TimeSpan.Zero
+        : TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - Volatile.Read(ref _completeUntilMs)));
+
+    /// <summary>The names of small segments that a larger one has replaced, and that can be deleted.</summary>
+    public ConcurrentQueue<string> MergedSegments { get; } = new();
+
+    private IBackupTarget Target => context.Location.Target;
+
+    /// <summary>Archives until it is canceled, and retries whatever fails.</summary>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        for (var failureCount = 0; ;)
+        {
+            var startedAt = context.Time.GetTimestamp();
+            TimeSpan pause;
+            try
+            {
+                if (ArchivedIndex is null)
+                {
+                    await ResumeAsync(cancellationToken);
+                }
+
+                var hasMore = await ArchiveAsync(cancellationToken);
+                var elapsed = context.Time.GetElapsedTime(startedAt);
+                pause = hasMore ? TimeSpan.Zero : context.Options.ArchiveInterval - elapsed;
+                failureCount = 0;
+                _failure = null;
+            }
+            catch (Exception e) when (e is IOException or StorageException)
+            {
+                context.OnFailure(e);
+                if (failureCount++ == 0)
+                {
+                    context.Log.ArchivingFailed(e.Message);
+                }
+
+                _failure = e.Message;
+                pause = context.GetRetryDelay(failureCount);
+            }
+
+            await context.DelayAsync(pause, cancellationToken);
+        }
+    }
+
+    /// <summary>After <see cref="RunAsync"/>, makes one attempt to archive the remaining entries.</summary>
+    public async Task FlushAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (ArchivedIndex is not null && _failure is null)
+            {
+                await ArchiveAsync(cancellationToken);
+            }
+        }
+        catch (Exception e) when (e is IOException or StorageException)
+        {
+            context.OnFailure(e); // The next leader archives these entries.
+        }
+    }
+
+    /// <summary>Writes the next segment, if there are new entries.</summary>
+    /// <returns>Whether more entries are waiting.</returns>
+    private async Task<bool> ArchiveAsync(CancellationToken cancellationToken)
+    {
+        var nowMs = context.NowMs;
+        var firstIndex = _archivedIndex + 1;
+        var (reader, format) = await context.QueryAsync(
+            replica => (replica.OpenCommittedLog(firstIndex), replica.Raft.Format));
+        if (reader is null)
+        {
+            context.Log.BackupGap(firstIndex);
+            await RestartAsync();
+            return true;
+        }
+
+        // A merged segment has one format, and a restore to before an upgrade must be readable by the old release.
+        if (_smallSegments is [var oldest, ..] && oldest.Format != format)
+        {
+            ForgetSmallSegments();
+        }
+
+        var offset = (int)_entries.Length;
+        Entry? last;
+        try
+        {
+            // The view is closed before the upload, so that a slow target does not keep the store's files alive.
+            using (reader)
+            {
+                last = reader.CopyTo(_entries, context.Options.SegmentBytes - offset);
+            }
+
+            if (last is not null)
+            {
+                await WriteSegmentAsync(offset, last, format, cancellationToken);
+            }
+        }
+        catch
+        {
+            _entries.SetLength(offset);
+            throw;
+        }
+
+        var hasMore = last?.Index < reader.LastIndex;
+        Volatile.Write(ref _completeUntilMs, hasMore ? last!.TimeMs : nowMs);
+        return hasMore;
+    }
+
+    /// <param name="offset">Where the new entries start in the buffer.</param>
+    private async Task WriteSegmentAsync(int offset, Entry last, int format, CancellationToken cancellationToken)
+    {
+        var options = context.Options;
+        var isSmall = _entries.Length - offset < options.SegmentBytes / SmallSegmentDivisor
+            && _entries.Length < options.SegmentBytes / 2
+            && _smallSegments.Count + 1 < options.MaxSmallSegments;
+        var firstIndex = !isSmall && _smallSegments is [var oldest, ..] ? oldest.FirstIndex : _archivedIndex + 1;
+        var bytes = _entries.GetBuffer().AsMemory((isSmall ? offset : 0)..(int)_entries.Length);
+        var count = (int)(last.Index - firstIndex + 1);
+        var slice = new LogSlice(firstIndex, count, UnsafeByteOperations.UnsafeWrap(bytes));
+        var segment = await LogSegment.WriteAsync(context.Location, slice, last.TimeMs, format, cancellationToken);
+        AdvanceTo(last.Index);
+        if (isSmall)
+        {
+            _smallSegments.Add(segment);
+        }
+        else
+        {
+            _smallSegments.ForEach(small => MergedSegments.Enqueue(small.Name));
+            ForgetSmallSegments();
+        }
+    }
+
+    // Continues after the last segment or, if the log no longer reaches back to that, after the last snapshot.
+    private async Task ResumeAsync(CancellationToken cancellationToken)
+    {
+        var expectedIndex = await context.QueryAsync(static replica => replica.Raft.ArchivedIndex);
+        var endIndex = await FindEndAsync(await ListRecentSegmentsAsync(cancellationToken), cancellationToken);
+        if (!await CanContinueAfterAsync(endIndex))
+        {
+            var history = await BackupHistory.LoadAsync(Target, context.Location.ClusterId, cancellationToken);
+            endIndex ??= await FindEndAsync(history.Segments, cancellationToken);
+            if (!await CanContinueAfterAsync(endIndex) && history.Snapshots is [.., var snapshot])
+            {
+                endIndex = Math.Max(endIndex ?? 0, snapshot.Index);
+            }
+        }
+
+        if ((endIndex ?? 0) < expectedIndex)
+        {
+            context.Log.ArchiveNotShared(expectedIndex, Target.Location);
+        }
+
+        if (endIndex is { } index)
+        {
+            AdvanceTo(index);
+        }
+        else
+        {
+            await RestartAsync();
+        }
+
+        context.Log.ArchivingStarted(Target.Location, _archivedIndex + 1);
+    }
+
+    // After a failover in a busy cluster, the log cannot wait for a listing of the whole history.
+    private async Task<IEnumerable<LogSegment>> ListRecentSegmentsAsync(CancellationToken cancellationToken)
+    {
+        var nowMs = context.NowMs;
+        var objects = new List<BackupObject>();
+        foreach (var timeMs in (long[])[nowMs - MsPerHour, nowMs])
+        {
+            var prefix = LogSegment.GetHourPrefix(context.Location.ClusterId, timeMs);
+            objects.AddRange(await Target.ListAsync(prefix, cancellationToken));
+        }
+
+        return objects.Select(LogSegment.Parse).OfType<LogSegment>();
+    }
+
+    /// <summary>Returns the last index of the last intact segment; null if there is none.</summary>
+    private async Task<long?> FindEndAsync(IEnumerable<LogSegment> segments, CancellationToken cancellationToken)
+    {
+        foreach (var segment in segments.OrderByDescending(segment => segment.LastIndex))
+        {
+            try
+            {
+                var entries = segment.Decode(await Target.ReadVerifiedAsync(segment.Name, cancellationToken));
+                await ThrowIfNotInLogAsync(entries[^1]);
+                return segment.LastIndex;
+            }
+            catch (DamagedObjectException e)
+            {
+                // Its writer failed before it could read it back. If it stayed, listings would hide the hole.
+                context.OnFailure(e);
+                await Target.DeleteIfDamagedAsync(segment.Name, cancellationToken);
+            }
+        }
+
+        return null;
+    }
+
+    // If all data directories are restored from copies, the cluster keeps its ID but reuses indexes. Continuing would
+    // join two histories that do not belong together.
+    private async Task ThrowIfNotInLogAsync(Entry archived)
+    {
+        var (reader, term) = await context.QueryAsync(replica =>
+            (replica.OpenCommittedLog(archived.Index, archived.Index), replica.Raft.Terms.TermAt(archived.Index)));
+        using (reader)
+        {
+            // Only the term is known of a compacted entry.
+            var timeMs = reader is null ? archived.TimeMs : reader.CopyTo(new MemoryStream(), maxBytes: 1)?.TimeMs;
+            if (term != archived.Term || timeMs != archived.TimeMs)
+            {
+                throw new BackupException(
+                    $"{Target.Location} has entry {archived.Term}-{archived.Index} of cluster "
+                    + $"{context.Location.ClusterId}, which this leader has not committed. If the data directories "
+                    + "were restored from copies, choose a new BACKUP_URL.");
+            }
+        }
+    }
+
+    private async Task<bool> CanContinueAfterAsync(long? index) =>
+        index + 1 >= await context.QueryAsync(static replica => replica.Raft.FirstIndex);
+
+    // Skips to the applied index, which is where the next snapshot will be at the earliest.
+    private async Task RestartAsync()
+    {
+        var index = await context.QueryAsync(static replica => replica.RefreshStatus().AppliedIndex);
+        ForgetSmallSegments();
+        AdvanceTo(index);
+        Volatile.Write(ref _restartIndex, index);
+    }
+
+    private void AdvanceTo(long index)
+    {
+        Volatile.Write(ref _archivedIndex, index);
+        context.ReleaseLog(index);
+    }
+
+    private void ForgetSmallSegments()
+    {
+        _smallSegments.Clear();
+        _entries.SetLength(0);
+    }
+}

@@ -1,0 +1,196 @@
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Storage;
+
+namespace KvStore.Node.Backups;
+
+/// <summary>Takes snapshots and deletes expired backups during one term as leader.</summary>
+/// <remarks>
+/// A snapshot is due when the last one is too old or damaged, when the archived log does not continue one, and when an
+/// operator asks. The properties are thread-safe.
+/// </remarks>
+/// <param name="requests">The operators who wait for a snapshot.</param>
+internal sealed class SnapshotScheduler(
+    BackupContext context, LogArchiver archiver, ConcurrentQueue<TaskCompletionSource<BackupSnapshot>> requests)
+{
+    private readonly SnapshotUploader _uploader = new(context);
+    private readonly Queue<string> _abandonedParts = [];
+    private readonly HashSet<string> _damagedFolders = [];
+    private readonly long _startedAtMs = context.NowMs;
+    private long? _nextListingAtMs;
+    private long _listedRestartIndex;
+    private volatile BackupSnapshot? _latest;
+    private volatile string? _failure;
+    private volatile string? _damage;
+    private volatile bool _hasGap;
+
+    /// <summary>The age of the last snapshot or, if none is known, the time since this term began.</summary>
+    public TimeSpan Age => TimeSpan.FromMilliseconds(Math.Max(0, context.NowMs - (_latest?.TimeMs ?? _startedAtMs)));
+
+    /// <summary>What an operator should know; null if all is well.</summary>
+    public string? Problem => _failure ?? _damage ?? (_hasGap
+        ? "The backups have a gap. New writes can be restored once the snapshot that is being taken is complete."
+        : null);
+
+    private IBackupTarget Target => context.Location.Target;
+
+    /// <summary>Works until it is canceled, and retries whatever fails.</summary>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        for (var failureCount = 0; ;)
+        {
+            try
+            {
+                await RunDueWorkAsync(cancellationToken);
+                failureCount = 0;
+                _failure = null;
+            }
+            catch (Exception e) when (e is IOException or StorageException)
+            {
+                context.OnFailure(e);
+                if (failureCount++ == 0)
+                {
+                    context.Log.BackupMaintenanceFailed(e.Message);
+                }
+
+                _failure = $"A snapshot or the deletion of old backups failed. {e.Message}";
+                _nextListingAtMs = null;
+                FailRequests(e.Message);
+            }
+
+            await context.DelayAsync(context.GetRetryDelay(failureCount + 1), cancellationToken);
+        }
+    }
+
+    private async Task RunDueWorkAsync(CancellationToken cancellationToken)
+    {
+        // The archiver goes first. It checks that the target belongs to this log, and the log that follows a snapshot
+        // must be archived while the snapshot is being written.
+        if (archiver.ArchivedIndex is null)
+        {
+            if (archiver.Failure is { } failure)
+            {
+                FailRequests(failure);
+            }
+
+            return;
+        }
+
+        while (_abandonedParts.TryPeek(out var name))
+        {
+            await Target.DeleteAsync(name, cancellationToken);
+            _abandonedParts.Dequeue();
+        }
+
+        while (archiver.MergedSegments.TryDequeue(out var name))
+        {
+            await Target.DeleteAsync(name, cancellationToken); // If this fails, retention deletes the segment.
+        }
+
+        var isListingDue = !(context.NowMs < _nextListingAtMs) || archiver.RestartIndex != _listedRestartIndex;
+        var history = isListingDue ? await InspectTargetAsync(cancellationToken) : null;
+        if (_latest is null || _hasGap || Age >= context.Options.SnapshotInterval || !requests.IsEmpty)
+        {
+            await TakeSnapshotAsync(cancellationToken);
+            history = await InspectTargetAsync(cancellationToken);
+        }
+
+        if (history is not null)
+        {
+            await PruneAsync(history, cancellationToken);
+        }
+    }
+
+    // Lists the target, and finds out whether the end of the archive can be restored.
+    private async Task<BackupHistory> InspectTargetAsync(CancellationToken cancellationToken)
+    {
+        var restartIndex = archiver.RestartIndex;
+        var archivedIndex = archiver.ArchivedIndex;
+        var history = await BackupHistory.LoadAsync(Target, context.Location.ClusterId, cancellationToken);
+        var latest = history.Snapshots is [.., var last] ? last : null;
+
+        // The snapshot's writer may have failed before it read the manifest back.
+        var isIntact = latest is not null
+            && await CheckAsync(latest, () => latest.ReadPartNamesAsync(Target, cancellationToken));
+        _latest = isIntact ? latest : null;
+        _hasGap = history.Ranges is [.., var range] && range.LastIndex < archivedIndex;
+        _damagedFolders.IntersectWith(history.Snapshots.Select(snapshot => snapshot.Folder));
+        _damage = _damagedFolders.Count > 0 ? _damage : null;
+        _listedRestartIndex = restartIndex;
+        _nextListingAtMs = context.NowMs + (long)context.Options.PruneInterval.TotalMilliseconds;
+        return history;
+    }
+
+    private async Task TakeSnapshotAsync(CancellationToken cancellationToken)
+    {
+        // A later request must see a later state, so it waits for the next snapshot.
+        var requestCount = requests.Count;
+        var snapshot = await _uploader.WriteAsync(_abandonedParts, cancellationToken);
+        _latest = snapshot;
+        _hasGap = false;
+        context.Log.BackupSnapshotWritten(snapshot.Index, snapshot.SizeBytes);
+        for (; requestCount > 0 && requests.TryDequeue(out var request); requestCount--)
+        {
+            request.SetResult(snapshot);
+        }
+    }
+
+    private async Task PruneAsync(BackupHistory history, CancellationToken cancellationToken)
+    {
+        // Older snapshots go only when the one that replaces them has just been read in full.
+        BackupSnapshot? verifiedBase = null;
+        var windowStartMs = context.NowMs - (long)context.Options.Retention.TotalMilliseconds;
+        foreach (var candidate in Retention.GetBaseCandidates(history, windowStartMs))
+        {
+            if (await CheckAsync(candidate, () => _uploader.VerifyAsync(candidate, cancellationToken)))
+            {
+                verifiedBase = candidate;
+                break;
+            }
+        }
+
+        var expired = Retention.FindExpired(history, verifiedBase).ToList();
+        foreach (var name in expired)
+        {
+            await Target.DeleteAsync(name, cancellationToken);
+        }
+
+        if (expired.Count > 0)
+        {
+            context.Log.BackupsPruned(expired.Count);
+        }
+    }
+
+    /// <summary>Reads from a snapshot, unless it is known to be damaged, and returns whether that worked.</summary>
+    private async Task<bool> CheckAsync(BackupSnapshot snapshot, Func<Task> read)
+    {
+        if (_damagedFolders.Contains(snapshot.Folder))
+        {
+            return false;
+        }
+
+        try
+        {
+            await read();
+            return true;
+        }
+        catch (DamagedObjectException e)
+        {
+            context.OnFailure(e);
+            context.Log.BackupSnapshotDamaged(snapshot.Index, e.Message);
+            _damagedFolders.Add(snapshot.Folder);
+            _damage = $"{e.Message} Run 'kvstore backup verify', and check the storage behind BACKUP_URL. "
+                + $"Deleting {snapshot.Folder} clears this alarm within an hour.";
+            _nextListingAtMs = null;
+            return false;
+        }
+    }
+
+    private void FailRequests(string reason)
+    {
+        while (requests.TryDequeue(out var request))
+        {
+            request.SetException(new BackupException(reason));
+        }
+    }
+}

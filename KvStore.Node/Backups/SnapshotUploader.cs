@@ -1,0 +1,110 @@
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+
+namespace KvStore.Node.Backups;
+
+/// <summary>Streams snapshots to the target and reads them back, slowly enough that clients do not notice.</summary>
+internal sealed class SnapshotUploader(BackupContext context)
+{
+    private const int MaxAttemptsPerObject = 4;
+
+    // The share of one processor's time that the work may take, depending on whether clients are writing much.
+    private const double BusyDutyCycle = 0.03;
+    private const double QuietDutyCycle = 0.3;
+    private const int BusyEntriesPerSecond = 100;
+
+    // What one core needs to download and hash a byte, which cannot be timed apart from the wait for the network.
+    private const double TransferSecondsPerByte = 1.0 / (500 << 20);
+
+    private long _sampledAt = context.Time.GetTimestamp();
+    private long _sampledIndex = context.Status.CommitIndex;
+
+    /// <summary>Writes a snapshot that includes all entries that are committed now.</summary>
+    /// <param name="abandoned">After a failure, receives the names of the parts that were written.</param>
+    public async Task<BackupSnapshot> WriteAsync(Queue<string> abandoned, CancellationToken cancellationToken)
+    {
+        var commitIndex = await context.QueryAsync(static replica => replica.Raft.CommitIndex);
+        while (context.Status.AppliedIndex < commitIndex)
+        {
+            await context.DelayAsync(context.Options.ArchiveInterval / 10, cancellationToken);
+            commitIndex = await context.QueryAsync(replica => replica.GetApplyTarget(commitIndex));
+        }
+
+        var location = context.Location;
+        var parts = new List<BackupObject>();
+        BackupSnapshot? snapshot = null;
+        try
+        {
+            var partBytes = context.Options.PartBytes;
+            using var reader = await context.QueryAsync(replica => replica.OpenAppliedBackup(partBytes));
+            while (true)
+            {
+                var startedAt = context.Time.GetTimestamp();
+                var chunk = reader.ReadChunk();
+                snapshot ??= BackupSnapshot.Create(location, chunk.Index, chunk.TimeMs);
+
+                // The first attempt compresses and hashes the part before it returns its task.
+                var upload = RetryAsync(
+                    () => snapshot.WritePartAsync(location, chunk, cancellationToken), cancellationToken);
+                var workTime = context.Time.GetElapsedTime(startedAt);
+                parts.Add(await upload);
+                if (chunk.IsLast)
+                {
+                    break;
+                }
+
+                await ThrottleAsync(workTime, 2 * parts[^1].SizeBytes, cancellationToken);
+            }
+        }
+        catch
+        {
+            parts.ForEach(part => abandoned.Enqueue(part.Name));
+            throw;
+        }
+
+        // From here on the parts must stay, because an upload that seems to fail can still take effect.
+        return await RetryAsync(
+            () => snapshot.WriteManifestAsync(location, parts, cancellationToken), cancellationToken);
+    }
+
+    /// <summary>Downloads a whole snapshot and checks its hashes.</summary>
+    /// <exception cref="DamagedObjectException">The snapshot is damaged.</exception>
+    public async Task VerifyAsync(BackupSnapshot snapshot, CancellationToken cancellationToken)
+    {
+        var target = context.Location.Target;
+        foreach (var part in await snapshot.ReadPartNamesAsync(target, cancellationToken))
+        {
+            var stored = await target.GetIntactAsync(part, cancellationToken);
+            await ThrottleAsync(TimeSpan.Zero, stored.Length, cancellationToken);
+        }
+    }
+
+    // One failed request must not discard hours of work.
+    private async Task<T> RetryAsync<T>(Func<Task<T>> write, CancellationToken cancellationToken)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await write();
+            }
+            catch (IOException e) when (attempt < MaxAttemptsPerObject)
+            {
+                context.OnFailure(e);
+                await context.DelayAsync(context.GetRetryDelay(attempt), cancellationToken);
+            }
+        }
+    }
+
+    private Task ThrottleAsync(TimeSpan workTime, long transferredBytes, CancellationToken cancellationToken)
+    {
+        var commitIndex = context.Status.CommitIndex;
+        var seconds = Math.Max(0.1, context.Time.GetElapsedTime(_sampledAt).TotalSeconds);
+        var dutyCycle = commitIndex - _sampledIndex > BusyEntriesPerSecond * seconds ? BusyDutyCycle : QuietDutyCycle;
+        _sampledAt = context.Time.GetTimestamp();
+        _sampledIndex = commitIndex;
+
+        var cost = workTime + TimeSpan.FromSeconds(transferredBytes * TransferSecondsPerByte);
+        return context.DelayAsync(cost * ((1 / dutyCycle) - 1), cancellationToken);
+    }
+}

@@ -1,0 +1,72 @@
+using KvStore.Backup.Targets;
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Node.Configuration;
+
+/// <summary>The settings of continuous backups. Those without an environment variable differ only in tests.</summary>
+internal sealed record BackupOptions
+{
+    private const double MaxHours = 24 * 365 * 100;
+    private const int DefaultMaxLogMb = 256;
+
+    /// <summary><c>BACKUP_URL</c>: where the backups go. All nodes must use the same target.</summary>
+    public required IBackupTarget Target { get; init; }
+
+    /// <summary><c>BACKUP_INTERVAL_HOURS</c>: the time between scheduled snapshots.</summary>
+    public TimeSpan SnapshotInterval { get; init; } = TimeSpan.FromDays(1);
+
+    /// <summary><c>BACKUP_RETENTION_HOURS</c>: how far back a restore must be possible.</summary>
+    public TimeSpan Retention { get; init; } = TimeSpan.FromDays(7);
+
+    /// <summary><c>BACKUP_MAX_LOG_MB</c>, in bytes: see <see cref="RaftLimits.MaxUnarchivedLogBytes"/>.</summary>
+    public long MaxLogBytes { get; init; } = (long)DefaultMaxLogMb << 20;
+
+    /// <summary>How often new entries are archived, and how often the background tasks look for work.</summary>
+    public TimeSpan ArchiveInterval { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>How often the leader lists the target and deletes what has expired.</summary>
+    public TimeSpan PruneInterval { get; init; } = TimeSpan.FromHours(1);
+
+    /// <summary>How long a committed write may wait for the archive before the alarm is raised.</summary>
+    public TimeSpan AlarmDelay { get; init; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>The size at which a log segment is complete, before compression.</summary>
+    public int SegmentBytes { get; init; } = 16 << 20;
+
+    /// <summary>The number of small segments after which they are replaced with one.</summary>
+    public int MaxSmallSegments { get; init; } = 300;
+
+    /// <summary>The size of a snapshot's parts, before compression.</summary>
+    public int PartBytes { get; init; } = 2 << 20;
+
+    /// <summary>Reads the <c>BACKUP_…</c> settings. Invalid values record errors.</summary>
+    /// <returns>Null if <c>BACKUP_URL</c> is not set, or is invalid.</returns>
+    public static BackupOptions? Read(SettingsReader settings)
+    {
+        var interval = settings.GetNumber("BACKUP_INTERVAL_HOURS", 0.001, MaxHours, 24, "the hours between snapshots");
+        var retention = settings.GetNumber(
+            "BACKUP_RETENTION_HOURS", 0.001, MaxHours, 7 * 24, "how many hours back a restore is possible");
+        var maxLogMb = settings.GetInteger(
+            "BACKUP_MAX_LOG_MB", 1, 1 << 16, DefaultMaxLogMb, "how many MiB of log a node keeps for a slow target");
+        if (settings.GetString(BackupSettingException.UrlSetting) is not { } url)
+        {
+            return null;
+        }
+
+        try
+        {
+            return new BackupOptions
+            {
+                Target = BackupTarget.Create(url, settings.GetString),
+                SnapshotInterval = TimeSpan.FromHours(interval),
+                Retention = TimeSpan.FromHours(retention),
+                MaxLogBytes = (long)maxLogMb << 20,
+            };
+        }
+        catch (BackupSettingException e)
+        {
+            settings.AddError(e.Name, e.Expected, isSecret: true);
+            return null;
+        }
+    }
+}

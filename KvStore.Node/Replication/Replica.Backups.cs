@@ -1,0 +1,20 @@
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <content>What continuous backups read. All of it is committed, so it is correct whoever leads by now.</content>
+internal sealed partial class Replica
+{
+    /// <summary>Opens the committed entries in an inclusive range; null if the first one has been compacted.</summary>
+    public LogReader? OpenCommittedLog(long firstIndex, long lastIndex = long.MaxValue)
+    {
+        var committedIndex = Math.Min(_raft.CommitIndex, _raft.PersistedIndex);
+        return firstIndex < _raft.FirstIndex ? null : _store.OpenLog(firstIndex, Math.Min(lastIndex, committedIndex));
+    }
+
+    /// <inheritdoc cref="NodeStore.GetApplyTarget"/>
+    public long GetApplyTarget(long index) => _store.GetApplyTarget(index);
+
+    /// <inheritdoc cref="NodeStore.OpenAppliedBackup"/>
+    public SnapshotReader OpenAppliedBackup(int chunkBytes) => _store.OpenAppliedBackup(_clock.NowMs, chunkBytes);
+}

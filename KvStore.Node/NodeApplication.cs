@@ -85,6 +85,7 @@ internal static class NodeApplication
         app.MapWriteReportEndpoints();
         app.MapConfigEndpoints();
         app.MapAdminEndpoints();
+        app.MapScrubEndpoints();
         app.MapReplicateEndpoint();
         return app;
     }
@@ -122,6 +123,8 @@ internal static class NodeApplication
         services.AddSingleton<RedisListener>();
         services.AddHostedService(provider => provider.GetRequiredService<RedisListener>());
         services.AddSingleton<NodeMetrics>();
+        services.AddSingleton<FileScrubber>();
+        services.AddHostedService(provider => provider.GetRequiredService<FileScrubber>());
         services.AddSingleton<StateStreamer>();
         services.AddSingleton<LargeReadSlots>();
         services.AddSingleton<WriteEndpoints>();

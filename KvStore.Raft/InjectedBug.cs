@@ -77,6 +77,12 @@ public enum InjectedBug
     /// <summary>The cache evicts a leaf of a tree although it has writes that are not on disk yet.</summary>
     EvictsUnappliedLeaf,
 
+    /// <summary>State hashes are compared although the nodes computed them at different indexes.</summary>
+    HashesComparedAcrossIndexes,
+
+    /// <summary>The most frequent state hash is taken for the correct one, even without a majority.</summary>
+    HashPluralityWins,
+
     /// <summary>A new leader commits entries without waiting for its predecessor's lease.</summary>
     NewLeaderIgnoresLease,
 

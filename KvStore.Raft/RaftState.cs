@@ -95,6 +95,9 @@ public abstract class RaftState(
         || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
         || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
 
+    /// <summary>The voters of the latest committed configuration; empty before bootstrap.</summary>
+    public IReadOnlyList<Voter> Voters => Log.ConfigAt(CommitIndex)?.Voters ?? [];
+
     /// <summary>
     /// The settings in effect: the latest persisted ones on the leader, and the latest committed ones on other nodes.
     /// Null before bootstrap.

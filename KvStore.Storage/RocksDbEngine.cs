@@ -9,7 +9,7 @@ namespace KvStore.Storage;
 /// The database is reference-counted. Reads that are in progress when the engine is disposed keep it open until they
 /// finish, and later reads throw <see cref="StorageException"/>.
 /// </remarks>
-internal sealed unsafe class RocksDbEngine : IStorageEngine
+internal sealed unsafe partial class RocksDbEngine : IStorageEngine
 {
     private const int BlockCacheTier = 1; // RocksDB's kBlockCacheTier: read only from memtables and the block cache.
 
@@ -224,6 +224,9 @@ internal sealed unsafe class RocksDbEngine : IStorageEngine
         rocksdb_get_options_from_string(options, $"{OptionsText}; {table}", options, out var error);
         ThrowIfError(error);
         rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);
+        var checksums = rocksdb_file_checksum_gen_crc32c_factory_create(); // Of whole files, for the scrub.
+        rocksdb_options_set_file_checksum_gen_factory(options, checksums);
+        rocksdb_file_checksum_gen_factory_destroy(checksums);
         return options;
     }
 

@@ -101,6 +101,10 @@ internal sealed record NodeOptions : ReplicaOptions
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
+            ScrubInterval = TimeSpan.FromSeconds(GetInteger(
+                "SCRUB_INTERVAL_SECONDS", 0, int.MaxValue, 86_400, "the time between scrubs, or 0 for no schedule")),
+            ScrubBytesPerSecond =
+                BytesPerMb * GetInteger("SCRUB_RATE_MB", 1, 1024, 8, "how many MiB a scrub reads per second"),
             ClusterSecret = settings.GetClusterSecret(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),

@@ -10,6 +10,15 @@ internal record ReplicaOptions : RaftOptions
     public TimeSpan WriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>
+    /// <c>SCRUB_INTERVAL_SECONDS</c>: how often a node verifies its files, and how often the nodes compare their state
+    /// hashes. With zero, they do so only at an operator's request.
+    /// </summary>
+    public TimeSpan ScrubInterval { get; init; }
+
+    /// <summary><c>SCRUB_RATE_MB</c>, in bytes: how much each of those two may read per second.</summary>
+    public long ScrubBytesPerSecond { get; init; } = 8 << 20;
+
+    /// <summary>
     /// The maximum number of entries applied at once. In a larger batch more writes replace one another and never reach
     /// the disk, but the garbage collector has more entries to move, and the commit stalls the replication loop.
     /// </summary>

@@ -26,5 +26,6 @@ namespace KvStore.Node.Http;
 [JsonSerializable(typeof(LagInfo))]
 [JsonSerializable(typeof(AdminInfo))]
 [JsonSerializable(typeof(BackupInfo))]
+[JsonSerializable(typeof(ScrubInfo))]
 [JsonSerializable(typeof(ApiProblem))]
 internal sealed partial class ApiJsonContext : JsonSerializerContext;

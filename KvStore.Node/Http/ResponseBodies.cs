@@ -63,6 +63,16 @@ internal sealed record LagInfo(int MinDelayMs, int MaxDelayMs);
 /// <summary>The response of the <c>POST /admin/…</c> endpoints.</summary>
 internal sealed record AdminInfo(string Status, string Node);
 
+/// <summary>The response to <c>GET /admin/scrub</c>.</summary>
+/// <param name="Files">The verification of this node's files.</param>
+/// <param name="Comparison">The comparison of all nodes' state machines, as far as this node knows.</param>
+internal sealed record ScrubInfo(ScrubPassInfo Files, ScrubPassInfo Comparison);
+
+/// <summary>One of the two activities of a scrub.</summary>
+/// <param name="Running">Whether a pass has started and is not complete.</param>
+/// <param name="VerifiedAt">When the last complete pass started; null if there has been none.</param>
+internal sealed record ScrubPassInfo(bool Running, DateTime? VerifiedAt);
+
 /// <summary>
 /// The response of <c>GET /keys</c>. Pages are serialized from this record; <see cref="StateStreamer"/> writes the
 /// unpaged list in the same shape.

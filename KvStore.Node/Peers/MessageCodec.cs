@@ -50,6 +50,11 @@ internal static class MessageCodec
         MessageJsonContext.Default.SnapshotResponse,
         MessageJsonContext.Default.Rejected,
         MessageJsonContext.Default.RebuildGrant,
+        MessageJsonContext.Default.HashRequest,
+        MessageJsonContext.Default.HashResponse,
+        MessageJsonContext.Default.HashVerdict,
+        MessageJsonContext.Default.ProgressReport,
+        MessageJsonContext.Default.ScrubRequest,
     ];
 
     /// <summary>Appends a message's frame to a buffer.</summary>

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Peers;
 
@@ -18,4 +19,9 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(SnapshotResponse))]
 [JsonSerializable(typeof(Rejected))]
 [JsonSerializable(typeof(RebuildGrant))]
+[JsonSerializable(typeof(HashRequest))]
+[JsonSerializable(typeof(HashResponse))]
+[JsonSerializable(typeof(HashVerdict))]
+[JsonSerializable(typeof(ProgressReport))]
+[JsonSerializable(typeof(ScrubRequest))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

@@ -22,7 +22,7 @@ internal sealed partial class Replica
     /// <returns>The time until the next apply is due; <see cref="TimeSpan.MaxValue"/> if none is scheduled.</returns>
     private TimeSpan ApplyIfDue()
     {
-        var targetIndex = _store.GetApplyTarget(_raft.ApplicableIndex);
+        var targetIndex = Math.Min(_store.GetApplyTarget(_raft.ApplicableIndex), Comparison.ApplyLimit);
         var backlog = targetIndex - _store.AppliedIndex;
         if (backlog <= 0 || _isApplyingOnWorker)
         {
@@ -51,7 +51,7 @@ internal sealed partial class Replica
 
         write();
         EndApply();
-        return _store.AppliedIndex < targetIndex ? TimeSpan.Zero : TimeSpan.MaxValue;
+        return _store.AppliedIndex < _store.GetApplyTarget(_raft.ApplicableIndex) ? TimeSpan.Zero : TimeSpan.MaxValue;
     }
 
     private void EndApply()
@@ -59,5 +59,6 @@ internal sealed partial class Replica
         _store.EndApply();
         _raft.AppliedTo(_store.AppliedIndex);
         _isApplyingOnWorker = false;
+        Comparison.HashIfDue();
     }
 }

@@ -95,6 +95,7 @@ internal sealed partial class Replica
                 break;
             case LogChange.InstallChunk install:
                 _store.InstallSnapshot((SnapshotChunk)install.Chunk.Payload!);
+                Comparison.DiscardHash();
                 break;
         }
     }

@@ -70,6 +70,7 @@ internal sealed partial class Replica
         _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
         _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, _clock);
         _storeState = options.StoreState;
+        Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
         Tick();
         _status = CreateStatus();
         store.OnCorruption = e => ReportDamage(e.Message);
@@ -90,6 +91,9 @@ internal sealed partial class Replica
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
 
+    /// <summary>This node's part in comparing the nodes' state machines.</summary>
+    public StateComparison Comparison { get; }
+
     /// <summary>The counters and timelines of the writes that this node has proposed.</summary>
     public WriteStatistics Statistics { get; }
 
@@ -109,7 +113,9 @@ internal sealed partial class Replica
     }
 
     /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
-    public void Receive(string from, Message message) => _raftInputs.Add(() => _raft.Step(from, message));
+    public void Receive(string from, Message message) => _raftInputs.Add(message is ScrubMessage scrub
+        ? () => Comparison.Receive(from, scrub)
+        : () => _raft.Step(from, message));
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
     public void SetConnected(string peer, bool isConnected, int? format = null) =>
@@ -236,6 +242,7 @@ internal sealed partial class Replica
         _proposer.CheckExclusiveExecution();
         _writes.CompleteReady(Now);
         _reads.CompleteReady(Now);
+        Comparison.Tick();
         Flush();
 
         var untilApply = ApplyIfDue();
@@ -246,7 +253,7 @@ internal sealed partial class Replica
         }
 
         var requestDeadline = Min(_scheduler.ExclusiveDeadline, Min(_writes.NextDeadline, _reads.NextDeadline));
-        var nextDeadline = Min(_raft.NextTimer, requestDeadline);
+        var nextDeadline = Min(Min(_raft.NextTimer, Comparison.NextTimer), requestDeadline);
         var wait = Min(nextDeadline - Now, Min(untilApply, untilStatus));
         if (batchDelay > TimeSpan.Zero)
         {

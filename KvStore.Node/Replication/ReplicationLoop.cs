@@ -126,6 +126,12 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <inheritdoc cref="NodeStore.OnVisible"/>
     public Action<Entry?> OnVisible { set => _store.OnVisible = value; }
 
+    /// <inheritdoc cref="Replica.Comparison"/>
+    public StateComparison Comparison => _replica.Comparison;
+
+    /// <inheritdoc cref="NodeStore.ListFiles"/>
+    public IReadOnlyList<LiveFile> ListFiles(bool flush) => _store.ListFiles(flush);
+
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public Task<ReplicaStatus> ReadStatusAsync() => QueryAsync(static replica => replica.RefreshStatus());
 

@@ -122,6 +122,21 @@ internal sealed class NodeMetrics(IMeterFactory factory)
     public void ObserveRebuilds(Func<long> getCount) => _meter.CreateObservableCounter(
         "kvstore.rebuilds", getCount, "{rebuild}", "Number of times that the node has replaced a damaged store.");
 
+    /// <summary>Creates the gauges that show how long ago the data was verified.</summary>
+    public void ObserveScrub(Func<TimeSpan> getFilesAge, Func<TimeSpan> getComparisonAge)
+    {
+        _meter.CreateObservableGauge(
+            "kvstore.scrub.age",
+            () => getFilesAge().TotalSeconds,
+            "s",
+            "Time since the start of the last complete verification of this node's files.");
+        _meter.CreateObservableGauge(
+            "kvstore.comparison.age",
+            () => getComparisonAge().TotalSeconds,
+            "s",
+            "Time since the start of the last complete comparison of the nodes' state hashes.");
+    }
+
     /// <summary>Creates the counters that show how often concurrent writes conflict.</summary>
     public void CreateExecutionCounters(Func<long> getExecutions, Func<long> getReexecutions)
     {

@@ -75,6 +75,8 @@ public sealed class OpenApiTests(TestCluster cluster)
                 "/admin/handover/{node}",
                 "/admin/replication/{follower}/pause",
                 "/admin/replication/{follower}/resume",
+                "/admin/scrub", // GET
+                "/admin/scrub", // POST
                 "/admin/snapshot",
                 "/config/lag",
             ],

@@ -41,6 +41,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,
         [InjectedBug.EvictsUnappliedKey] = UpdateKeyWhileOthersFillTheCache,
         [InjectedBug.EvictsUnappliedLeaf] = cluster => cluster.Update("leader", KeyOperation.ChangeScores, count: 40),
+        [InjectedBug.HashesComparedAcrossIndexes] = ComparisonTests.DelayRequestUntilAfterWrite,
+        [InjectedBug.HashPluralityWins] = ComparisonTests.AlterHalfAndStopOneOther,
         [InjectedBug.NewLeaderIgnoresLease] = LeaseTests.ElectAnotherLeaderDuringLease,
         [InjectedBug.RestartForgetsLease] = RestartFollowersDuringLease,
         [InjectedBug.DeposedLeaderKeepsLease] = TransferLeadership,

@@ -267,6 +267,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     public void Send(string to, Message message)
     {
         world.Oracle.OnMessageSent(this, message);
+        world.Divergences.OnMessageSent(this, to, message);
         world.Network.Send(Name, to, message, ElapsedSyncTime);
     }
 
@@ -286,6 +287,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         Func<TState, Exception?, string> formatter)
     {
         world.Count(eventId.Name!);
+        world.Divergences.OnLogged(this, eventId.Name);
         if (eventId.Name == nameof(RaftEvent.CommittedEntriesMissing))
         {
             world.Oracle.Fail($"Leader Completeness: {formatter(state, exception)} ({Name})");

@@ -1,3 +1,4 @@
+using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 using KvStore.Storage;
 
@@ -20,6 +21,7 @@ internal sealed class Scenario
     /// <param name="retainedLogBytes">The size of the log that compaction leaves in place.</param>
     /// <param name="cacheBytes">The size of each node's cache.</param>
     /// <param name="limits">Replaces all limits, including <paramref name="retainedLogBytes"/>.</param>
+    /// <param name="configure">Changes further options of the nodes.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
@@ -28,7 +30,8 @@ internal sealed class Scenario
         int format = FormatVersions.Latest,
         int retainedLogBytes = 4_000,
         long cacheBytes = NodeStore.DefaultCacheBytes,
-        RaftLimits? limits = null)
+        RaftLimits? limits = null,
+        Func<ReplicaOptions, ReplicaOptions>? configure = null)
     {
         World = new World(seed, isTracing: true) { CacheBytes = cacheBytes };
         World.Options = World.Options with
@@ -41,6 +44,7 @@ internal sealed class Scenario
             // One batch per message, so that a filter can drop individual entries.
             Limits = limits ?? World.Options.Limits with { MaxMessageBytes = 1, RetainedLogBytes = retainedLogBytes },
         };
+        World.Options = configure?.Invoke(World.Options) ?? World.Options;
         if (restored is not null)
         {
             using var store = NodeStore.Open(new MemoryEngine(restored.Copy()), "leader", new Random(seed));

@@ -131,6 +131,11 @@ internal static class Simulation
         {
             new SimulatedClient(world, clientId).Start();
         }
+
+        if (world.Workloads.Contains(Workload.StateComparison))
+        {
+            world.Divergences.StartComparing();
+        }
     }
 
     private static void RunFaultPhase(World world, SimulationPlan plan, FaultInjector faults)

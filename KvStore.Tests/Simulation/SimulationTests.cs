@@ -49,6 +49,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "late duplicate",
         "fault during snapshot",
         "election",
+        "ComparisonCompleted",
         nameof(RaftEvent.SteppedDown),
         nameof(RaftEvent.LogTruncated),
         nameof(RaftEvent.SnapshotInstalled),

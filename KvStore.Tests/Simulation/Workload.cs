@@ -16,4 +16,7 @@ internal enum Workload
 
     /// <summary>Several databases and binary keys; clients also move keys, and swap and flush databases.</summary>
     Databases,
+
+    /// <summary>The nodes compare their state hashes every few seconds.</summary>
+    StateComparison,
 }

@@ -19,6 +19,7 @@ internal sealed class World
         IsTracing = isTracing;
         Network = new SimulatedNetwork(this);
         Oracle = new Oracle(this);
+        Divergences = new Divergences(this);
         Machines = [.. _names.Select((name, index) => new Machine(this, name, index))];
     }
 
@@ -35,6 +36,8 @@ internal sealed class World
     public SimulatedNetwork Network { get; }
 
     public Oracle Oracle { get; }
+
+    public Divergences Divergences { get; }
 
     public List<Machine> Machines { get; }
 

@@ -21,6 +21,7 @@ internal sealed class RandomHistory : IDisposable
     private readonly HashSet<long> _hiddenIndexes = [];
     private readonly List<OpenRead> _openReads = [];
     private readonly Queue<Action> _remainingApplySteps = [];
+    private readonly NodeStore _reference = NodeStore.Open(new MemoryEngine(new MemoryDisk()), "node", new Random(0));
     private NodeStore _store;
     private long _applyTarget;
     private long _nowMs = 1;
@@ -58,7 +59,11 @@ internal sealed class RandomHistory : IDisposable
         action();
     }
 
-    public void Dispose() => _store.Dispose();
+    public void Dispose()
+    {
+        _store.Dispose();
+        _reference.Dispose();
+    }
 
     private NodeStore Open(MemoryDisk disk)
     {
@@ -301,9 +306,27 @@ internal sealed class RandomHistory : IDisposable
         return state;
     }
 
+    // Rule 21: batch sizes, ingestion, snapshots and restarts must leave no trace in the state hash.
+    private void AssertHashOfPlainReplay()
+    {
+        for (var index = _reference.LastIndex + 1; index <= _store.AppliedIndex; index++)
+        {
+            _reference.Add(Entry.Parser.ParseFrom(_log[(int)index].Entry.ToByteString()));
+            _reference.MakeVisible(index);
+            _reference.Apply(index, maxEntries: 1);
+        }
+
+        if (_reference.AppliedIndex == _store.AppliedIndex)
+        {
+            var expected = _reference.PrepareHash(default, long.MaxValue)();
+            Assert.Equal(expected, _store.PrepareHash(default, long.MaxValue)());
+        }
+    }
+
     // The disk must hold one row per key, per element and per TTL, and nothing else but the catalog.
     private void AssertDisk()
     {
+        AssertHashOfPlainReplay();
         var expected = _log[(int)_store.AppliedIndex].State.Keys;
         var rows = _disk[_store.Cache.Family];
         var indexRowCount = rows.LowerBound([ExpiryIndexRow.Marker + 1]);

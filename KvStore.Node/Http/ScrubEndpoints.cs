@@ -1,0 +1,37 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
+
+namespace KvStore.Node.Http;
+
+/// <summary>The operator's endpoints for starting and following a scrub. They require the cluster secret.</summary>
+internal static class ScrubEndpoints
+{
+    public static void MapScrubEndpoints(this IEndpointRouteBuilder app)
+    {
+        app.MapPost("/admin/scrub", StartAsync)
+            .WithSummary("Verify the files of all nodes and compare their data now")
+            .RequireClusterSecret()
+            .Produces<AdminInfo>(StatusCodes.Status202Accepted);
+        app.MapGet("/admin/scrub", GetStatus)
+            .WithSummary("Get the progress of the scrub")
+            .RequireClusterSecret()
+            .Produces<ScrubInfo>();
+    }
+
+    private static async Task<IResult> StartAsync(ReplicationLoop loop, NodeOptions options)
+    {
+        await loop.InvokeAsync(static replica => replica.Comparison.RequestScrub());
+        return JsonResponse.Create(new AdminInfo("scrubbing", options.NodeId), StatusCodes.Status202Accepted);
+    }
+
+    private static IResult GetStatus(ReplicationLoop loop, FileScrubber scrubber)
+    {
+        var comparison = loop.Comparison.Progress;
+        DateTime? comparedAt = comparison.CompletedPassMs > 0
+            ? DateTimeOffset.FromUnixTimeMilliseconds(comparison.CompletedPassMs).UtcDateTime
+            : null;
+        return JsonResponse.Create(new ScrubInfo(
+            new ScrubPassInfo(scrubber.IsRunning, scrubber.VerifiedAt?.UtcDateTime),
+            new ScrubPassInfo(comparison.IsRunning, comparedAt)));
+    }
+}

@@ -1,0 +1,37 @@
+namespace KvStore.Storage;
+
+/// <content>What the scrub and the comparison of state hashes need from the store.</content>
+internal sealed partial class NodeStore
+{
+    private static readonly byte[] ComparisonProgressKey = "comparison"u8.ToArray();
+
+    /// <inheritdoc cref="IStorageEngine.ListFiles"/>
+    public IReadOnlyList<LiveFile> ListFiles(bool flush) => _engine.ListFiles(flush);
+
+    /// <summary>Prepares to hash a range of the state machine as it is now, at the applied index.</summary>
+    /// <returns>A function that reads the range on any thread. Call it exactly once: it closes a view.</returns>
+    /// <inheritdoc cref="StateHash.Compute"/>
+    public Func<StateHash> PrepareHash(ReadOnlyMemory<byte> startKey, long rangeBytes)
+    {
+        var state = _engine.OpenView(_cache.Family);
+        var index = AppliedIndex;
+        return () =>
+        {
+            using (state)
+            {
+                return StateHash.Compute(state, index, startKey, rangeBytes);
+            }
+        };
+    }
+
+    /// <summary>Returns what <see cref="SaveComparisonProgress"/> stored last; null if nothing.</summary>
+    public byte[]? LoadComparisonProgress() => _engine.Get(ColumnFamily.Meta, ComparisonProgressKey);
+
+    /// <summary>Stores how far the comparison has come.</summary>
+    public void SaveComparisonProgress(ReadOnlySpan<byte> progress, bool sync)
+    {
+        using var batch = _engine.CreateBatch();
+        batch.Put(ColumnFamily.Meta, ComparisonProgressKey, progress);
+        _engine.Commit(batch, sync);
+    }
+}

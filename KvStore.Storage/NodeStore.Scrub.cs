@@ -5,6 +5,9 @@ internal sealed partial class NodeStore
 {
     private static readonly byte[] ComparisonProgressKey = "comparison"u8.ToArray();
 
+    /// <summary>What <see cref="SaveComparisonProgress"/> had stored when the store was opened, if anything.</summary>
+    public byte[]? InitialComparisonProgress { get; }
+
     /// <inheritdoc cref="IStorageEngine.ListFiles"/>
     public IReadOnlyList<LiveFile> ListFiles(bool flush) => _engine.ListFiles(flush);
 
@@ -23,9 +26,6 @@ internal sealed partial class NodeStore
             }
         };
     }
-
-    /// <summary>Returns what <see cref="SaveComparisonProgress"/> stored last; null if nothing.</summary>
-    public byte[]? LoadComparisonProgress() => _engine.Get(ColumnFamily.Meta, ComparisonProgressKey);
 
     /// <summary>Stores how far the comparison has come.</summary>
     public void SaveComparisonProgress(ReadOnlySpan<byte> progress, bool sync)

@@ -56,6 +56,7 @@ internal sealed partial class NodeStore : IDisposable
         var family = engine.Get(ColumnFamily.Meta, ActiveFamilyKey) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
         _cache = CreateCache(family, LoadCounts(family));
         LoadIdempotencyKeys();
+        InitialComparisonProgress = engine.Get(ColumnFamily.Meta, ComparisonProgressKey);
         Bounds = LoadLog();
 
         // After a crash during ingestion, the state machine may contain rows past the applied index. Finish that apply.

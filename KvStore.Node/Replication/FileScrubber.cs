@@ -10,15 +10,19 @@ namespace KvStore.Node.Replication;
 /// that no client reads. It needs neither a leader nor peers. A pass that a restart interrupts continues afterwards.
 /// </summary>
 internal sealed partial class FileScrubber(
-    NodeOptions options, ReplicationLoop loop, NodeMetrics metrics, TimeProvider time, ILogger<FileScrubber> logger)
-    : BackgroundService
+    NodeOptions options,
+    ReplicationLoop loop,
+    Alarms alarms,
+    NodeMetrics metrics,
+    TimeProvider time,
+    ILogger<FileScrubber> logger) : BackgroundService
 {
     private static readonly TimeSpan PollInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan MinPause = TimeSpan.FromMilliseconds(20);
 
     // Within the database's directory, so that it describes the same files wherever those are moved.
-    private readonly string _progressPath = Path.Combine(options.DataDirectory, "db", "scrub");
+    private readonly string _progressPath = Path.Combine(options.DataDirectory, DataDirectory.DatabaseName, "scrub");
     private volatile Progress _progress = new(ScheduledAt: default);
     private volatile bool _isRequested;
 
@@ -52,7 +56,9 @@ internal sealed partial class FileScrubber(
             var pause = PollInterval;
             try
             {
-                if (IsRunning || IsDue)
+                // A pass starts with a flush, which needs a store that can be written.
+                var isWritable = !alarms.IsActive(AlarmKind.DiskFull) && !alarms.IsActive(AlarmKind.Corruption);
+                if (isWritable && (IsRunning || IsDue))
                 {
                     await ScrubAsync(stoppingToken);
                 }
@@ -60,7 +66,7 @@ internal sealed partial class FileScrubber(
             catch (CorruptionException e)
             {
                 LogDamageFound(logger, e.Message);
-                loop.Post(replica => replica.ReportDamage($"A scrub found that {e.Message}"));
+                loop.Post(replica => replica.ReportDamage(e.Message));
                 return;
             }
             catch (Exception e) when (e is StorageException or IOException or UnauthorizedAccessException)

@@ -67,17 +67,20 @@ internal sealed partial class StateComparison
         }
     }
 
+    // A follower that is known to be unable to respond must not slow every round down to the timeout.
     private bool IsAwaitingResponse(Round round)
     {
-        foreach (var peer in round.Participants)
+        foreach (var follower in round.Participants)
         {
-            if (_raft.IsActive(peer) && !round.Responses.ContainsKey(peer.Id))
+            if (follower is { IsVoter: true, IsDamaged: false, IsPaused: false, Peer.SnapshotIndex: 0 }
+                && _raft.IsActive(follower.Peer)
+                && !round.Responses.ContainsKey(follower.Peer.Id))
             {
                 return true;
             }
         }
 
-        return !round.Responses.ContainsKey(_options.NodeId);
+        return !_raft.IsDamaged && !round.Responses.ContainsKey(_options.NodeId);
     }
 
     // The request precedes all later entries on each connection, so no node has applied more than the last index when
@@ -86,7 +89,8 @@ internal sealed partial class StateComparison
     {
         var rangeBytes = Math.Min(_options.ScrubBytesPerSecond, MaxRangeBytes);
         var request = new HashRequest(++_roundCount, _raft.LastIndex, _progress.NextKey ?? [], rangeBytes);
-        _round = new Round(request, _progress.StartedPassMs, _clock.Elapsed, [.. _raft.Peers.Where(_raft.IsActive)]);
+        Progress[] participants = [.. _raft.Followers!.Where(follower => _raft.IsActive(follower.Peer))];
+        _round = new Round(request, _progress.StartedPassMs, _clock.Elapsed, participants);
         _nextRoundAt = _clock.Elapsed + TimeSpan.FromSeconds((double)rangeBytes / _options.ScrubBytesPerSecond);
         Broadcast(request);
         HashIfDue();
@@ -146,8 +150,8 @@ internal sealed partial class StateComparison
 
     /// <summary>A request, and the responses to it by node ID.</summary>
     /// <param name="PassMs">The pass to which the round belongs.</param>
-    /// <param name="Participants">The peers that were active at the start, whose responses are awaited.</param>
-    private sealed record Round(HashRequest Request, long PassMs, TimeSpan StartedAt, Peer[] Participants)
+    /// <param name="Participants">The followers that were active at the start.</param>
+    private sealed record Round(HashRequest Request, long PassMs, TimeSpan StartedAt, Progress[] Participants)
     {
         public Dictionary<string, HashResponse> Responses { get; } = [];
     }

@@ -33,7 +33,7 @@ internal sealed partial class StateComparison
     private StateHash? _hash; // This node's response to that request.
 
     /// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
-    /// <param name="reportDamage">Called with the reason if this node's hash is in the minority.</param>
+    /// <param name="reportDamage">Called with the reason if this node's data is found wrong. Thread-safe.</param>
     public StateComparison(
         ReplicaOptions options,
         NodeStore store,
@@ -54,7 +54,7 @@ internal sealed partial class StateComparison
         _reportDamage = reportDamage;
         _alarms = alarms;
         _log = log;
-        _progress = store.LoadComparisonProgress() is { } json
+        _progress = store.InitialComparisonProgress is { } json
             ? JsonSerializer.Deserialize(json, ScrubJsonContext.Default.ComparisonProgress)!
             : new ComparisonProgress();
         UpdateAlarm();
@@ -133,24 +133,37 @@ internal sealed partial class StateComparison
         }
 
         _isWaitingForIndex = false;
-        if (_isHashing)
+        if (_isHashing || _raft.IsDamaged)
         {
-            return; // The disk is too slow for this round.
+            return; // The disk is too slow for this round, or its data is no evidence.
         }
 
         var request = _request;
         var compute = _store.PrepareHash(request.StartKey, request.RangeBytes);
         StateHash? hash = null;
         _isHashing = true;
-        _runOnWorker(() => hash = compute(), Respond);
+        _runOnWorker(Compute, Respond);
+
+        void Compute()
+        {
+            try
+            {
+                hash = compute();
+            }
+            catch (CorruptionException e)
+            {
+                _reportDamage(e.Message); // On the loop, the exception would halt a node that can still vote.
+            }
+        }
 
         void Respond()
         {
             _isHashing = false;
-            if (ReferenceEquals(request, _request) && request.Term == _raft.Term && _raft.LeaderId is { } leaderId)
+            var isCurrent = ReferenceEquals(request, _request) && request.Term == _raft.Term;
+            if (isCurrent && hash is not null && _raft.LeaderId is { } leaderId)
             {
                 _hash = hash;
-                Send(leaderId, new HashResponse(request.Round, hash!));
+                Send(leaderId, new HashResponse(request.Round, hash));
             }
         }
     }

@@ -11,7 +11,7 @@ public sealed class ComparisonTests
     [InlineData("follower2")]
     [InlineData("leader")]
     [InlineData("follower1", "leader")]
-    public void The_minority_is_found_divergent(params string[] altered)
+    public void The_minority_rebuilds(params string[] altered)
     {
         var cluster = new Scenario();
         cluster.Write("leader", count: 3);
@@ -21,6 +21,10 @@ public sealed class ComparisonTests
 
         Assert.Equal(altered.Length, cluster.World.Counts.Get("StateDiverged"));
         Assert.Empty(GetAlarmed(cluster));
+        cluster.Wait(20);
+        Simulation.AssertConvergence(cluster.World);
+        Assert.All(cluster.World.Machines, machine => Assert.Empty(Divergences.ReadStrayRow(machine)));
+        Assert.Equal(altered.Length, cluster.World.Counts.Get(nameof(RaftEvent.RebuildCompleted)));
     }
 
     [Fact]

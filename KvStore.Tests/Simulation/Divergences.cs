@@ -17,7 +17,7 @@ internal sealed class Divergences(World world)
     // The machines that may ever have held the row. Snapshots spread it.
     private readonly HashSet<string> _exposed = [];
 
-    /// <summary>Gives the victim the stray row. See <see cref="FaultKind.Inject"/>.</summary>
+    /// <summary>Injects <see cref="Fault.SilentDivergence"/>. See <see cref="FaultKind.Inject"/>.</summary>
     public static string? Inject(FaultContext fault)
     {
         if (!fault.World.Workloads.Contains(Workload.StateComparison) || !fault.Victim.IsRunning)

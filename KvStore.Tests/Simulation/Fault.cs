@@ -62,4 +62,7 @@ internal enum Fault
 
     /// <summary>Nodes crash or pause while they send or receive a snapshot.</summary>
     InterruptedSnapshots,
+
+    /// <summary>A row appears in a state machine with valid checksums.</summary>
+    SilentDivergence,
 }

@@ -50,6 +50,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "fault during snapshot",
         "election",
         "ComparisonCompleted",
+        "StateDiverged",
+        "StateDisputed",
         nameof(RaftEvent.SteppedDown),
         nameof(RaftEvent.LogTruncated),
         nameof(RaftEvent.SnapshotInstalled),

@@ -18,7 +18,7 @@ internal static class FileDamage
     /// <summary>Changes the value of a key in a stopped node's state machine, and leaves all checksums valid.</summary>
     public static void AlterValue(string dataDirectory, string key, string value)
     {
-        using var engine = new RocksDbEngine(Path.Combine(dataDirectory, "db"));
+        using var engine = new RocksDbEngine(Path.Combine(dataDirectory, DataDirectory.DatabaseName));
         var storedKey = Encoding.UTF8.GetBytes(key);
         var family = engine.Get(ColumnFamily.Meta, "active"u8) is [1] ? ColumnFamily.StateB : ColumnFamily.StateA;
         var header = engine.Get(family, storedKey)![..StateRow.HeaderBytes];

@@ -20,13 +20,21 @@ internal sealed class Divergences(World world)
     /// <summary>Injects <see cref="Fault.SilentDivergence"/>. See <see cref="FaultKind.Inject"/>.</summary>
     public static string? Inject(FaultContext fault)
     {
-        if (!fault.World.Workloads.Contains(Workload.StateComparison) || !fault.Victim.IsRunning)
+        var world = fault.World;
+        if (!world.Workloads.Contains(Workload.StateComparison) || !fault.Victim.IsRunning)
+        {
+            return null;
+        }
+
+        // Any number of stores may diverge, but not while the leader may still count a lost one as healthy.
+        if (!world.CanLoseStore(fault.Victim)
+            && world.Machines.Exists(other => !other.HasIntactStore && !HasOnlyDiverged(other)))
         {
             return null;
         }
 
         var value = fault.Random.Pick("a", "b"); // So that wrong nodes sometimes agree.
-        fault.World.Divergences.Alter(fault.Victim, value);
+        world.Divergences.Alter(fault.Victim, value);
         return $"{fault.Victim.Name} gets the stray row '{value}'";
     }
 
@@ -54,6 +62,7 @@ internal sealed class Divergences(World world)
         byte[] row = [.. new byte[StateRow.HeaderBytes], .. Encoding.UTF8.GetBytes(value)];
         machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Put, family, StrayKey, row));
         _exposed.Add(machine.Name);
+        machine.IsStoreDamaged = true;
     }
 
     /// <summary>Tracks where the stray row can get to.</summary>
@@ -78,6 +87,9 @@ internal sealed class Divergences(World world)
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
         }
     }
+
+    private static bool HasOnlyDiverged(Machine machine) =>
+        machine is { IsRunning: true, IsAwaitingPromotion: false, StoreProblem: null } && ReadStrayRow(machine) != "";
 
     // Either all nodes agree and none has the alarm, or no majority agrees and all have it.
     private string? FindUnsettledDivergence()

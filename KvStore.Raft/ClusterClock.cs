@@ -66,8 +66,10 @@ internal sealed class ClusterClock(long minTimeMs)
     {
         var all = readings.ToList();
         var clusterTimes = all.FindAll(reading => reading.IsClusterTime);
-        var trusted = clusterTimes.Count > 0 ? clusterTimes : all;
-        SetTime(Math.Max(Median(trusted.Select(reading => reading.TimeMs)), minTimeMs), now);
+        var timeMs = clusterTimes.Count > 0
+            ? UpperMedian(clusterTimes.Select(reading => reading.TimeMs))
+            : LowerMedian(all.Select(reading => reading.TimeMs));
+        SetTime(Math.Max(timeMs, minTimeMs), now);
         IsSynchronized = true;
         _isSynchronizedInTerm = true;
         return clusterTimes.Count > 0;
@@ -76,13 +78,18 @@ internal sealed class ClusterClock(long minTimeMs)
     /// <summary>Moves the leader's clock towards the median of the wall clocks, no faster than the slew rate.</summary>
     public void SlewTowards(IEnumerable<long> wallClocksMs, TimeSpan now)
     {
-        var error = TimeSpan.FromMilliseconds(Median(wallClocksMs)) - now - Offset;
+        var error = TimeSpan.FromMilliseconds(LowerMedian(wallClocksMs)) - now - Offset;
         var maxSlew = GetMaxSlew(now);
         Offset += TimeSpans.Min(TimeSpans.Max(error, -maxSlew), maxSlew);
         _adjustedAt = now;
     }
 
-    private static long Median(IEnumerable<long> values)
+    // For wall clocks, of which a small cluster may have only two. Following one that is ahead would delete keys
+    // early, whereas one that is behind only keeps them for longer.
+    private static long LowerMedian(IEnumerable<long> values) => -UpperMedian(values.Select(value => -value));
+
+    // For cluster times, which a message delay can only make too early.
+    private static long UpperMedian(IEnumerable<long> values)
     {
         var sorted = values.Order().ToList();
         return sorted[sorted.Count / 2];

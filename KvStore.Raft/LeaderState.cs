@@ -356,7 +356,7 @@ internal sealed class LeaderState(
         if (follower.IsStaleStore)
         {
             membership.UpdateVoters(_followers);
-            state.Send(follower.Peer, new Rejected("The store is a stale copy.", IsStaleStore: true));
+            state.Send(follower.Peer, new Rejected("The store is a stale copy.", IsStaleStore: true, follower.StoreId));
             return;
         }
 

@@ -253,6 +253,10 @@ public sealed record SnapshotResponse(
 /// <param name="IsStaleStore">
 /// The receiver's store lacks entries that it acknowledged earlier, so it must rejoin as a learner under a new ID.
 /// </param>
+/// <param name="StaleStoreId">
+/// The ID of the stale store, which the receiver may have replaced in the meantime. Earlier releases omit it.
+/// </param>
 public sealed record Rejected(
     string Reason,
-    [property: JsonPropertyName("IsOldCopy")] bool IsStaleStore = false) : Message;
+    [property: JsonPropertyName("IsOldCopy")] bool IsStaleStore = false,
+    string? StaleStoreId = null) : Message;

@@ -12,7 +12,9 @@ public sealed class Peer(string id)
     /// <summary>The newest format version that the peer can read, as announced when it last connected.</summary>
     public int Format { get; internal set; }
 
-    /// <summary>The monotonic time of the peer's last message; null if it has sent none.</summary>
+    /// <summary>
+    /// The monotonic time of the peer's last message; null if it has sent none. A leader counts only responses.
+    /// </summary>
     public TimeSpan? LastContactAt { get; internal set; }
 
     /// <summary>The store ID in the peer's last message.</summary>

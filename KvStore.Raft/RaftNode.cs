@@ -23,12 +23,16 @@ public sealed class RaftNode : RaftState
     private static readonly TimeSpan MaxTickInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan SlowSyncThreshold = TimeSpan.FromSeconds(1.5);
 
+    // An idle node does not sync, so it would never find out that its disk has recovered.
+    private static readonly TimeSpan SyncTimeMaxAge = TimeSpan.FromSeconds(30);
+
     private readonly Membership _membership;
     private readonly SnapshotTransfer _snapshots;
     private readonly Election _election;
     private readonly LogFetch _logFetch;
     private long _compactionLimit; // At most the applied index as of the last fsync.
     private TimeSpan _averageSyncTime; // An exponential moving average.
+    private TimeSpan _lastSyncAt;
     private bool _hasTicked;
 
     /// <summary>Creates a follower from the persisted state.</summary>
@@ -178,7 +182,12 @@ public sealed class RaftNode : RaftState
             return; // Rule 16: a peer that cannot read the cluster's format is ignored.
         }
 
-        peer.LastContactAt = Now;
+        // Rule 4: a peer that does not receive the leader's messages sends these, and is of no use to the leader.
+        if (Leader is null || message is not (PreVote or FetchRequest))
+        {
+            peer.LastContactAt = Now;
+        }
+
         peer.StoreId = message.StoreId;
         peer.CommitIndex = message.CommitIndex;
         if (_membership.Admit(peer, message) && (IsExemptFromTermCheck(message) || CheckTerm(peer, message)))
@@ -215,6 +224,11 @@ public sealed class RaftNode : RaftState
         if (syncTime is { } sample)
         {
             _averageSyncTime += (sample - _averageSyncTime) / 4;
+            _lastSyncAt = Now;
+        }
+        else if (Now - _lastSyncAt > SyncTimeMaxAge)
+        {
+            _averageSyncTime = TimeSpan.Zero;
         }
 
         IsDiskSlow = _averageSyncTime > SlowSyncThreshold;
@@ -296,7 +310,8 @@ public sealed class RaftNode : RaftState
             case SnapshotResponse response:
                 _snapshots.HandleSnapshotResponse(peer, response);
                 break;
-            case Rejected { IsStaleStore: true } when IsCurrentLeader(peer):
+            case Rejected { IsStaleStore: true } rejected
+                when IsCurrentLeader(peer) && (rejected.StaleStoreId ?? StoreId) == StoreId:
                 _membership.OnStaleStore();
                 break;
         }

@@ -11,6 +11,15 @@ public enum InjectedBug
     /// <summary>Half of the nodes, 3 of 6, can elect a leader.</summary>
     ElectionByHalf,
 
+    /// <summary>The commit quorum is one node too small in a cluster of odd size.</summary>
+    CommitQuorumAssumesEvenSize,
+
+    /// <summary>A peer counts as active for as long as its connection is open, even if it is silent.</summary>
+    SilentPeerStaysActive,
+
+    /// <summary>A node keeps its store ID when the leader reports that the store is stale.</summary>
+    StaleStoreKeepsId,
+
     /// <summary>A store that no committed configuration lists counts as a voter.</summary>
     WipedStoreVotes,
 

@@ -35,7 +35,7 @@ internal sealed class Membership(RaftState state)
     /// </summary>
     public void OnStaleStore()
     {
-        state.NewStoreId = CreateId();
+        state.NewStoreId = BugInjection.IsActive(InjectedBug.StaleStoreKeepsId) ? null : CreateId();
         state.Follower!.RequestProbe();
         state.Emit(new RaftEvent.StaleStoreDetected());
     }

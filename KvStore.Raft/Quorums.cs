@@ -13,6 +13,9 @@ public readonly record struct Quorums(int Election, int Commit)
     {
         var majority = (nodeCount / 2) + 1;
         var election = BugInjection.IsActive(InjectedBug.ElectionByHalf) ? nodeCount / 2 : majority;
-        return new Quorums(election, Commit: nodeCount - majority);
+        var commit = BugInjection.IsActive(InjectedBug.CommitQuorumAssumesEvenSize)
+            ? (nodeCount / 2) - 1
+            : nodeCount - majority;
+        return new Quorums(election, commit);
     }
 }

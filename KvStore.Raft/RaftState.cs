@@ -223,7 +223,8 @@ public abstract class RaftState(
         : new ClockReading(WallClockMs, IsClusterTime: false);
 
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
-    public bool IsActive(Peer peer) => peer.IsConnected && Now - peer.LastContactAt < ResponseTimeout;
+    public bool IsActive(Peer peer) => peer.IsConnected
+        && (Now - peer.LastContactAt < ResponseTimeout || BugInjection.IsActive(InjectedBug.SilentPeerStaysActive));
 
     /// <summary>Checks whether the log contains the entry at a position.</summary>
     /// <returns>True if it does, false if the entry is permanently lost, and null if it may still arrive.</returns>

@@ -5,5 +5,5 @@ if (args is ["simulate", .. var rest])
     return SimulateCommand.Run(rest);
 }
 
-Console.Error.WriteLine($"Usage: dotnet run --project KvStore.Tests -- simulate {SimulateCommand.Arguments}");
+Console.Error.WriteLine(SimulateOptions.Usage);
 return 1;

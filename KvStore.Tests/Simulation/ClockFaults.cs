@@ -17,9 +17,10 @@ internal static class ClockFaults
             return $"the wall clock of {skewed.Name} is corrected";
         }
 
-        // The median of two clocks cannot outvote a wrong one (Rule 15).
+        // Of two clocks the cluster follows the earlier one, even if that one is wrong (Rule 15).
         var seconds = fault.Random.Pick(0, 0, 10, -10, 3_600, -3_600);
-        if (seconds == 0 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime || world.Quorums.Election < 3)
+        seconds = world.Quorums.Election == 2 ? Math.Abs(seconds) : seconds;
+        if (seconds == 0 || world.Time.Now - world.WallClocksCorrectedAt <= SettleTime)
         {
             return null;
         }

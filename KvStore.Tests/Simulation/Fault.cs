@@ -27,6 +27,17 @@ internal enum Fault
     /// <summary>A node's disk fails some of its reads.</summary>
     ReadErrors,
 
+    /// <summary>A node restarts from an earlier copy of its disk.</summary>
+    StaleDisk,
+
+    /// <summary>The fsyncs of one node, or of all, take up to 8 s.</summary>
+    SlowSync,
+
+    /// <summary>
+    /// The run has a <see cref="LivenessPhase"/>, which injects one fault of this kind for each node outside its core.
+    /// </summary>
+    Permanent,
+
     /// <summary>A node's process is suspended.</summary>
     Pause,
 

@@ -3,7 +3,7 @@ namespace KvStore.Tests.Simulation;
 /// <summary>Injects the faults of a schedule, and records what each of them did.</summary>
 internal sealed class FaultInjector(World world)
 {
-    /// <summary>One row for each <see cref="Fault"/>.</summary>
+    /// <summary>One row for each <see cref="Fault"/> except <see cref="Fault.Permanent"/>.</summary>
     public static readonly IReadOnlyList<FaultKind> Kinds =
     [
         new(Fault.Crash, Weight: 3, MachineFaults.Crash),
@@ -13,6 +13,8 @@ internal sealed class FaultInjector(World world)
         new(Fault.FullDisk, Weight: 2, StorageFaults.FillDisk),
         new(Fault.FlippedBit, Weight: 2, StorageFaults.FlipBit),
         new(Fault.ReadErrors, Weight: 1, StorageFaults.FailReads),
+        new(Fault.StaleDisk, Weight: 3, StaleDiskFault.Inject),
+        new(Fault.SlowSync, Weight: 2, MachineFaults.SlowDownSyncs),
         new(Fault.Pause, Weight: 2, MachineFaults.Pause),
         new(Fault.Isolation, Weight: 2, NetworkFaults.Isolate),
         new(Fault.OneWayLink, Weight: 2, NetworkFaults.BlockOneDirection),
@@ -33,27 +35,29 @@ internal sealed class FaultInjector(World world)
     /// <summary>The faults that have had an effect so far.</summary>
     public List<InjectedFault> Injected { get; } = [];
 
-    /// <summary>Schedules faults. Call it at time zero.</summary>
+    /// <summary>Schedules the faults of the fault phase. Call it at time zero.</summary>
     public void Start(IEnumerable<PlannedFault> schedule)
     {
-        foreach (var fault in schedule)
+        foreach (var fault in schedule.Where(fault => fault.Kind != Fault.Permanent))
         {
-            world.Time.Schedule(fault.At, () => Inject(fault));
+            world.Time.Schedule(fault.At, () => Inject(fault, Kinds.Single(kind => kind.Fault == fault.Kind).Inject));
         }
     }
 
     /// <summary>Runs all repairs that are not due yet.</summary>
     public void RepairAll() => _contexts.ForEach(context => context.RepairNow());
 
-    private void Inject(PlannedFault fault)
+    /// <summary>Injects a fault now.</summary>
+    /// <param name="inject">See <see cref="FaultKind.Inject"/>.</param>
+    public void Inject(PlannedFault fault, Func<FaultContext, string?> inject)
     {
         var context = new FaultContext(world, fault.Seed);
         _contexts.Add(context);
-        if (Kinds.Single(kind => kind.Fault == fault.Kind).Inject(context) is { } effect)
+        if (inject(context) is { } effect)
         {
             var duration = context.Duration is { } time ? $", for {time.TotalSeconds:0.0} s" : "";
             Injected.Add(new InjectedFault(fault, effect + duration));
-            world.Count($"{InjectedFault.CountPrefix}{fault.Kind}");
+            world.Count(InjectedFault.GetCountName(fault.Kind));
             world.Trace($"Fault {fault.Number}: {effect}{duration}");
         }
     }

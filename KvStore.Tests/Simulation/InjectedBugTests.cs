@@ -19,6 +19,9 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     private static readonly Dictionary<InjectedBug, Action<Scenario>> Scenarios = new()
     {
         [InjectedBug.ElectionByHalf] = SplitIntoEqualHalves,
+        [InjectedBug.CommitQuorumAssumesEvenSize] = WriteToTwoOfFive,
+        [InjectedBug.SilentPeerStaysActive] = DropAllMessagesToLeader,
+        [InjectedBug.StaleStoreKeepsId] = RollBackFollower,
         [InjectedBug.WipedStoreVotes] = WipeLastRunningCopyOfCommittedEntry,
         [InjectedBug.LeaderCountsBeforeFsync] = cluster => cluster.Write("leader"),
         [InjectedBug.ProbeDropsUncommitted] = FailOverBeforeFollowersLearnOfCommit,
@@ -88,6 +91,32 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         cluster.Partition(LeaderWithTwoFollowers);
         cluster.Wait(10);
         cluster.Write("leader");
+    }
+
+    // The other three nodes elect a leader that lacks the entry.
+    private static void WriteToTwoOfFive(Scenario cluster)
+    {
+        cluster.Partition("leader follower1 | follower2 follower3 follower4");
+        cluster.Write("leader");
+        cluster.Wait(10);
+    }
+
+    // The leader's heartbeats still arrive, so only the leader can notice that it has to be replaced.
+    private static void DropAllMessagesToLeader(Scenario cluster)
+    {
+        cluster.World.Network.Filter = (_, to, _) => to != "leader";
+        cluster.AssertWritesResume();
+    }
+
+    private static void RollBackFollower(Scenario cluster)
+    {
+        var follower = cluster.World.GetMachine("follower1");
+        var copy = follower.CopyDisk();
+        cluster.Write("leader", count: 3);
+        follower.Crash();
+        follower.RollBackDisk(copy);
+        follower.Start();
+        Simulation.AssertConvergence(cluster.World);
     }
 
     // follower1 loses an entry that it helped to commit, and its vote would elect a node that never had the entry.
@@ -327,11 +356,12 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
     private string? RunScenario(InjectedBug scenarioBug, InjectedBug activeBug, Action<Scenario> afterwards)
     {
         Scenario? cluster = null;
+        var nodeCount = scenarioBug == InjectedBug.CommitQuorumAssumesEvenSize ? 5 : World.DefaultMachineCount;
         var failure = Simulation.CaptureFailure(activeBug, () =>
         {
             cluster = scenarioBug == InjectedBug.LagOutlivesEntry
                 ? new Scenario(writeQuorum: 1, lagMs: 15_000)
-                : new Scenario(cacheBytes: 4_000);
+                : new Scenario(cacheBytes: 4_000, nodeCount: nodeCount);
             Scenarios[scenarioBug](cluster);
             afterwards(cluster);
         });

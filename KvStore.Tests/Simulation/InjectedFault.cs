@@ -4,8 +4,8 @@ namespace KvStore.Tests.Simulation;
 /// <param name="Effect">What it did, such as "follower2 crashes, for 3.0 s".</param>
 internal sealed record InjectedFault(PlannedFault Planned, string Effect)
 {
-    /// <summary>Precedes the name of a <see cref="Fault"/> in <see cref="SimulationCounts"/>.</summary>
-    public const string CountPrefix = "fault ";
+    /// <summary>Returns the name under which <see cref="SimulationCounts"/> counts a kind of fault.</summary>
+    public static string GetCountName(Fault kind) => $"fault {kind}";
 
     /// <inheritdoc />
     public override string ToString() => $"{$"#{Planned.Number}",4} at {Planned.At.TotalSeconds,4:0.0} s: {Effect}";

@@ -17,7 +17,9 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     private TimeSpan? _wakeAt;
     private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
     private TimeSpan _iterationSyncTime;
+    private TimeSpan _syncEndsAt;
     private long _syncCountBeforeIteration;
+    private long _staleUntilIndex; // A rolled-back store is not intact until it has committed this index.
 
     public string Name { get; } = name;
 
@@ -37,7 +39,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     /// <summary>The number of times that the process has been started.</summary>
     public int Incarnation { get; private set; }
 
-    /// <summary>Whether the store is new or wiped, and its promotion to voter is not durable yet.</summary>
+    /// <summary>Whether the store is new, wiped or stale, and its promotion to voter is not durable yet.</summary>
     public bool IsAwaitingPromotion { get; set; } = true;
 
     /// <summary>
@@ -89,6 +91,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         Incarnation++;
         _wakeAt = null;
         _busyUntil = world.Time.Now;
+        _syncEndsAt = world.Time.Now;
         Disk.OnBatchDurable = batch =>
         {
             _time.SyncDelay = _iterationSyncTime;
@@ -155,12 +158,27 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         IsAwaitingPromotion = true;
     }
 
+    /// <summary>Copies the disk, including its unsynced writes.</summary>
+    public DiskCopy CopyDisk() => new(Disk.Copy(), world.Oracle.CopyDurableTerms(this));
+
+    /// <summary>Replaces the disk with an earlier copy. The process must be down.</summary>
+    public void RollBackDisk(DiskCopy copy)
+    {
+        world.Trace($"The disk of {Name} is rolled back to last index {copy.Terms.Count - 1}");
+        world.Count("disk rolled back");
+        world.Oracle.OnRolledBack(this, copy);
+        Disk = copy.Disk;
+        IsStoreDamaged = false;
+        IsAwaitingPromotion = true;
+        _staleUntilIndex = world.Oracle.CommitIndex;
+    }
+
     /// <summary>Suspends the replication loop. Incoming messages are queued in the meantime.</summary>
     public void Pause(TimeSpan duration)
     {
         world.Trace($"{Name} pauses for {duration.TotalSeconds:0.0} s");
         world.Count("process pause");
-        _busyUntil = world.Time.Now + duration;
+        _busyUntil = TimeSpans.Max(world.Time.Now + duration, _syncEndsAt);
     }
 
     /// <summary>Queues an action for the replication loop. Does nothing while the process is down.</summary>
@@ -293,6 +311,11 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
             world.Oracle.Fail($"Leader Completeness: {formatter(state, exception)} ({Name})");
         }
 
+        if (eventId.Name == nameof(RaftEvent.StaleStoreDetected) && !IsAwaitingPromotion)
+        {
+            world.Oracle.Fail($"Availability: the intact store of {Name} is treated as stale and loses its vote.");
+        }
+
         if (eventId.Name == nameof(RaftEvent.ClusterBootstrapped))
         {
             // If the first node is wiped right after a bootstrap, it bootstraps again, and no store is a voter in the
@@ -379,12 +402,14 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
             var raft = replica.Raft;
-            if (IsAwaitingPromotion && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId)
+            if (IsAwaitingPromotion && raft.IsVoter && !raft.IsHardStateDirty && raft.ClusterId == world.ClusterId
+                && raft.CommitIndex >= _staleUntilIndex)
             {
                 IsAwaitingPromotion = false;
             }
 
-            _busyUntil = world.Time.Now + ElapsedSyncTime;
+            _syncEndsAt = world.Time.Now + ElapsedSyncTime;
+            _busyUntil = _syncEndsAt;
             WakeAt(world.Time.Now + (delay / (1 + ClockDrift)));
             Supervise(replica);
         }
@@ -394,6 +419,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
         catch (Exception e) when (IsInjectedFault(e))
         {
+            _time.SyncDelay = TimeSpan.Zero;
             world.Count("crash during fsync");
             world.Oracle.CheckAfterStep(this); // Checks the responses that were sent before the crash.
             Crash();

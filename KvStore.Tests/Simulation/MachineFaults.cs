@@ -34,6 +34,17 @@ internal static class MachineFaults
         return $"{fault.Victim.Name} loses its disk and is down";
     }
 
+    // A node exits if an fsync takes 10 s, which other faults simulate.
+    public static string SlowDownSyncs(FaultContext fault)
+    {
+        var syncTime = TimeSpan.FromSeconds(fault.Random.Pick(0.3, 1, 2, 5, 8));
+        var isShared = fault.Random.OneIn(5); // As when the nodes share a storage system.
+        var machines = isShared ? fault.World.Machines : [fault.Victim];
+        machines.ForEach(machine => machine.SyncTime = syncTime);
+        fault.ScheduleRepair(() => machines.ForEach(machine => machine.SyncTime = null));
+        return $"every fsync of {(isShared ? "all nodes" : fault.Victim.Name)} takes {syncTime.TotalSeconds} s";
+    }
+
     public static string Pause(FaultContext fault)
     {
         var duration = fault.PickDuration();

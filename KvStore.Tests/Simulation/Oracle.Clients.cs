@@ -15,6 +15,9 @@ internal sealed partial class Oracle
     private readonly Dictionary<string, long> _highestObservedIndexByKey = [];
     private long _highestObservedIndex;
 
+    /// <summary>How often a client has been told that its write is committed.</summary>
+    public long CommittedSuccessCount { get; private set; }
+
     /// <summary>Captures what clients have observed at the start of a request for the given keys.</summary>
     public ClientKnowledge CaptureClientKnowledge(params IEnumerable<string> keys) => new(
         _highestObservedIndex, keys.ToDictionary(key => key, key => _highestObservedIndexByKey.GetValueOrDefault(key)));
@@ -296,6 +299,7 @@ internal sealed partial class Oracle
             return;
         }
 
+        CommittedSuccessCount++;
         var position = GetPosition(success);
         if (!IsCommitted(position))
         {

@@ -94,6 +94,17 @@ internal sealed partial class Oracle(World world)
     /// <summary>Records that a machine has lost its disk.</summary>
     public void OnWiped(Machine machine) => _durableTerms.Remove(machine);
 
+    /// <summary>Returns the term of each entry on a machine's disk, by index.</summary>
+    public List<long> CopyDurableTerms(Machine machine) => [.. GetDurableTerms(machine)];
+
+    /// <summary>Records that a machine's disk has been replaced by an earlier copy.</summary>
+    public void OnRolledBack(Machine machine, DiskCopy copy)
+    {
+        var terms = GetDurableTerms(machine);
+        terms.Clear();
+        terms.AddRange(copy.Terms);
+    }
+
     /// <summary>Checks a node's state, and the responses that it has sent, after an iteration of its loop.</summary>
     public void CheckAfterStep(Machine machine)
     {

@@ -12,7 +12,7 @@ internal sealed class Scenario
 
     private ulong _lastCommandId;
 
-    /// <summary>Starts six nodes, and waits until the node named "leader" has bootstrapped the cluster.</summary>
+    /// <summary>Starts the nodes, and waits until the node named "leader" has bootstrapped the cluster.</summary>
     /// <param name="writeQuorum">The number of followers that must acknowledge a write.</param>
     /// <param name="lagMs">The simulated lag of every entry.</param>
     /// <param name="restored">A disk with a restored snapshot for the first node; null for an empty disk.</param>
@@ -22,6 +22,7 @@ internal sealed class Scenario
     /// <param name="cacheBytes">The size of each node's cache.</param>
     /// <param name="limits">Replaces all limits, including <paramref name="retainedLogBytes"/>.</param>
     /// <param name="configure">Changes further options of the nodes.</param>
+    /// <param name="nodeCount">The size of the cluster.</param>
     public Scenario(
         int writeQuorum = 2,
         int lagMs = 0,
@@ -31,9 +32,10 @@ internal sealed class Scenario
         int retainedLogBytes = 4_000,
         long cacheBytes = NodeStore.DefaultCacheBytes,
         RaftLimits? limits = null,
-        Func<ReplicaOptions, ReplicaOptions>? configure = null)
+        Func<ReplicaOptions, ReplicaOptions>? configure = null,
+        int nodeCount = World.DefaultMachineCount)
     {
-        World = new World(seed, isTracing: true) { CacheBytes = cacheBytes };
+        World = new World(seed, isTracing: true, nodeCount) { CacheBytes = cacheBytes };
         World.Options = World.Options with
         {
             WriteQuorum = writeQuorum,

@@ -56,12 +56,11 @@ public sealed class ScenarioTests
         var cluster = new Scenario();
         cluster.Write("leader", count: 2);
         var follower = cluster.World.GetMachine("follower1");
-        var staleCopy = follower.Disk.Copy();
+        var staleCopy = follower.CopyDisk();
         var oldStoreId = follower.Replica!.Status.StoreId;
         cluster.Write("leader", count: 5);
         cluster.Crash("follower1");
-        follower.Disk = staleCopy;
-        follower.IsAwaitingPromotion = true;
+        follower.RollBackDisk(staleCopy);
         cluster.Start("follower1");
         cluster.Wait(10);
 

@@ -1,84 +1,48 @@
 namespace KvStore.Tests.Simulation;
 
 /// <summary>The <c>simulate</c> command, which runs a range of seeds or replays one seed with a full trace.</summary>
-internal sealed class SimulateCommand
+internal sealed class SimulateCommand(SimulateOptions options)
 {
-    public const string Arguments = "[--minutes N] [--seeds N] [--seed FIRST] [--classic] [--bug NAME] [--verbose]";
-
-    private const int DefaultSeedCount = 1000;
-
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(10);
 
+    private readonly Lock _gate = new();
     private readonly Stopwatch _stopwatch = new();
     private readonly SimulationCounts _totals = new();
-    private double _minutes; // 0 for no time limit.
-    private int _seedCount; // 0 for no limit.
-    private int _firstSeed = Random.Shared.Next(1 << 30);
-    private InjectedBug _bug;
-    private bool _isVerbose;
-    private bool _isClassic;
-    private TimeSpan _simulatedTime;
-    private volatile bool _isCanceled;
+    private readonly SimulationCounts _seedsByEvent = new(); // The number of seeds in which each event occurred.
+    private readonly List<(SimulationPlan Plan, SimulationResult Result)> _failures = [];
+    private volatile bool _isStopping;
     private long _completedCount;
-    private long _failedCount;
     private long _committedEntries;
+    private TimeSpan _simulatedTime;
     private TimeSpan _lastProgressAt;
 
-    /// <summary>Returns the command line that replays a seed with a full trace.</summary>
-    public static string FormatReplayCommand(int seed, InjectedBug bug = InjectedBug.None)
-    {
-        var bugOption = bug == InjectedBug.None ? "" : $" --bug {bug}";
-        return $"dotnet run --project KvStore.Tests -- simulate --seed {seed} --seeds 1{bugOption} --verbose";
-    }
+    /// <summary>Returns the command line that replays a plan with a full trace.</summary>
+    public static string FormatReplayCommand(SimulationPlan plan, InjectedBug bug = InjectedBug.None) =>
+        $"dotnet run --project KvStore.Tests -- simulate {SimulateOptions.Format(plan, bug)} --verbose";
 
     /// <summary>Runs the command.</summary>
     /// <returns>The exit code: 0 if all seeds passed, and 1 if a seed failed or an argument is invalid.</returns>
     public static int Run(string[] args)
     {
-        var command = new SimulateCommand();
-        return command.TryParse(args) && command.RunSeeds() ? 0 : 1;
-    }
-
-    private bool TryParse(string[] args)
-    {
-        var remaining = new Queue<string>(args);
-        while (remaining.TryDequeue(out var option))
+        if (args is ["--help"])
         {
-            if (option == "--verbose")
-            {
-                _isVerbose = true;
-                continue;
-            }
-
-            if (option == "--classic")
-            {
-                _isClassic = true;
-                continue;
-            }
-
-            var value = remaining.TryDequeue(out var next) ? next : "";
-            var isValid = option switch
-            {
-                "--minutes" => double.TryParse(value, CultureInfo.InvariantCulture, out _minutes) && _minutes > 0,
-                "--seeds" => int.TryParse(value, out _seedCount) && _seedCount > 0,
-                "--seed" => int.TryParse(value, out _firstSeed) && _firstSeed >= 0,
-                "--bug" => Enum.TryParse(value, ignoreCase: true, out _bug),
-                _ => false,
-            };
-            if (!isValid)
-            {
-                Console.Error.WriteLine($"Invalid argument '{option} {value}'. Usage: simulate {Arguments}");
-                Console.Error.WriteLine($"Bugs: {string.Join(", ", Enum.GetNames<InjectedBug>())}");
-                return false;
-            }
+            Console.WriteLine(SimulateOptions.Usage);
+            return 0;
         }
 
-        if (_seedCount == 0 && _minutes == 0)
+        SimulateOptions options;
+        try
         {
-            _seedCount = DefaultSeedCount;
+            options = SimulateOptions.Parse(args);
+        }
+        catch (FormatException e)
+        {
+            Console.Error.WriteLine(e.Message);
+            Console.Error.WriteLine(SimulateOptions.Usage);
+            return 1;
         }
 
-        return true;
+        return new SimulateCommand(options).RunSeeds() ? 0 : 1;
     }
 
     // Returns whether all seeds passed.
@@ -86,40 +50,44 @@ internal sealed class SimulateCommand
     {
         Console.CancelKeyPress += (_, e) =>
         {
-            e.Cancel = true; // Finish the running seeds and print the summary.
-            _isCanceled = true;
+            e.Cancel = !_isStopping; // The first Ctrl+C finishes the running seeds and prints the summary.
+            _isStopping = true;
         };
         _stopwatch.Start();
-        var seeds = Enumerable.InfiniteSequence(_firstSeed, 1).TakeWhile((_, startedCount) => !IsDone(startedCount));
-        SeedRunner.Run(seeds, RunSeed, _isVerbose ? 1 : Environment.ProcessorCount);
-        Console.WriteLine(
-            $"Ran {_completedCount} seeds starting at {_firstSeed} in {_stopwatch.Elapsed.TotalSeconds:0} s: "
-            + $"{_failedCount} failed. {_committedEntries} entries; {_totals}.");
-        Console.WriteLine($"{_simulatedTime / Environment.CpuUsage.TotalTime:0} simulated seconds per CPU second.");
-        return _failedCount == 0;
+        var seeds = Enumerable.InfiniteSequence(options.FirstSeed, 1).TakeWhile((_, count) => !IsDone(count));
+        SeedRunner.Run(seeds, RunSeed, options.IsVerbose ? 1 : options.ThreadCount);
+        var summary = $"Ran {_completedCount} seeds starting at {options.FirstSeed} "
+            + $"in {_stopwatch.Elapsed.TotalSeconds:0} s: {_failures.Count} failed. {_committedEntries} entries, "
+            + $"{_simulatedTime.TotalSeconds:0} simulated seconds, "
+            + $"{_simulatedTime / Environment.CpuUsage.TotalTime:0} simulated seconds per CPU second.";
+        if (!options.IsVerbose)
+        {
+            PrintCounts();
+        }
+
+        if (options is { Shrinks: true, IsVerbose: false })
+        {
+            _failures.ForEach(failure => PrintShrunk(failure.Plan, failure.Result));
+        }
+
+        Console.WriteLine(summary);
+        return _failures.Count == 0;
     }
 
-    private bool IsDone(int startedCount) => _isCanceled
-        || (_seedCount > 0 && startedCount >= _seedCount)
-        || (_minutes > 0 && _stopwatch.Elapsed.TotalMinutes >= _minutes);
+    private bool IsDone(int startedCount) =>
+        _isStopping || startedCount >= options.SeedCount || _stopwatch.Elapsed >= options.TimeLimit;
 
     private void RunSeed(int seed)
     {
-        var plan = _isClassic ? SimulationPlan.CreateClassic(seed) : SimulationPlan.Create(seed);
-        var result = Simulation.Run(plan, _bug, isTracing: _isVerbose);
-        lock (_totals)
+        if (options.CreatePlan(seed) is not { } plan)
         {
-            _completedCount++;
-            _committedEntries += result.CommittedEntries;
-            _simulatedTime += result.Duration;
-            _totals.Add(result.Counts);
-            if (_stopwatch.Elapsed - _lastProgressAt > ProgressInterval)
-            {
-                _lastProgressAt = _stopwatch.Elapsed;
-                Console.WriteLine(
-                    $"{_completedCount} seeds, {_failedCount} failed, {_lastProgressAt.TotalSeconds:0} s");
-            }
+            return;
+        }
 
+        var result = Simulation.Run(plan, options.Bug, isTracing: options.IsVerbose);
+        lock (_gate)
+        {
+            Record(result);
             foreach (var line in result.Trace)
             {
                 Console.WriteLine(line);
@@ -127,10 +95,55 @@ internal sealed class SimulateCommand
 
             if (result.Failure is not null)
             {
-                _failedCount++;
+                _failures.Add((plan, result));
+                _isStopping |= !options.KeepsGoing;
                 Console.WriteLine($"Seed {seed}: {result.Failure}");
-                Console.WriteLine($"  {FormatReplayCommand(seed, _bug)}{(_isClassic ? " --classic" : "")}");
+                Console.WriteLine($"  {FormatReplayCommand(plan, options.Bug)}");
+            }
+
+            if (_stopwatch.Elapsed - _lastProgressAt > ProgressInterval)
+            {
+                _lastProgressAt = _stopwatch.Elapsed;
+                Console.WriteLine(
+                    $"{_completedCount} seeds, {_failures.Count} failed, {_lastProgressAt.TotalSeconds:0} s");
             }
         }
+    }
+
+    private void Record(SimulationResult result)
+    {
+        _completedCount++;
+        _committedEntries += result.CommittedEntries;
+        _simulatedTime += result.Duration;
+        _totals.Add(result.Counts);
+        foreach (var name in result.Counts.Names)
+        {
+            _seedsByEvent.Increment(name);
+        }
+    }
+
+    // Lists every fault, also one that never occurred, and then the other events, the rarest first.
+    private void PrintCounts()
+    {
+        var faults = Enum.GetValues<Fault>().Select(InjectedFault.GetCountName).ToList();
+        Console.WriteLine($"{"Event",-44}{"Count",14}{"Seeds",10}");
+        foreach (var name in faults.Concat(_totals.Names.Except(faults).OrderBy(_seedsByEvent.Get)))
+        {
+            Console.WriteLine($"{name,-44}{_totals.Get(name),14}{_seedsByEvent.Get(name),10}");
+        }
+    }
+
+    private void PrintShrunk(SimulationPlan plan, SimulationResult result)
+    {
+        Console.WriteLine($"Shrinking seed {plan.Seed}, which has {plan}");
+        var (smallest, failure) = new Shrinker(plan, result, options.Bug).Shrink();
+        Console.WriteLine($"{failure.Faults.Count} of its {plan.Schedule.Count} faults are enough:");
+        foreach (var fault in failure.Faults)
+        {
+            Console.WriteLine($"  {fault}");
+        }
+
+        Console.WriteLine($"  {"",4} at {failure.Duration.TotalSeconds,4:0.0} s: {failure.Failure}");
+        Console.WriteLine($"  {FormatReplayCommand(smallest, options.Bug)}");
     }
 }

@@ -7,6 +7,9 @@ internal sealed class SimulationCounts
 {
     private readonly Dictionary<string, long> _counts = [];
 
+    /// <summary>The events that have occurred, in alphabetical order.</summary>
+    public IEnumerable<string> Names => _counts.Keys.Where(name => Get(name) > 0).Order(StringComparer.Ordinal);
+
     /// <summary>Returns how often an event has occurred.</summary>
     public long Get(string name) => _counts.GetValueOrDefault(name);
 
@@ -22,6 +25,5 @@ internal sealed class SimulationCounts
     }
 
     /// <inheritdoc />
-    public override string ToString() =>
-        string.Join(", ", _counts.Keys.Order(StringComparer.Ordinal).Select(name => $"{name} {_counts[name]}"));
+    public override string ToString() => string.Join(", ", Names.Select(name => $"{name} {Get(name)}"));
 }

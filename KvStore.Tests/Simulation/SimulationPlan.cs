@@ -44,6 +44,9 @@ internal sealed record SimulationPlan
     /// <summary>Whether the nodes retain so little log that any node that was down needs a snapshot.</summary>
     public bool HasShortLog { get; init; }
 
+    /// <summary>Varies the latencies, timeouts and requests, but not the parameters or the faults.</summary>
+    public int Timing { get; init; }
+
     /// <summary>
     /// Plans a run of swarm testing (Groce et al., 2012), with a random subset of the faults and workloads. With all of
     /// them enabled, each would be rare, and some would undo what others need to build up.
@@ -59,7 +62,7 @@ internal sealed record SimulationPlan
             NodeCount = nodeCount,
             Workloads = PickSubset<Workload>(random, share: random.Pick(0.3, 0.6, 0.9)),
             Faults = faults,
-            Schedule = CreateSchedule(random, faults),
+            Schedule = CreateSchedule(random, faults, nodeCount),
             HasShortLog = random.OneIn(faults.Contains(Fault.InterruptedSnapshots) ? 3 : 8),
         };
     }
@@ -83,10 +86,14 @@ internal sealed record SimulationPlan
             NodeCount = World.DefaultMachineCount,
             Workloads = ClassicWorkloads.Concat(Only(Workload.Databases, when: random.OneIn(3))).ToHashSet(),
             Faults = faults,
-            Schedule = CreateSchedule(random, faults),
+            Schedule = CreateSchedule(random, faults, World.DefaultMachineCount),
             HasShortLog = hasShortLog,
         };
     }
+
+    /// <inheritdoc />
+    public override string ToString() => $"{NodeCount} nodes{(HasShortLog ? ", a short log" : "")} "
+        + $"and the workloads [{string.Join(", ", Workloads.Order())}]";
 
     // The first numbers of consecutive seeds are correlated, and the world draws from the plain seed.
     private static Random CreateRandom(int seed)
@@ -100,7 +107,7 @@ internal sealed record SimulationPlan
     private static HashSet<T> PickSubset<T>(Random random, double share)
         where T : struct, Enum => [.. Enum.GetValues<T>().Where(_ => random.NextDouble() < share)];
 
-    private static List<PlannedFault> CreateSchedule(Random random, HashSet<Fault> faults)
+    private static List<PlannedFault> CreateSchedule(Random random, HashSet<Fault> faults, int nodeCount)
     {
         var schedule = new List<PlannedFault>();
         var kinds = FaultInjector.Kinds.Where(kind => faults.Contains(kind.Fault)).ToList();
@@ -116,6 +123,12 @@ internal sealed record SimulationPlan
         {
             Add(at, random.Pick<Fault>(weighted));
             at += random.PickDuration(maxIntervalMs);
+        }
+
+        var outsideCoreCount = faults.Contains(Fault.Permanent) ? (nodeCount - 1) / 2 : 0;
+        for (var i = 0; i < outsideCoreCount; i++)
+        {
+            Add(FaultPhaseDuration, Fault.Permanent);
         }
 
         return schedule;

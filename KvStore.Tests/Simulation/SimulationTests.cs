@@ -12,7 +12,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
     // A run proves nothing about an event that never occurred, so rounds are added until each of these has.
     private static readonly string[] RequiredEvents =
     [
-        .. Enum.GetValues<Fault>().Select(fault => $"{InjectedFault.CountPrefix}{fault}"),
+        .. Enum.GetValues<Fault>().Select(InjectedFault.GetCountName),
         $"write {nameof(WriteResult.Success)}",
         $"write {nameof(WriteResult.Unknown)}",
         $"write {nameof(WriteResult.NotLeader)}",
@@ -52,6 +52,8 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "ComparisonCompleted",
         "StateDiverged",
         "StateDisputed",
+        "disk rolled back",
+        nameof(RaftEvent.StaleStoreDetected),
         nameof(RaftEvent.SteppedDown),
         nameof(RaftEvent.LogTruncated),
         nameof(RaftEvent.SnapshotInstalled),
@@ -97,7 +99,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
                 counts.Add(result.Counts);
                 if (result.Failure is not null)
                 {
-                    var replayCommand = SimulateCommand.FormatReplayCommand(seed);
+                    var replayCommand = SimulateCommand.FormatReplayCommand(SimulationPlan.Create(seed));
                     failures.Add($"Seed {seed}: {result.Failure}{Environment.NewLine}  {replayCommand}");
                 }
             }

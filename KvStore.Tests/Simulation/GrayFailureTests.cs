@@ -1,0 +1,32 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Scenarios in which a link or a disk works, but not well enough.</summary>
+public sealed class GrayFailureTests
+{
+    [Fact]
+    public void Pre_votes_from_nodes_that_the_leader_cannot_reach_do_not_count_towards_its_majority()
+    {
+        var cluster = new Scenario();
+
+        // follower1 still follows the leader, and the others need its vote.
+        cluster.Crash("follower5");
+        cluster.World.Network.Filter = (from, to, _) => from != "leader" || to == "follower1";
+
+        cluster.AssertWritesResume();
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    [Fact]
+    public void Leadership_returns_to_a_node_whose_disk_was_slow_even_if_nothing_is_written()
+    {
+        var cluster = new Scenario();
+        var preferred = cluster.World.GetMachine("leader");
+        preferred.SyncTime = TimeSpan.FromSeconds(3);
+        cluster.Write("leader", count: 150);
+        cluster.Wait(15);
+        Assert.NotEqual("leader", cluster.Leader);
+
+        preferred.SyncTime = null;
+        Simulation.AssertConvergence(cluster.World);
+    }
+}

@@ -1,0 +1,185 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>
+/// Checks Availability as TigerBeetle's liveness mode does: it heals one election quorum, the core, gives the other
+/// nodes faults that never end, and requires writes to succeed. While faults come and go, the next fault or repair
+/// frees a cluster that is stuck, and so hides the bug.
+/// </summary>
+internal sealed class LivenessPhase(World world, FaultInjector faults)
+{
+    private const string ProbeKey = "probe";
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(500);
+
+    // The guarantee is that writes resume within this time. One success could be luck, so they must keep succeeding.
+    private static readonly TimeSpan MaxOutage = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan RequiredProgress = TimeSpan.FromSeconds(20);
+
+    // Leaves time for the last pause to end, for the core to catch up, and for failbacks to a flapping node.
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(120);
+
+    private readonly HashSet<(string From, string To)> _deadLinks = [];
+    private ulong _probeCount;
+    private bool _isOver;
+
+    /// <summary>Runs the phase, and ends its faults. Call it when all other faults have been repaired.</summary>
+    public void Run(SimulationPlan plan)
+    {
+        if (!WaitForIntactQuorum())
+        {
+            return; // The convergence check reports what is wrong.
+        }
+
+        var outside = PickOutsideNodes(new Random(plan.Seed));
+        var core = string.Join(", ", world.Machines.Except(outside).Select(machine => machine.Name));
+        world.Trace($"The liveness phase starts with the core {core}");
+        world.Count("liveness phase");
+
+        // The connections stay open, so only the missing messages reveal a dead link.
+        world.Network.Filter = (from, to, _) => !_deadLinks.Contains((from, to));
+        foreach (var planned in plan.Schedule.Where(fault => fault.Kind == Fault.Permanent))
+        {
+            // The numbers are consecutive, so each node keeps its fault when others are removed.
+            faults.Inject(planned, fault => InjectPermanentFault(fault, outside[planned.Number % outside.Count]));
+        }
+
+        RequireProgress(core, outside);
+        _isOver = true;
+        world.Network.Filter = null;
+        outside.ForEach(machine => machine.SyncTime = null);
+    }
+
+    private static bool CanVote(Machine machine) =>
+        machine is { HasIntactStore: true, StoreProblem: null, Replica.Raft.BelongsToCluster: true };
+
+    private bool WaitForIntactQuorum()
+    {
+        var deadline = world.Time.Now + Timeout;
+        while (world.Machines.Count(CanVote) < world.Quorums.Election && world.Time.Now < deadline)
+        {
+            world.Time.RunUntil(world.Time.Now + PollInterval);
+        }
+
+        return world.Time.Now < deadline;
+    }
+
+    // It is harder for the core if it has to replace the leader, so the leader is outside more often than not.
+    private List<Machine> PickOutsideNodes(Random random)
+    {
+        var machines = world.Machines.ToArray();
+        random.Shuffle(machines);
+        var leader = random.OneIn(2) ? world.Leader : null;
+        return [.. machines.OrderBy(CanVote).ThenBy(machine => machine != leader).Take(world.Quorums.Commit)];
+    }
+
+    private string InjectPermanentFault(FaultContext fault, Machine machine)
+    {
+        var name = machine.Name;
+        var others = world.Machines.Where(other => other != machine).Select(other => other.Name).ToList();
+        var incoming = others.ConvertAll(other => (From: other, To: name));
+        var outgoing = others.ConvertAll(other => (From: name, To: other));
+        switch (fault.Random.Next(8))
+        {
+            case 0:
+                machine.Crash();
+                return $"{name} stays down";
+            case 1:
+                _deadLinks.UnionWith(incoming);
+                return $"{name} can send, but never receives";
+            case 2:
+                _deadLinks.UnionWith(outgoing);
+                return $"{name} can receive, but never sends";
+            case 3:
+                var dead = incoming.Concat(outgoing).Where(_ => fault.Random.OneIn(3)).ToList();
+                _deadLinks.UnionWith(dead);
+                return $"these links stay dead: {string.Join(", ", dead.Select(link => $"{link.From} to {link.To}"))}";
+            case 4:
+                var unreachable = others.FindAll(_ => fault.Random.OneIn(2));
+                unreachable.ForEach(other => world.Network.BlockLink(name, other, isSilent: false));
+                return $"{name} stays disconnected from [{string.Join(", ", unreachable)}]";
+            case 5:
+                var links = incoming.Concat(outgoing).ToList();
+                Flap(fault, () => _deadLinks.UnionWith(links), () => _deadLinks.ExceptWith(links));
+                return $"the network of {name} keeps failing and returning";
+            case 6:
+                Flap(fault, machine.Crash, machine.Start);
+                return $"{name} keeps crashing and restarting";
+            default:
+                machine.SyncTime = TimeSpan.FromSeconds(fault.Random.Pick(2, 4, 8));
+                return $"every fsync of {name} takes {machine.SyncTime.Value.TotalSeconds} s from now on";
+        }
+    }
+
+    private void Flap(FaultContext fault, Action fail, Action recover)
+    {
+        var maxMs = fault.Random.Pick(1_000, 5_000, 15_000);
+        Alternate(fail, recover);
+
+        void Alternate(Action now, Action next)
+        {
+            if (!_isOver)
+            {
+                now();
+                world.Time.Schedule(fault.Random.PickDuration(maxMs), () => Alternate(next, now));
+            }
+        }
+    }
+
+    private void RequireProgress(string core, List<Machine> outside)
+    {
+        var deadline = world.Time.Now + Timeout;
+        var lastProgressAt = world.Time.Now;
+        var progressSince = world.Time.Now;
+        while (lastProgressAt - progressSince < RequiredProgress)
+        {
+            if (world.Time.Now >= deadline)
+            {
+                var leaders = world.Machines.Select(machine => machine.Replica?.Raft.LeaderId ?? "none");
+                world.Oracle.Fail(
+                    $"Availability: {core} are a healthy quorum, but for {Timeout.TotalSeconds} s writes did not keep "
+                    + $"succeeding. The nodes follow {string.Join(", ", leaders)}.");
+            }
+
+            if (Poll(outside))
+            {
+                progressSince = world.Time.Now - lastProgressAt > MaxOutage ? world.Time.Now : progressSince;
+                lastProgressAt = world.Time.Now;
+            }
+        }
+    }
+
+    // Runs for one interval, and returns whether a write succeeded in it.
+    private bool Poll(List<Machine> outside)
+    {
+        var successCount = world.Oracle.CommittedSuccessCount;
+        var commitIndex = world.Oracle.CommitIndex;
+        world.Machines.FindAll(machine => machine.IsLeader).ForEach(Probe);
+        world.Time.RunUntil(world.Time.Now + PollInterval);
+
+        // A leader that reaches only a part of the core may owe its majority to a follower with a slow disk. It is not
+        // replaced (Rule 4), and its writes are committed but can time out before that.
+        var mayWaitForSlowDisk = world.Leader is { } leader
+            && outside.Contains(leader)
+            && outside.Exists(machine => machine != leader && machine.SyncTime is not null);
+        return mayWaitForSlowDisk
+            ? world.Oracle.CommitIndex > commitIndex
+            : world.Oracle.CommittedSuccessCount > successCount;
+    }
+
+    // The other clients may be waiting for a node outside the core. Like an operator, this one first lowers a write
+    // quorum that the core cannot reach.
+    private void Probe(Machine leader)
+    {
+        var maxWriteQuorum = world.Quorums.Election - 1;
+        if (leader.Replica!.Raft.LatestSettings!.WriteQuorum > maxWriteQuorum)
+        {
+            leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum });
+        }
+
+        _probeCount++;
+        var command = new SimulatedCommand(_probeCount, [(ProbeKey, KeyOperation.Put)]) { RequiresCommit = true };
+        var knowledge = world.Oracle.CaptureClientKnowledge(command.Keys);
+        leader.Propose(
+            command.ToPendingCommand(), result => world.Oracle.OnWriteResult(leader, command, knowledge, result));
+    }
+}

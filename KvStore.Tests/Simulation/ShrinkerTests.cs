@@ -1,0 +1,37 @@
+#if FAULT_POINTS
+using Xunit.Abstractions;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests that random seeds find the bugs that need a particular kind of run, and explain them.</summary>
+public sealed class ShrinkerTests(ITestOutputHelper output)
+{
+    private const int MaxSeeds = 5_000;
+
+    [Theory]
+    [InlineData(InjectedBug.StaleStoreKeepsId, "--nodes 3 --with StaleDisk", Fault.StaleDisk)]
+    [InlineData(InjectedBug.SilentPeerStaysActive, "--nodes 3 --with Permanent", Fault.Permanent)]
+    internal void A_failing_seed_shrinks_to_a_few_faults_that_its_replay_command_reproduces(
+        InjectedBug bug, string filter, Fault essential)
+    {
+        var (plan, result) = FindFailure(bug, filter);
+
+        var (smallest, failure) = new Shrinker(plan, result, bug).Shrink();
+
+        var arguments = SimulateOptions.Format(smallest, bug);
+        output.WriteLine(string.Join(Environment.NewLine, [arguments, .. failure.Faults]));
+        Assert.InRange(failure.Faults.Count, 1, 4);
+        Assert.Contains(failure.Faults, fault => fault.Planned.Kind == essential);
+        var replay = SimulateOptions.Parse(arguments.Split(' '));
+        Assert.Equal(failure.Failure, Simulation.Run(replay.CreatePlan(replay.FirstSeed)!, replay.Bug).Failure);
+    }
+
+    private static (SimulationPlan Plan, SimulationResult Result) FindFailure(InjectedBug bug, string filter) =>
+        Enumerable.Range(1, MaxSeeds)
+            .Select(SimulateOptions.Parse(filter.Split(' ')).CreatePlan)
+            .OfType<SimulationPlan>()
+            .Where(plan => plan.Schedule.Count >= 10)
+            .Select(plan => (Plan: plan, Result: Simulation.Run(plan, bug)))
+            .First(run => run.Result.Failure is not null);
+}
+#endif

@@ -1,0 +1,59 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Copies a node's disk, stops the node some time later, and restarts it from that copy.</summary>
+/// <remarks>
+/// Raft assumes that a node remembers its votes and acknowledgements, and no node can tell that it has forgotten some.
+/// The guarantees hold only if an election quorum of other nodes has committed everything that the node forgets (see
+/// "Stale stores" in docs/replication.md). Otherwise this fault restarts the node from its current disk.
+/// </remarks>
+internal static class StaleDiskFault
+{
+    /// <summary>See <see cref="FaultKind.Inject"/>.</summary>
+    public static string? Inject(FaultContext fault)
+    {
+        var machine = fault.Victim;
+        if (!machine.IsRunning || machine.IsStoreDamaged || machine.StoreProblem is not null)
+        {
+            return null;
+        }
+
+        var copy = machine.CopyDisk();
+        var delay = fault.PickDuration();
+        fault.World.Time.Schedule(delay, () => StopAndRollBack(fault, copy));
+        return $"the disk of {machine.Name} is copied, and {delay.TotalSeconds:0.0} s later the node is rolled back";
+    }
+
+    private static void StopAndRollBack(FaultContext fault, DiskCopy copy)
+    {
+        var world = fault.World;
+        var machine = fault.Victim;
+
+        // The log of a new store does not show what its predecessor has acknowledged.
+        if (world.AreFaultsOver || machine is not { HasIntactStore: true, Replica.Raft: { } raft })
+        {
+            return;
+        }
+
+        // A node that has no entry of its current term may still have voted in it.
+        var forgotten = raft.Log.LastPosition.Term == raft.Term ? raft.Log.LastPosition : new LogPosition(raft.Term, 1);
+        var incarnation = machine.Incarnation;
+        machine.Crash();
+        fault.ScheduleRepair(() =>
+        {
+            var witnessCount = world.Machines.Count(other => other != machine && HasCommitted(other, forgotten));
+            if (machine.Incarnation == incarnation
+                && !world.AreFaultsOver
+                && witnessCount >= world.Quorums.Election
+                && world.CanLoseStore(machine))
+            {
+                machine.RollBackDisk(copy);
+            }
+
+            machine.Start();
+        });
+    }
+
+    private static bool HasCommitted(Machine machine, LogPosition position) =>
+        machine is { HasIntactStore: true, Replica.Raft: { CommitIndex: > 0 } raft }
+        && !raft.Terms.PositionAt(raft.CommitIndex).IsOlderThan(position);
+}

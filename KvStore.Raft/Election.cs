@@ -12,6 +12,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     private readonly Dictionary<Peer, PreVoteResult> _preVotes = [];
     private readonly Dictionary<Peer, VoteResponse> _votes = [];
     private readonly List<GrantedLease> _previousLeases = [];
+    private readonly CrashLoopDetector _crashLoops = new();
 
     // A pre-vote's request ID is this base plus the send time in milliseconds. The base is random, so that a response
     // to an earlier process of this node is not taken for a recent one.
@@ -113,6 +114,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         state.IsCandidate = false;
         state.IsHardStateDirty = true;
         state.Clock.OnNewTerm();
+        _crashLoops.OnNewTerm(state.Now);
         OnLeaderLost();
     }
 
@@ -142,7 +144,13 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// <summary>Shortens the timeout if the leader has disconnected, or sends a pre-vote to a new connection.</summary>
     public void OnConnectionChanged(Peer peer)
     {
-        if (!peer.IsConnected && state.Follower?.Leader == peer)
+        if (!peer.IsConnected && (state.Follower?.Leader.Id ?? state.VotedFor) == peer.Id)
+        {
+            _crashLoops.OnLeaderDisconnected(peer, state.Now);
+        }
+
+        // A former leader that keeps connecting and disconnecting must not postpone the election each time.
+        if (!peer.IsConnected && state.Follower?.Leader == peer && state.LastLeaderContactAt is not null)
         {
             OnLeaderLost();
         }
@@ -191,7 +199,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// </summary>
     public void HandlePreVote(Peer peer, PreVote request)
     {
-        var couldVote = !state.HasActiveLeader && state.IsVoter;
+        var couldVote = !state.HasActiveLeader && state.IsVoter && !_crashLoops.IsCrashLooping(peer, state.Now);
         var isUpToDate = IsUpToDate(request.LastPosition);
         state.Send(peer, new PreVoteResponse(
             IsGranted: couldVote && isUpToDate,

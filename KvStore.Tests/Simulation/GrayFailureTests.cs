@@ -1,6 +1,6 @@
 namespace KvStore.Tests.Simulation;
 
-/// <summary>Scenarios in which a link or a disk works, but not well enough.</summary>
+/// <summary>Scenarios in which a process, a link or a disk works, but not well enough.</summary>
 public sealed class GrayFailureTests
 {
     [Fact]
@@ -13,6 +13,28 @@ public sealed class GrayFailureTests
         cluster.World.Network.Filter = (from, to, _) => from != "leader" || to == "follower1";
 
         cluster.AssertWritesResume();
+        Assert.NotEqual("leader", cluster.Leader);
+    }
+
+    [Fact]
+    public void A_preferred_leader_in_a_fast_crash_loop_lets_another_node_lead()
+    {
+        var cluster = new Scenario();
+
+        // Without a response from every node, each new term has to wait for a lease that may have been granted.
+        cluster.Crash("follower5");
+        for (var i = 0; i < 20; i++)
+        {
+            cluster.World.Time.Schedule(TimeSpan.FromSeconds(i * 0.7), () =>
+            {
+                cluster.Crash("leader");
+                cluster.Start("leader");
+            });
+        }
+
+        cluster.Wait(0.1);
+        cluster.AssertWritesResume();
+
         Assert.NotEqual("leader", cluster.Leader);
     }
 

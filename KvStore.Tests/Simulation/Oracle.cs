@@ -269,6 +269,13 @@ internal sealed partial class Oracle(World world)
             Fail($"Session Consistency: entry {position} was reported as lost, but is now committed.");
         }
 
+        // This finds a quorum that is too small even if no election happens to miss the entry.
+        var holderCount = _holders.GetValueOrDefault(position)?.Count ?? 0;
+        if (holderCount <= world.Quorums.Commit)
+        {
+            Fail($"Durability: entry {position} is committed on only {holderCount} of {world.MachineCount} disks.");
+        }
+
         CheckNoEarlierLease(position);
         foreach (var leader in _leaders.Values)
         {

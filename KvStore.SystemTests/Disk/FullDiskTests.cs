@@ -1,0 +1,113 @@
+using System.Net;
+using KvStore.Tests.Api;
+using Xunit.Abstractions;
+
+namespace KvStore.SystemTests.Disk;
+
+/// <summary>Another program fills the disks of running nodes. No process may exit, and none is restarted.</summary>
+[Collection(ExclusiveTests.Name)]
+public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
+{
+    private const int DiskMegabytes = 256;
+
+    private ProcessCluster Cluster => field ??= new(size: 3, output);
+
+    public async Task InitializeAsync()
+    {
+        // Otherwise the quota would stop the writes before they meet the full disk.
+        Cluster.Settings["MIN_FREE_DISK_MB"] = "0";
+        await Cluster.MountDisksAsync(DiskMegabytes);
+        await Cluster.StartAsync();
+        await Cluster.WriteAsync(keyCount: 20);
+        await Cluster.WaitUntilHealthyAsync();
+    }
+
+    public async Task DisposeAsync() => await Cluster.DisposeAsync();
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task A_node_with_a_full_disk_says_so_serves_reads_and_resumes(int number)
+    {
+        var node = Cluster.Nodes[number];
+        await FillUntilHaltedAsync(node);
+
+        await AssertReportsFullDiskAsync(node);
+        Assert.Equal(Cluster.Written["key0000"], await node.Http.GetValueAsync("key0000"));
+        await Cluster.WriteAsync(keyCount: 20);
+
+        Free(node);
+        await Cluster.WaitUntilHealthyAsync();
+        await Cluster.AssertHasAllValuesAsync(node);
+    }
+
+    [Fact]
+    public async Task A_node_that_starts_on_a_full_disk_says_so_and_resumes()
+    {
+        var node = Cluster.Nodes[1];
+        await node.KillAsync();
+        Fill(node);
+
+        Cluster.Start(node);
+
+        await AssertReportsFullDiskAsync(node);
+        Assert.StartsWith("-LOADING", await node.ExecuteAsync("GET key0000"));
+        (await node.Http.GetKeyAsync("key0000")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+
+        Free(node);
+        await Cluster.WaitUntilHealthyAsync();
+        await Cluster.AssertHasAllValuesAsync(node);
+    }
+
+    [Fact]
+    public async Task The_cluster_resumes_after_all_disks_were_full()
+    {
+        Array.ForEach([.. Cluster.Nodes], Fill);
+        await FillUntilHaltedAsync(Cluster.Nodes[0]);
+        await AssertReportsFullDiskAsync(Cluster.Nodes[0]);
+
+        Array.ForEach([.. Cluster.Nodes], Free);
+
+        await Cluster.WriteAsync(keyCount: 20);
+        await Cluster.WaitUntilHealthyAsync();
+        foreach (var node in Cluster.Nodes)
+        {
+            await Cluster.AssertHasAllValuesAsync(node);
+        }
+    }
+
+    private static string GetFillerPath(ProcessNode node) => Path.Combine(node.DataDirectory, "filler");
+
+    private static void Free(ProcessNode node) => File.Delete(GetFillerPath(node));
+
+    private static void Fill(ProcessNode node)
+    {
+        using var filler = new FileStream(GetFillerPath(node), FileMode.Append, FileAccess.Write, FileShare.None, 0);
+        Assert.Throws<IOException>(() =>
+        {
+            var block = new byte[1 << 20];
+            for (var i = 0; i <= DiskMegabytes; i++)
+            {
+                filler.Write(block);
+            }
+        });
+    }
+
+    private static async Task AssertReportsFullDiskAsync(ProcessNode node)
+    {
+        await node.WaitForAlarmAsync("disk_full");
+        var health = (await node.Http.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
+        Assert.StartsWith($"The disk of {node.Id} is full", health.GetString("detail"));
+        Assert.Equal(HttpStatusCode.OK, (await node.Http.FetchAsync("/alive")).Status);
+        Assert.Contains("kvstore_alarm", (await node.Http.FetchAsync("/metrics")).Text);
+    }
+
+    // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. Overwriting a
+    // key does not grow the data, so the quota lets these writes through.
+    private Task FillUntilHaltedAsync(ProcessNode node) => Eventually.IsTrueAsync($"{node.Id} to halt", async () =>
+    {
+        Fill(node);
+        await Cluster.TryWriteAsync("key0001", Cluster.Written["key0001"]);
+        return (await node.Http.FetchAsync("/replication")).Text.Contains("disk_full", StringComparison.Ordinal);
+    });
+}

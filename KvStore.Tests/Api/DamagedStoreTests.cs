@@ -22,6 +22,7 @@ public sealed class DamagedStoreTests
             await cluster.StopNodeAsync("follower1");
             FlushAndFlipBit(cluster.GetDataDirectory("follower1"));
             var node = await cluster.StartNodeAsync("follower1");
+            await cluster.WaitUntilHealthyAsync();
             using var redis = await RedisClient.ConnectAsync(cluster.GetRedisPort("follower1"));
 
             var key = await FindDamagedKeyAsync(redis);

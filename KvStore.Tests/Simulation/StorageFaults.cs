@@ -64,6 +64,11 @@ internal static class StorageFaults
     {
         var world = fault.World;
         var machine = fault.Victim;
+        if (world.Oracle.CommitIndex == 0)
+        {
+            return false; // An unreadable store may belong to a cluster, and so prevents the bootstrap.
+        }
+
         if (!world.CanLoseStore(machine) || !machine.HasIntactStore)
         {
             // The leader may not know yet of a store that was wiped or has diverged, and would count it as healthy.

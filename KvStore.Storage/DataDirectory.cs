@@ -78,8 +78,15 @@ internal sealed class DataDirectory(string path, string nodeId, long cacheBytes,
             return false;
         }
 
-        Directory.Delete(_setAsidePath, recursive: true);
-        return true;
+        try
+        {
+            Directory.Delete(_setAsidePath, recursive: true);
+            return true;
+        }
+        catch (IOException)
+        {
+            return false; // The operator is deleting it too, or the disk is failing, which the store will notice.
+        }
     }
 
     public bool HasRoom()

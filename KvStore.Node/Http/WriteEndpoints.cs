@@ -164,8 +164,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
                 return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
 
             case WriteResult.Rejected rejected:
-                var isStopping = rejected == WriteResult.Rejected.Stopping;
-                return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = isStopping };
+                return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = rejected.IsFinal };
 
             case WriteResult.NotLeader notLeader:
                 var leaderUrl = loop.FindPeer(notLeader.LeaderId)?.Url;

@@ -98,7 +98,7 @@ internal sealed partial class Replica
         PublishStoreState();
         RefreshStatus();
         _leaderReads?.Depose();
-        _proposer.Stop(new WriteResult.Rejected(reason) { IsLeadershipInDoubt = true });
+        _proposer.Stop(WriteResult.Rejected.Stopping with { Reason = reason });
         _writes.CompleteAllAsUnknown(reason);
         CloseSnapshots();
         _output.DisconnectPeers();

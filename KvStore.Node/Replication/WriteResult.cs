@@ -36,7 +36,11 @@ internal abstract record WriteResult
     internal sealed record Rejected(string Reason) : WriteResult
     {
         /// <summary>The node is shutting down, so a retry has to go to its successor.</summary>
-        public static Rejected Stopping { get; } = new("The node is stopping.") { IsLeadershipInDoubt = true };
+        public static Rejected Stopping { get; } =
+            new("The node is stopping.") { IsLeadershipInDoubt = true, IsFinal = true };
+
+        /// <summary>Whether this replica accepts no more commands, because it is stopping or has halted.</summary>
+        public bool IsFinal { get; init; }
 
         /// <summary>Whether the cause is that this node is losing its leadership.</summary>
         public bool IsLeadershipInDoubt { get; init; }

@@ -92,6 +92,11 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
     {
         var database = Caller.Authenticate(context).SelectDatabase();
+        if (loop.HaltReason is { } reason)
+        {
+            throw new ApiException(ApiProblem.Unavailable(reason));
+        }
+
         var position = await FindStartPositionAsync(context, from);
         var watcherCount = Interlocked.Increment(ref _watcherCount);
         try
@@ -109,6 +114,10 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             // The status code has been sent, so the problem becomes the final event.
             var problem = Encoding.UTF8.GetString(ApiJson.Serialize(e.Problem));
             WriteText(context.Response.BodyWriter, $"event: lost\ndata: {problem}\n\n");
+        }
+        catch (StorageException) when (context.Response.HasStarted)
+        {
+            // An alarm reports the cause. The stream ends as it does at a shutdown, and can resume on another node.
         }
         finally
         {

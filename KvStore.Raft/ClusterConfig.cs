@@ -8,7 +8,18 @@ public sealed record ClusterConfig(
     string ClusterId, ClusterSettings Settings, IReadOnlyList<Voter> Voters, int Format = 0)
 {
     /// <summary>Returns the store ID with which a node votes, or an empty string if the node is unknown.</summary>
-    public string GetStoreId(string nodeId) => Voters.FirstOrDefault(voter => voter.NodeId == nodeId)?.StoreId ?? "";
+    public string GetStoreId(string nodeId)
+    {
+        for (var i = 0; i < Voters.Count; i++)
+        {
+            if (Voters[i].NodeId == nodeId)
+            {
+                return Voters[i].StoreId;
+            }
+        }
+
+        return "";
+    }
 }
 
 /// <summary>A node and the store with which it votes and commits. With any other store the node is a learner.</summary>

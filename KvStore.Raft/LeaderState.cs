@@ -70,21 +70,43 @@ internal sealed class LeaderState(
     }
 
     /// <summary>Whether enough voters are active to commit an entry (Rule 10).</summary>
-    public bool CanCommit =>
-        _followers.Count(follower => follower.IsVoter && state.IsActive(follower.Peer)) >= state.Quorums.Commit;
+    public bool CanCommit
+    {
+        get
+        {
+            var count = 0;
+            foreach (var follower in _followers)
+            {
+                count += follower.IsVoter && state.IsActive(follower.Peer) ? 1 : 0;
+            }
+
+            return count >= state.Quorums.Commit;
+        }
+    }
 
     /// <summary>Whether the commit quorum has been unreachable for longer than a reconnect would take.</summary>
-    public bool HasLostQuorum => !CanCommit && state.Now - _lastCommitQuorumAt >= QuorumLossTimeout;
+    public bool HasLostQuorum => state.Now - _lastCommitQuorumAt >= QuorumLossTimeout && !CanCommit;
 
     /// <summary>
-    /// The lowest match index of the followers that are catching up from the log; null if there are none. Compacting
-    /// beyond it would force such a follower to start over with a snapshot.
+    /// The lowest match index of the followers that are catching up from the log; <see cref="long.MaxValue"/> if there
+    /// are none. Compacting beyond it would force such a follower to start over with a snapshot.
     /// </summary>
-    public long? CompactionLimit => _followers
-        .Where(follower => follower is { IsProbed: true, IsPaused: false }
-            && follower.MatchIndex < follower.CatchUpIndex
-            && follower.MatchIndex >= state.FirstIndex - 1)
-        .Min(follower => (long?)follower.MatchIndex);
+    public long CompactionLimit
+    {
+        get
+        {
+            var limit = long.MaxValue;
+            foreach (var follower in _followers)
+            {
+                var isCatchingUp = follower is { IsProbed: true, IsPaused: false }
+                    && follower.MatchIndex < follower.CatchUpIndex
+                    && follower.MatchIndex >= state.FirstIndex - 1;
+                limit = isCatchingUp ? Math.Min(limit, follower.MatchIndex) : limit;
+            }
+
+            return limit;
+        }
+    }
 
     /// <summary>
     /// Starts the term: sets the cluster time, appends the entry that commits the entries of earlier terms, and probes
@@ -141,7 +163,13 @@ internal sealed class LeaderState(
     public bool IsTermConfirmed(long round)
     {
         var quorum = BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit;
-        return _followers.Count(follower => follower.IsVoter && follower.LastResponse?.Round >= round) >= quorum;
+        var count = 0;
+        foreach (var follower in _followers)
+        {
+            count += follower.IsVoter && follower.LastResponse?.Round >= round ? 1 : 0;
+        }
+
+        return count >= quorum;
     }
 
     /// <inheritdoc cref="RaftNode.SetReplicationPaused"/>
@@ -253,8 +281,18 @@ internal sealed class LeaderState(
             return; // Rule 17: the previous leader's reads would miss the entry.
         }
 
-        var matchIndexes = Array.ConvertAll(_followers, static follower => follower.IsVoter ? follower.MatchIndex : 0);
-        Array.Sort(matchIndexes);
+        if (state.CommitIndex >= state.PersistedIndex)
+        {
+            return;
+        }
+
+        Span<long> matchIndexes = stackalloc long[_followers.Length];
+        for (var i = 0; i < _followers.Length; i++)
+        {
+            matchIndexes[i] = _followers[i].IsVoter ? _followers[i].MatchIndex : 0;
+        }
+
+        matchIndexes.Sort();
         var quorum = state.Quorums.Commit; // 0 in a two-node cluster, where an election needs both nodes.
         var index = quorum == 0 ? state.PersistedIndex : Math.Min(state.PersistedIndex, matchIndexes[^quorum]);
         if (index > state.CommitIndex

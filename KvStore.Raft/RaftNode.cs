@@ -352,7 +352,7 @@ public sealed class RaftNode : RaftState
 
         // Keep the entries that lagging peers still need, within bounds. A peer that is further behind starts over
         // with a new snapshot (the Bounded Resources invariant).
-        var limit = Math.Min(_snapshots.CompactionLimit ?? long.MaxValue, Leader?.CompactionLimit ?? long.MaxValue);
+        var limit = Math.Min(_snapshots.CompactionLimit, Leader?.CompactionLimit ?? long.MaxValue);
         var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
         return Log.Compact(retainedBytes, canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit);
     }

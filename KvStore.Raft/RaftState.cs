@@ -1,5 +1,3 @@
-using System.Collections.ObjectModel;
-
 namespace KvStore.Raft;
 
 /// <summary>
@@ -141,10 +139,10 @@ public abstract class RaftState(
     public long VisibleIndex => Visibility.Entries.UpTo;
 
     /// <summary>The other nodes, in the order of <see cref="RaftOptions.Nodes"/>.</summary>
-    public ReadOnlyCollection<Peer> Peers { get; } =
-        options.Nodes.Where(node => node != options.NodeId).Select(node => new Peer(node)).ToList().AsReadOnly();
+    public ReadOnlyList<Peer> Peers { get; } =
+        new([.. options.Nodes.Where(node => node != options.NodeId).Select(node => new Peer(node))]);
 
-    /// <summary>The progress of each follower; null unless this node is the leader.</summary>
+    /// <summary>The progress of each of the <see cref="Peers"/>; null unless this node is the leader.</summary>
     public IReadOnlyList<Progress>? Followers => Leader?.Followers;
 
     /// <summary>The cluster time since the Unix epoch, minus the time passed to <see cref="RaftNode.Tick"/>.</summary>
@@ -378,15 +376,15 @@ public abstract class RaftState(
     /// <summary>Collects the output of this step.</summary>
     /// <param name="firstIndex">The new first index if the log was compacted; otherwise null.</param>
     private protected Ready CreateReady(long? firstIndex) => new(
-        _events,
-        _logChanges,
+        new(_events),
+        new(_logChanges),
         firstIndex,
-        _progressUpdates,
-        _sendRequests,
+        new(_progressUpdates),
+        new(_sendRequests),
         NewStoreId,
         IsHardStateDirty ? CreateHardState() : null,
-        NewlyVisible,
-        _messagesAfterSync);
+        new(NewlyVisible),
+        new(_messagesAfterSync));
 
     /// <summary>Marks this step's changes as persisted and clears its output.</summary>
     private protected void CompleteStep()

@@ -15,13 +15,13 @@ namespace KvStore.Raft;
 /// <param name="MessagesAfterSync">
 /// The messages to send only after the fsync, because they depend on persisted state (the Durability invariant).
 /// </param>
-public sealed record Ready(
-    IReadOnlyList<RaftEvent> Events,
-    IReadOnlyList<LogChange> LogChanges,
+public readonly record struct Ready(
+    ReadOnlyList<RaftEvent> Events,
+    ReadOnlyList<LogChange> LogChanges,
     long? FirstIndex,
-    IReadOnlyList<ProgressUpdate> ProgressUpdates,
-    IReadOnlyList<SendRequest> SendRequests,
+    ReadOnlyList<ProgressUpdate> ProgressUpdates,
+    ReadOnlyList<SendRequest> SendRequests,
     string? NewStoreId,
     HardState? HardState,
-    IReadOnlyList<long> NewlyVisible,
-    IReadOnlyList<(string To, Message Message)> MessagesAfterSync);
+    ReadOnlyList<long> NewlyVisible,
+    ReadOnlyList<(string To, Message Message)> MessagesAfterSync);

@@ -9,11 +9,22 @@ internal sealed class SnapshotTransfer(RaftState state)
     private IncomingSnapshot? _incoming;
 
     /// <summary>
-    /// The lowest index of the snapshots being sent; null if there are none. Compacting beyond it would force the
-    /// receiver to get another snapshot right after this one.
+    /// The lowest index of the snapshots being sent; <see cref="long.MaxValue"/> if there are none. Compacting beyond
+    /// it would force the receiver to get another snapshot right after this one.
     /// </summary>
-    public long? CompactionLimit =>
-        state.Peers.Where(peer => peer.SnapshotIndex > 0).Min(peer => (long?)peer.SnapshotIndex);
+    public long CompactionLimit
+    {
+        get
+        {
+            var limit = long.MaxValue;
+            foreach (var peer in state.Peers)
+            {
+                limit = peer.SnapshotIndex > 0 ? Math.Min(limit, peer.SnapshotIndex) : limit;
+            }
+
+            return limit;
+        }
+    }
 
     /// <summary>
     /// Whether the last chunk of a snapshot arrived in this step. Until the step is persisted, the store can neither

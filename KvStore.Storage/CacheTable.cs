@@ -16,8 +16,9 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
     /// <summary>The maximum number of hashes that <see cref="Prefetch"/> accepts.</summary>
     public const int MaxPrefetchCount = 16;
 
-    private const int ShardBits = 6;
-    private const int ShardCount = 1 << ShardBits;
+    private const int ShardBits = 6; // A small table has fewer shards, and leaves some of these bits of a hash unused.
+    private const int MinShards = 4;
+    private const int MinBytesPerShard = 4 << 10;
     private const int MinSlots = 8;
     private const int MaxSweepBytes = 256 << 10; // Bounds the pause of the thread that happens to exceed the budget.
 
@@ -26,7 +27,7 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
 
     private static readonly CacheItem Tombstone = new KeyVersion(default, -1, default, null);
 
-    private readonly Shard[] _shards = [.. Enumerable.Range(0, ShardCount).Select(_ => new Shard())];
+    private readonly Shard[] _shards = CreateShards(budgetBytes);
     private readonly Lock _sweepLock = new();
     private long _usedBytes;
     private int _handShard;
@@ -163,19 +164,21 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
         try
         {
             var targetBytes = budgetBytes - SweepBytes;
-            for (var shardsPassed = 0; UsedBytes > targetBytes && shardsPassed <= MaxRevolutions * ShardCount;)
+            for (var shardsPassed = 0; UsedBytes > targetBytes && shardsPassed <= MaxRevolutions * _shards.Length;)
             {
                 var slots = _shards[_handShard].Slots;
                 if (_handSlot >= slots.Length)
                 {
-                    _handShard = (_handShard + 1) % ShardCount;
+                    _handShard = (_handShard + 1) % _shards.Length;
                     _handSlot = 0;
                     shardsPassed++;
                     continue;
                 }
 
                 var item = Volatile.Read(ref slots[_handSlot].Item);
-                var isSlotDone = item is null || item.Sweep(this, Math.Max(UsedBytes - targetBytes, 1));
+                var isSlotDone = item is null
+                    || item == Tombstone
+                    || item.Sweep(this, Math.Max(UsedBytes - targetBytes, 1));
                 if (isSlotDone)
                 {
                     _handSlot++;
@@ -186,6 +189,12 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
         {
             _sweepLock.Exit();
         }
+    }
+
+    private static Shard[] CreateShards(long budgetBytes)
+    {
+        var count = (uint)Math.Clamp(budgetBytes / MinBytesPerShard, MinShards, 1 << ShardBits);
+        return [.. Enumerable.Range(0, (int)BitOperations.RoundUpToPowerOf2(count)).Select(_ => new Shard())];
     }
 
     private static int IndexOf(Slot[] slots, CacheItem item)
@@ -234,7 +243,7 @@ internal sealed class CacheTable(long budgetBytes, CacheCounters counters)
         shard.OccupiedSlots = shard.Count;
     }
 
-    private Shard GetShard(int hash) => _shards[hash & (ShardCount - 1)];
+    private Shard GetShard(int hash) => _shards[hash & (_shards.Length - 1)];
 
     private struct Slot
     {

@@ -1,3 +1,5 @@
+using System.Numerics;
+
 namespace KvStore.Storage;
 
 /// <summary>
@@ -8,14 +10,19 @@ namespace KvStore.Storage;
 /// The tracker is a striped sequence lock. A reader notes <see cref="Sequence"/>, reads, and then calls
 /// <see cref="IsUnchanged"/>. Keys that share a stripe cause false conflicts, which only cost a retry.
 /// </remarks>
-internal sealed class KeyChangeTracker
+/// <param name="cacheBytes">The size of the store's cache, in proportion to which the tracker takes memory.</param>
+internal sealed class KeyChangeTracker(long cacheBytes)
 {
     /// <summary>The hash that stands for the <see cref="KeySummary"/> of every key.</summary>
     public const int KeyspaceHash = 0;
 
-    private const int StripeCount = 1 << 18; // 2 MiB of sequence numbers.
+    private const int CacheBytesPerStripe = 64;
+    private const int MinStripes = 1 << 9;
+    private const int MaxStripes = 1 << 18; // 2 MiB of sequence numbers, from a cache of 8 MiB on.
 
-    private readonly long[] _stripeSequences = new long[StripeCount];
+    private readonly long[] _stripeSequences = new long[
+        BitOperations.RoundUpToPowerOf2((uint)Math.Clamp(cacheBytes / CacheBytesPerStripe, MinStripes, MaxStripes))];
+
     private long _sequence;
     private long _changeAllSequence;
     private long _flushSequence;
@@ -39,7 +46,7 @@ internal sealed class KeyChangeTracker
     public bool IsUnchanged(int hash, long since)
     {
         Volatile.ReadBarrier(); // The caller's read of the key must not be reordered after the checks below.
-        return Volatile.Read(ref _stripeSequences[hash & (StripeCount - 1)]) <= since
+        return Volatile.Read(ref GetStripe(hash)) <= since
             && Volatile.Read(ref _changeAllSequence) <= since;
     }
 
@@ -47,7 +54,7 @@ internal sealed class KeyChangeTracker
     public bool HasFlushed(long since) => Volatile.Read(ref _flushSequence) > since;
 
     /// <summary>Marks a key as changing. The caller changes it and then calls <see cref="EndChange"/>.</summary>
-    public void BeginChange(int hash) => Volatile.Write(ref _stripeSequences[hash & (StripeCount - 1)], _sequence + 1);
+    public void BeginChange(int hash) => Volatile.Write(ref GetStripe(hash), _sequence + 1);
 
     /// <summary>Marks all keys as being deleted.</summary>
     public void BeginFlush() => Volatile.Write(ref _flushSequence, _sequence + 1);
@@ -57,4 +64,6 @@ internal sealed class KeyChangeTracker
 
     /// <summary>Completes the change in progress and advances <see cref="Sequence"/>.</summary>
     public void EndChange() => Volatile.Write(ref _sequence, _sequence + 1);
+
+    private ref long GetStripe(int hash) => ref _stripeSequences[hash & (_stripeSequences.Length - 1)];
 }

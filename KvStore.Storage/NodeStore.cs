@@ -47,6 +47,7 @@ internal sealed partial class NodeStore : IDisposable
         _archive = archive;
         _cacheBytes = cacheBytes;
         StoreId = storeId;
+        Changes = new KeyChangeTracker(cacheBytes);
         Visible = new KeySource(this, includesHidden: false, random);
         LogTail = new KeySource(this, includesHidden: true, random);
 
@@ -111,7 +112,7 @@ internal sealed partial class NodeStore : IDisposable
     public IdempotencyKeys Idempotency { get; } = new();
 
     /// <summary>Tracks changes to both <see cref="Visible"/> and <see cref="LogTail"/>. Thread-safe.</summary>
-    public KeyChangeTracker Changes { get; } = new();
+    public KeyChangeTracker Changes { get; }
 
     /// <summary>
     /// Called on the replication loop with each entry that becomes visible, and with null when any key may have

@@ -8,10 +8,11 @@ namespace KvStore.Node.Replication;
 internal sealed class ClusterTime(TimeProvider time)
 {
     private readonly long _startedAt = time.GetTimestamp();
+    private readonly double _ticksPerTimestamp = (double)TimeSpan.TicksPerSecond / time.TimestampFrequency;
     private long _offsetTicks;
 
     /// <summary>The monotonic time since this instance was created. The Raft core's timers use this scale.</summary>
-    public TimeSpan Elapsed => time.GetElapsedTime(_startedAt);
+    public TimeSpan Elapsed => new((long)((time.GetTimestamp() - _startedAt) * _ticksPerTimestamp));
 
     /// <summary>The cluster time, in milliseconds since the Unix epoch.</summary>
     public long NowMs => ToClusterTimeMs(Elapsed);

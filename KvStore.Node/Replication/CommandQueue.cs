@@ -31,7 +31,7 @@ internal sealed class CommandQueue(
     public BlockedCommands Blocked { get; } = new(key => logTail.Read(logTail.Catalog.ToStoredKey(key).Span), time);
 
     /// <summary>The first keys of the writes that are not sequenced yet. Thread-safe.</summary>
-    public ContendedKeys ContendedKeys { get; } = new();
+    public ContendedKeys ContendedKeys { get; } = new(limits.MaxPendingEntries);
 
     /// <summary>Whether a large write has its turn, so that further ones would have to wait. Thread-safe.</summary>
     public bool HasLargeWrite

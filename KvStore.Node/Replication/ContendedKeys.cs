@@ -10,11 +10,13 @@ namespace KvStore.Node.Replication;
 /// The counts are only a hint. Keys share a fixed number of stripes, and a command's other keys are not counted, so a
 /// conflict can be predicted wrongly or missed. Validation guarantees isolation either way.
 /// </remarks>
-internal sealed class ContendedKeys
+/// <param name="maxWrites">The number of writes that can be queued.</param>
+internal sealed class ContendedKeys(int maxWrites)
 {
-    private const int StripeCount = 1 << 14;
+    private const long StripesPerWrite = 16;
+    private const int MaxStripes = 1 << 14;
 
-    private readonly int[] _writeCounts = new int[StripeCount];
+    private readonly int[] _writeCounts = new int[Math.Min(StripesPerWrite * maxWrites, MaxStripes)];
 
     /// <summary>Counts a submitted command, unless it is read-only or has no key.</summary>
     /// <returns>Whether an earlier write to the command's first key is probably still waiting.</returns>
@@ -46,7 +48,7 @@ internal sealed class ContendedKeys
     }
 
     // Unlike HashCode, a CRC is the same in every process, so a simulation can be replayed.
-    private static int GetStripe(ReadOnlySpan<byte> key)
+    private int GetStripe(ReadOnlySpan<byte> key)
     {
         var crc = uint.MaxValue;
         foreach (var value in key)
@@ -54,6 +56,6 @@ internal sealed class ContendedKeys
             crc = BitOperations.Crc32C(crc, value);
         }
 
-        return (int)(crc % StripeCount);
+        return (int)(crc % (uint)_writeCounts.Length);
     }
 }

@@ -27,20 +27,13 @@ internal sealed class FollowerSpans(TimeProvider time)
     /// <summary>Starts timing the sampled entries of a message.</summary>
     /// <param name="message">The leader's message; null for entries that were fetched from another node.</param>
     /// <param name="firstNewIndex">The first entry that the log did not already contain.</param>
-    public void OnEntriesReceived(IReadOnlyCollection<TracedEntry> traced, AppendEntries? message, long firstNewIndex)
+    public void OnEntriesReceived(IReadOnlyList<TracedEntry> traced, AppendEntries? message, long firstNewIndex)
     {
-        foreach (var entry in traced.Where(entry => entry.Index >= firstNewIndex))
+        for (var i = 0; i < traced.Count; i++)
         {
-            var index = entry.Index;
-            var parent = Decode(entry);
-            var receivedAt = time.GetTimestamp();
-            _pendingAppendSpans.Add(() => Record("append", parent, time.GetElapsedTime(receivedAt), index));
-
-            var lagMs = message?.LagMs?[(int)(index - message.FirstIndex)] ?? 0;
-            if (lagMs > 0)
+            if (traced[i].Index >= firstNewIndex)
             {
-                var lag = TimeSpan.FromMilliseconds(lagMs);
-                _pendingLagSpansByIndex[index] = () => Record("simulated lag", parent, lag, index);
+                StartSpans(traced[i], message);
             }
         }
     }
@@ -78,6 +71,21 @@ internal sealed class FollowerSpans(TimeProvider time)
             ActivitySpanId.CreateFromBytes(context[TraceIdBytes..]),
             ActivityTraceFlags.Recorded,
             isRemote: true);
+    }
+
+    private void StartSpans(TracedEntry entry, AppendEntries? message)
+    {
+        var index = entry.Index;
+        var parent = Decode(entry);
+        var receivedAt = time.GetTimestamp();
+        _pendingAppendSpans.Add(() => Record("append", parent, time.GetElapsedTime(receivedAt), index));
+
+        var lagMs = message?.LagMs?[(int)(index - message.FirstIndex)] ?? 0;
+        if (lagMs > 0)
+        {
+            var lag = TimeSpan.FromMilliseconds(lagMs);
+            _pendingLagSpansByIndex[index] = () => Record("simulated lag", parent, lag, index);
+        }
     }
 
     private void Record(string name, ActivityContext parent, TimeSpan duration, long index) =>

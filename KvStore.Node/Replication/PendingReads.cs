@@ -87,16 +87,32 @@ internal sealed class PendingReads(RaftNode raft, TimeSpan timeout)
     {
         _readIndexRound = null;
         CompleteLinearizable(now);
-        _waiters.RemoveAll(waiter => TryComplete(waiter, now));
+        RemoveCompleted(_waiters, now);
     }
 
     /// <summary>
     /// Completes only linearizable reads. They depend on committed entries alone, so they need not wait for the fsync
     /// of the current iteration.
     /// </summary>
-    public void CompleteLinearizable(TimeSpan now) => _linearizable.RemoveAll(waiter => TryComplete(waiter, now));
+    public void CompleteLinearizable(TimeSpan now) => RemoveCompleted(_linearizable, now);
 
     private long StartReadIndexRound() => _readIndexRound ??= raft.ReadIndex();
+
+    // Unlike RemoveAll with a closure, this allocates nothing. A callback may append further waiters.
+    private void RemoveCompleted(List<Waiter> waiters, TimeSpan now)
+    {
+        var keptCount = 0;
+        for (var i = 0; i < waiters.Count; i++)
+        {
+            if (!TryComplete(waiters[i], now))
+            {
+                waiters[keptCount] = waiters[i];
+                keptCount++;
+            }
+        }
+
+        waiters.RemoveRange(keptCount, waiters.Count - keptCount);
+    }
 
     private bool TryComplete(Waiter waiter, TimeSpan now)
     {

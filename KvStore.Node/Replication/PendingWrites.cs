@@ -76,10 +76,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
 
         if (_byIndex.Count > 0 && raft.HasLostQuorum)
         {
-            // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
-            var activeFollowers = raft.Peers.Count(raft.IsActive);
-            CompleteWhere(
-                write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers, DescribeLostQuorum(raft));
+            CompleteWithoutQuorum();
         }
 
         _checkedIndex = durableCommitIndex;
@@ -98,6 +95,14 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
 
     /// <summary>Completes all pending writes with <see cref="WriteResult.Unknown"/>.</summary>
     public void CompleteAllAsUnknown(string reason) => CompleteWhere(static _ => true, reason);
+
+    // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
+    private void CompleteWithoutQuorum()
+    {
+        var activeFollowers = raft.Peers.Count(raft.IsActive);
+        CompleteWhere(
+            write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers, DescribeLostQuorum(raft));
+    }
 
     private bool HasSucceeded(LoggedWrite write)
     {

@@ -45,7 +45,7 @@ internal sealed partial class Replica
     /// Tells the threads that serve reads about this node's role, commit index and lease. It must precede the messages
     /// of an iteration: a response in a later term tells the next leader that this node has given up its lease.
     /// </summary>
-    private void PublishLeaderReads(Ready ready)
+    private void PublishLeaderReads(in Ready ready)
     {
         var reads = _leaderReads;
         var isLeader = _raft.Role == Role.Leader;

@@ -23,7 +23,7 @@ internal sealed partial class Replica
 
     // The order matters. Entries are sent before the fsync, so that followers write them in parallel with the leader.
     // Messages that claim that something is on disk are sent only after the fsync (Durability).
-    private void ProcessReady(Ready ready)
+    private void ProcessReady(in Ready ready)
     {
         _clock.Offset = _raft.ClockOffset;
         ReportEvents(ready.Events);
@@ -58,13 +58,10 @@ internal sealed partial class Replica
 
         _raft.Advance(fsyncTime, _store.GetCompactionLimit(_options.Limits.RetainedLogBytes));
         PublishLeaderReads(ready); // The fsync can have advanced the commit index.
-        foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
-        {
-            CloseSnapshot(peer.Id);
-        }
+        CloseFinishedSnapshots();
     }
 
-    private void ReportEvents(IReadOnlyList<RaftEvent> events)
+    private void ReportEvents(ReadOnlyList<RaftEvent> events)
     {
         foreach (var raftEvent in events)
         {
@@ -116,8 +113,13 @@ internal sealed partial class Replica
     }
 
     // All updates are recorded before any write completes, so that its timeline lists every acknowledgement.
-    private void HandleFollowerProgress(IReadOnlyList<ProgressUpdate> updates)
+    private void HandleFollowerProgress(ReadOnlyList<ProgressUpdate> updates)
     {
+        if (updates.Count == 0)
+        {
+            return;
+        }
+
         var now = _time.GetTimestamp();
         foreach (var update in updates)
         {
@@ -135,7 +137,7 @@ internal sealed partial class Replica
 
     /// <summary>Writes this iteration's log changes and hard state to disk.</summary>
     /// <returns>The duration of the fsync; null if none was needed.</returns>
-    private TimeSpan? Persist(Ready ready)
+    private TimeSpan? Persist(in Ready ready)
     {
         if (ready.NewStoreId is { } storeId)
         {
@@ -164,8 +166,13 @@ internal sealed partial class Replica
         return isSynced ? duration : null;
     }
 
-    private void MakeVisible(IReadOnlyList<long> indexes)
+    private void MakeVisible(ReadOnlyList<long> indexes)
     {
+        if (indexes.Count == 0)
+        {
+            return;
+        }
+
         var now = _time.GetTimestamp();
         foreach (var index in indexes)
         {
@@ -211,6 +218,19 @@ internal sealed partial class Replica
         }
 
         _snapshotSenders[to].Send(request);
+    }
+
+    private void CloseFinishedSnapshots()
+    {
+        if (_snapshotSenders.Count == 0)
+        {
+            return;
+        }
+
+        foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
+        {
+            CloseSnapshot(peer.Id);
+        }
     }
 
     private void CloseSnapshot(string peerId)

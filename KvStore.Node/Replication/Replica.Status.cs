@@ -110,7 +110,7 @@ internal sealed partial class Replica
             Settings: _raft.Settings,
             Problem: _storeProblem ?? exclusion ?? DescribeProblem(),
             IsExcluded: _storeProblem is not null || exclusion is not null,
-            Peers: [.. _raft.Peers.Select(CreatePeerStatus)]);
+            Peers: CreatePeerStatuses());
     }
 
     // While this node has a leader, a refused connection is the other node's problem.
@@ -121,8 +121,16 @@ internal sealed partial class Replica
             return null;
         }
 
-        var refusals = _raft.Peers.Select(peer => _output.GetHandshakeError(peer.Id)).OfType<string>().ToList();
-        return refusals.Count > 0 ? string.Join(' ', refusals) : null;
+        string? refusals = null;
+        foreach (var peer in _raft.Peers)
+        {
+            if (_output.GetHandshakeError(peer.Id) is { } refusal)
+            {
+                refusals = refusals is null ? refusal : $"{refusals} {refusal}";
+            }
+        }
+
+        return refusals;
     }
 
     private string? DescribeProblem()
@@ -142,7 +150,7 @@ internal sealed partial class Replica
             return PendingWrites.DescribeLostQuorum(_raft);
         }
 
-        var connected = _raft.Peers.Count(peer => peer.IsConnected);
+        var connected = CountConnectedPeers();
         var writeQuorum = _raft.Settings!.WriteQuorum;
         if (connected >= writeQuorum)
         {
@@ -155,14 +163,16 @@ internal sealed partial class Replica
 
     private string DescribeMissingLeader()
     {
-        var rejecting = _raft.Peers.FirstOrDefault(peer => peer is { RejectionReason: not null, IsConnected: true });
-        if (rejecting is not null)
+        foreach (var peer in _raft.Peers)
         {
-            return rejecting.RejectionReason!;
+            if (peer is { RejectionReason: { } reason, IsConnected: true })
+            {
+                return reason;
+            }
         }
 
         var nodes = _options.Nodes.Count;
-        var reachable = _raft.Peers.Count(peer => peer.IsConnected) + 1;
+        var reachable = CountConnectedPeers() + 1;
         if (_raft.ClusterId.Length == 0 && reachable < nodes)
         {
             return $"{reachable} of {nodes} nodes are reachable; all are needed to bootstrap a new cluster. "
@@ -182,38 +192,55 @@ internal sealed partial class Replica
     private string ListDisconnectedPeers() =>
         string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected).Select(peer => peer.Id));
 
-    private PeerStatus CreatePeerStatus(Peer peer)
+    private int CountConnectedPeers()
     {
-        var progress = _raft.Followers?.FirstOrDefault(follower => follower.Peer == peer);
-        var (state, cause) = DiagnosePeer(peer, progress);
-        return new PeerStatus(
-            NodeId: peer.Id,
-            IsConnected: peer.IsConnected,
-            State: state,
-            Cause: cause,
-            StoreId: peer.StoreId.Length > 0 ? peer.StoreId : null,
-            MatchIndex: progress?.MatchIndex ?? 0,
-            VisibleIndex: progress?.Visible.UpTo ?? 0,
-            LagEntries: progress is null ? 0 : _raft.LastIndex - progress.Visible.UpTo,
-            SinceContact: Now - peer.LastContactAt,
-            IsPaused: progress?.IsPaused ?? false);
+        var count = 0;
+        foreach (var peer in _raft.Peers)
+        {
+            count += peer.IsConnected ? 1 : 0;
+        }
+
+        return count;
+    }
+
+    private PeerStatus[] CreatePeerStatuses()
+    {
+        var now = Now;
+        var followers = _raft.Followers;
+        var statuses = new PeerStatus[_raft.Peers.Count];
+        for (var i = 0; i < statuses.Length; i++)
+        {
+            var peer = _raft.Peers[i];
+            var progress = followers?[i];
+            statuses[i] = new PeerStatus(
+                NodeId: peer.Id,
+                Condition: DiagnosePeer(peer, progress),
+                RejectionReason: peer.RejectionReason,
+                SnapshotIndex: peer.SnapshotIndex,
+                StoreId: peer.StoreId.Length > 0 ? peer.StoreId : null,
+                MatchIndex: progress?.MatchIndex ?? 0,
+                VisibleIndex: progress?.Visible.UpTo ?? 0,
+                LagEntries: progress is null ? 0 : _raft.LastIndex - progress.Visible.UpTo,
+                SinceContact: now - peer.LastContactAt,
+                IsPaused: progress?.IsPaused ?? false);
+        }
+
+        return statuses;
     }
 
     /// <param name="progress">The peer's replication progress; null unless this node is the leader.</param>
-    private (string State, string? Cause) DiagnosePeer(Peer peer, Progress? progress) => peer switch
+    private PeerCondition DiagnosePeer(Peer peer, Progress? progress) => peer switch
     {
-        { IsConnected: false } => ("unreachable", $"There is no connection to {peer.Id}."),
-        { RejectionReason: not null } => ("refused", peer.RejectionReason),
-        _ when !_raft.IsActive(peer) =>
-            ("unreachable", $"{peer.Id} is connected but not responding: its disk hangs or its machine is overloaded."),
-        _ when progress is null => ("healthy", null),
-        _ when progress.IsDamaged => ("damaged", $"The data of {peer.Id} is damaged, and the node asks to rebuild it."),
-        _ when progress.IsPaused => ("paused", $"The operator has paused replication to {peer.Id}."),
-        { SnapshotIndex: > 0 } => ("snapshot", $"{peer.Id} is installing a snapshot at version {peer.SnapshotIndex}."),
-        _ when !progress.IsProbed => ("catching-up", $"{peer.Id} has not reported its log position yet."),
-        _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, _raft.LastIndex) =>
-            ("catching-up", $"{peer.Id} is receiving the entries that it missed."),
-        _ when !progress.IsVoter => ("new-disk", $"{peer.Id} has a new store and is a learner until it is promoted."),
-        _ => ("healthy", null),
+        { IsConnected: false } => PeerCondition.Disconnected,
+        { RejectionReason: not null } => PeerCondition.Refusing,
+        _ when !_raft.IsActive(peer) => PeerCondition.Unresponsive,
+        _ when progress is null => PeerCondition.Healthy,
+        _ when progress.IsDamaged => PeerCondition.Damaged,
+        _ when progress.IsPaused => PeerCondition.Paused,
+        { SnapshotIndex: > 0 } => PeerCondition.InstallingSnapshot,
+        _ when !progress.IsProbed => PeerCondition.Unprobed,
+        _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, _raft.LastIndex) => PeerCondition.CatchingUp,
+        _ when !progress.IsVoter => PeerCondition.Learner,
+        _ => PeerCondition.Healthy,
     };
 }

@@ -32,7 +32,7 @@ internal sealed partial class Replica
     private readonly PendingReads _reads;
     private readonly FollowerSpans _spans;
     private readonly ConcurrentQueue<Action<Replica>> _posted = new();
-    private readonly List<Action> _raftInputs = []; // Messages and connection changes for the next iteration.
+    private readonly List<RaftInput> _raftInputs = []; // For the next iteration.
 
     /// <summary>Restores the replica from the state in a store.</summary>
     /// <param name="alarms">The node's alarms, if they must outlive this replica.</param>
@@ -113,13 +113,11 @@ internal sealed partial class Replica
     }
 
     /// <summary>Queues a peer's message for the Raft core, which <see cref="RunIteration"/> delivers.</summary>
-    public void Receive(string from, Message message) => _raftInputs.Add(message is ScrubMessage scrub
-        ? () => Comparison.Receive(from, scrub)
-        : () => _raft.Step(from, message));
+    public void Receive(string from, Message message) => _raftInputs.Add(new RaftInput(from, message));
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
     public void SetConnected(string peer, bool isConnected, int? format = null) =>
-        _raftInputs.Add(() => _raft.SetConnected(peer, isConnected, format));
+        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format));
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
@@ -234,8 +232,7 @@ internal sealed partial class Replica
             _proposer.ProposePending();
         }
 
-        _raftInputs.ForEach(static deliver => deliver());
-        _raftInputs.Clear();
+        DeliverRaftInputs();
         ProcessReady(_raft.Ready());
         PublishStoreState();
 
@@ -270,6 +267,27 @@ internal sealed partial class Replica
         {
             action(this);
         }
+    }
+
+    private void DeliverRaftInputs()
+    {
+        foreach (var (peer, message, isConnected, format) in _raftInputs)
+        {
+            if (message is null)
+            {
+                _raft.SetConnected(peer, isConnected, format);
+            }
+            else if (message is ScrubMessage scrub)
+            {
+                Comparison.Receive(peer, scrub);
+            }
+            else
+            {
+                _raft.Step(peer, message);
+            }
+        }
+
+        _raftInputs.Clear();
     }
 
     private void Tick()
@@ -323,4 +341,8 @@ internal sealed partial class Replica
                 + "node, or start a new cluster with an empty DATA_DIR on every node.");
         }
     }
+
+    /// <summary>A peer's message or, without one, a change of the connection to the peer.</summary>
+    private readonly record struct RaftInput(
+        string Peer, Message? Message, bool IsConnected = false, int? Format = null);
 }

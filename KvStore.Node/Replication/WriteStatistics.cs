@@ -12,7 +12,7 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     private const int TimelineCapacity = 4096; // Must be a power of two.
     private const int SlowestCount = 20;
 
-    private readonly WriteTimeline?[] _timelines = new WriteTimeline?[TimelineCapacity]; // A ring, by log index.
+    private WriteTimeline?[] _timelines = []; // A ring, by log index. Empty until this node proposes a write.
     private LogPosition _lastSuccess;
 
     public IReadOnlyList<string> Followers => followers;
@@ -44,6 +44,7 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     {
         if (IsClientWrite(write))
         {
+            _timelines = _timelines.Length > 0 ? _timelines : new WriteTimeline?[TimelineCapacity];
             ref var timeline = ref _timelines[GetSlot(write.Position.Index)];
             timeline ??= new WriteTimeline(followers);
             timeline.Begin(write);
@@ -116,7 +117,8 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
 
     /// <summary>Returns the timeline of the write that this node last proposed at an index, in any term.</summary>
     public WriteTimeline? FindByIndex(long index) =>
-        _timelines[GetSlot(index)] is { } write && write.Position.Index == index ? write : null;
+        _timelines.Length > 0 && _timelines[GetSlot(index)] is { } write
+        && write.Position.Index == index ? write : null;
 
     private static long GetSlot(long index) => index & (TimelineCapacity - 1);
 

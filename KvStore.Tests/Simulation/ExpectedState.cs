@@ -71,6 +71,11 @@ internal sealed record ExpectedState(
             state = state.With(write.Key.Span, new ExpectedWrite(entry.Index, value, write.ExpiresAtMs));
         }
 
+        if (entry.DroppedCollectionIds.Count == 0)
+        {
+            return state;
+        }
+
         var droppedIds = entry.DroppedCollectionIds.Select(id => Convert.ToHexString(id.Span));
         return state with { Collections = state.Collections.RemoveRange(droppedIds) };
     }

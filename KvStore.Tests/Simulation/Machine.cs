@@ -14,7 +14,6 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
     private readonly List<(PendingCommand Command, Action<WriteResult> OnResult)> _pendingWrites = [];
     private readonly MachineTime _time = new(world.Time);
-    private TimeSpan? _wakeAt;
     private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
     private TimeSpan _iterationSyncTime;
     private TimeSpan _syncEndsAt;
@@ -77,6 +76,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
     public bool IsLeader => Replica?.Raft.Role == Role.Leader;
 
+    private VirtualTime.Timer WakeTimer => field ??= world.Time.CreateTimer(RunIteration);
+
     // The time that the current iteration has spent in its fsync so far.
     private TimeSpan ElapsedSyncTime => Disk.SyncCount > _syncCountBeforeIteration ? _iterationSyncTime : TimeSpan.Zero;
 
@@ -89,7 +90,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
 
         Incarnation++;
-        _wakeAt = null;
+        WakeTimer.Cancel();
         _busyUntil = world.Time.Now;
         _syncEndsAt = world.Time.Now;
         Disk.OnBatchDurable = batch =>
@@ -333,21 +334,31 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     private static bool IsInjectedFault(Exception e) => e is SimulatedCrashException or SimulatedDiskErrorException;
 
     // Replaces the background thread that deletes expired keys in a real node.
-    private void ScheduleExpirationSweep(int incarnation) => world.Time.Schedule(ExpirationSweepInterval, () =>
+    private void ScheduleExpirationSweep(int incarnation)
     {
-        if (incarnation == Incarnation && Replica is { } replica)
+        Action? sweep = null;
+        sweep = () =>
         {
-            if (world.Time.Now >= _busyUntil)
+            if (incarnation == Incarnation && Replica is { } replica)
             {
-                replica.Expiration.Sweep(replica.Status.IsLeader);
-            }
+                if (world.Time.Now >= _busyUntil)
+                {
+                    replica.Expiration.Sweep(replica.Status.IsLeader);
+                }
 
-            ScheduleExpirationSweep(incarnation);
-        }
-    });
+                world.Time.Schedule(ExpirationSweepInterval, sweep!);
+            }
+        };
+        world.Time.Schedule(ExpirationSweepInterval, sweep);
+    }
 
     private void ReportCompletedWrites()
     {
+        if (!_pendingWrites.Exists(write => write.Command.Completion.IsCompleted))
+        {
+            return;
+        }
+
         var completed = _pendingWrites.FindAll(write => write.Command.Completion.IsCompleted);
         _pendingWrites.RemoveAll(write => write.Command.Completion.IsCompleted);
         foreach (var (command, onResult) in completed)
@@ -356,29 +367,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
     }
 
-    private void WakeAt(TimeSpan requestedTime)
-    {
-        var time = requestedTime > _busyUntil ? requestedTime : _busyUntil;
-        if (_wakeAt is null || time < _wakeAt)
-        {
-            ScheduleIteration(time);
-        }
-    }
-
-    private void ScheduleIteration(TimeSpan time)
-    {
-        _wakeAt = time;
-        var incarnation = Incarnation;
-        world.Time.Schedule(time - world.Time.Now, () =>
-        {
-            // A restart or an earlier wake-up supersedes this one.
-            if (incarnation == Incarnation && _wakeAt == time)
-            {
-                _wakeAt = null;
-                RunIteration();
-            }
-        });
-    }
+    private void WakeAt(TimeSpan time) => WakeTimer.FireBy(time > _busyUntil ? time : _busyUntil);
 
     private void RunIteration()
     {

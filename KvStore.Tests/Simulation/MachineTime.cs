@@ -35,7 +35,7 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
     /// <inheritdoc />
     public override long TimestampFrequency => time.TimestampFrequency;
 
-    private TimeSpan CurrentGain => (time.Now - _driftChangedAt) * Drift;
+    private TimeSpan CurrentGain => Drift == 0 ? TimeSpan.Zero : (time.Now - _driftChangedAt) * Drift;
 
     /// <inheritdoc />
     public override long GetTimestamp() => time.GetTimestamp() + (_earlierGain + CurrentGain + SyncDelay).Ticks;

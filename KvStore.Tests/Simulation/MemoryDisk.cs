@@ -5,7 +5,8 @@ namespace KvStore.Tests.Simulation;
 /// <summary>An in-memory disk on which a crash loses a random suffix of the batches since the last fsync.</summary>
 internal sealed class MemoryDisk
 {
-    private readonly List<(List<DiskChange> Batch, List<Action> UndoActions)> _unsynced = [];
+    private readonly List<List<DiskChange>> _unsynced = [];
+    private readonly Stack<ReplacedRows> _replaced = []; // One for each unsynced change.
     private SortedRows[] _families = [.. Enum.GetValues<ColumnFamily>().Select(_ => new SortedRows())];
 
     public DiskDefects Defects { get; } = new();
@@ -50,8 +51,12 @@ internal sealed class MemoryDisk
     /// <summary>Applies a batch without syncing it.</summary>
     public void Apply(List<DiskChange> batch)
     {
-        var undoActions = batch.ConvertAll(change => this[change.Family].Apply(change));
-        _unsynced.Add((batch, undoActions));
+        foreach (var change in batch)
+        {
+            _replaced.Push(this[change.Family].Apply(change));
+        }
+
+        _unsynced.Add(batch);
     }
 
     /// <summary>Applies a batch, and syncs it together with all earlier batches.</summary>
@@ -81,9 +86,10 @@ internal sealed class MemoryDisk
         var survivorCount = random.Next(_unsynced.Count + 1);
         for (var i = _unsynced.Count - 1; i >= survivorCount; i--)
         {
-            var undoActions = _unsynced[i].UndoActions;
-            undoActions.Reverse();
-            undoActions.ForEach(undo => undo());
+            foreach (var change in Enumerable.Reverse(_unsynced[i]))
+            {
+                this[change.Family].Undo(change, _replaced.Pop());
+            }
         }
 
         _unsynced.RemoveRange(survivorCount, _unsynced.Count - survivorCount);
@@ -92,11 +98,12 @@ internal sealed class MemoryDisk
 
     private void MakeDurable()
     {
-        foreach (var (batch, _) in _unsynced)
+        foreach (var batch in _unsynced)
         {
             OnBatchDurable(batch);
         }
 
         _unsynced.Clear();
+        _replaced.Clear();
     }
 }

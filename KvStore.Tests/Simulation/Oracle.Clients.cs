@@ -313,8 +313,11 @@ internal sealed partial class Oracle
         }
 
         // A swap or flush also changes keys that its entry does not name.
-        var state = _entries[position].State;
-        var names = state.Keys.Keys.Select(state.Resolve).OfType<string>().Union(_highestObservedIndexByKey.Keys);
+        var durable = _entries[position];
+        var state = durable.State;
+        var names = durable.Entry.DeletesAll || state.Catalog.Index == position.Index
+            ? state.Keys.Keys.Select(state.Resolve).OfType<string>().Union(_highestObservedIndexByKey.Keys)
+            : durable.Writes.Keys.Select(state.Resolve).OfType<string>();
         foreach (var name in names.Where(name => state.Find(name).Index == position.Index).ToList())
         {
             RecordObserved(name, position.Index);

@@ -21,6 +21,7 @@ internal sealed partial class Oracle(World world)
     private readonly List<long> _committedTerms = [0]; // The term of each committed entry, by index.
     private readonly List<long> _committedInTerms = [0]; // The term in which each entry was committed, by index.
     private readonly Dictionary<Machine, (int Incarnation, long CommitIndex)> _lastChecked = [];
+    private readonly Dictionary<ReadOnlyMemory<byte>, EntryBatch> _decodedLogRows = new(KeyComparer.Instance);
     private long _restoredIndex;
     private ExpectedState _initialState = ExpectedState.Empty; // At the restored index.
 
@@ -66,7 +67,7 @@ internal sealed partial class Oracle(World world)
                     OnLogRangeDeleted(machine, change.Key);
                     break;
                 case (ColumnFamily.Log, DiskChangeKind.Put):
-                    OnEntriesDurable(machine, EntryBatch.Parser.ParseFrom(change.Value));
+                    OnEntriesDurable(machine, DecodeLogRow(change.Value));
                     break;
                 case (ColumnFamily.Meta, DiskChangeKind.Put) when change.Key.AsSpan().SequenceEqual("applied"u8):
                     OnAppliedIndexDurable(machine, BinaryPrimitives.ReadInt64BigEndian(change.Value));
@@ -146,6 +147,18 @@ internal sealed partial class Oracle(World world)
         }
     }
 
+    // Most rows reach every disk with the same bytes.
+    private EntryBatch DecodeLogRow(byte[] row)
+    {
+        if (!_decodedLogRows.TryGetValue(row, out var batch))
+        {
+            batch = EntryBatch.Parser.ParseFrom(row);
+            _decodedLogRows[row] = batch;
+        }
+
+        return batch;
+    }
+
     private void OnEntriesDurable(Machine machine, EntryBatch batch)
     {
         var terms = GetDurableTerms(machine);
@@ -166,13 +179,14 @@ internal sealed partial class Oracle(World world)
     private void OnEntryDurable(Machine machine, Entry entry, long previousTerm)
     {
         var position = new LogPosition(entry.Term, entry.Index);
-        if (entry.Fragment is { } fragment)
+        var known = _entries.GetValueOrDefault(position);
+        if (entry.Fragment is { } fragment && !ReferenceEquals(known?.Entry, entry))
         {
             world.Count($"fragment {fragment.Type}");
             entry.PackedRows = fragment.Type == Fragment.Types.Kind.Last ? JoinFragments(entry) : ByteString.Empty;
         }
 
-        if (!_entries.TryGetValue(position, out var known))
+        if (known is null)
         {
             var previous = new LogPosition(previousTerm, entry.Index - 1);
             var durable = new DurableEntry(entry, previous, GetState(previous).Apply(entry));
@@ -191,13 +205,14 @@ internal sealed partial class Oracle(World world)
 
     private ByteString JoinFragments(Entry last)
     {
-        var rows = new List<byte>();
+        var rows = new List<byte>(last.Fragment.TotalBytes);
         for (var index = last.Fragment.FirstIndex; index < last.Index; index++)
         {
-            rows.AddRange(_entries[new LogPosition(last.Term, index)].Entry.Fragment?.Data ?? ByteString.Empty);
+            var data = _entries[new LogPosition(last.Term, index)].Entry.Fragment?.Data ?? ByteString.Empty;
+            rows.AddRange(data.Span);
         }
 
-        return ByteString.CopyFrom([.. rows]);
+        return UnsafeByteOperations.UnsafeWrap(rows.ToArray());
     }
 
     // An installed snapshot covers entries that were never in this machine's log.
@@ -257,7 +272,10 @@ internal sealed partial class Oracle(World world)
             }
         }
 
-        _lastChecked[machine] = (machine.Incarnation, raft.CommitIndex);
+        if (checkedIndex != raft.CommitIndex)
+        {
+            _lastChecked[machine] = (machine.Incarnation, raft.CommitIndex);
+        }
     }
 
     private void OnFirstCommitted(LogPosition position, long currentTerm)

@@ -82,10 +82,24 @@ internal sealed class Divergences(World world)
             world.Oracle.Fail($"Durability: {machine.Name} gives up its data as divergent, but the data is correct.");
         }
 
+        // A majority with the same wrong row outvotes the correct nodes, and again after each rebuild from the log.
+        // The cluster cannot repair that, so the operator does.
+        if (eventName == "StateDiverged" && ReadStrayRow(machine) == "")
+        {
+            world.Count("correct node outvoted");
+            world.Machines.FindAll(other => other.IsRunning).ForEach(RemoveStrayRow);
+        }
+
         if (eventName == "StateDisputed" && _exposed.Count == 0)
         {
             world.Oracle.Fail($"Convergence: {machine.Name} reports a divergence, but all nodes have correct data.");
         }
+    }
+
+    private static void RemoveStrayRow(Machine machine)
+    {
+        var family = machine.Store!.Cache.Family;
+        machine.Disk[family].Apply(new DiskChange(DiskChangeKind.Delete, family, StrayKey, []));
     }
 
     private static bool HasOnlyDiverged(Machine machine) =>

@@ -137,7 +137,7 @@ internal sealed class SimulateCommand(SimulateOptions options)
     {
         Console.WriteLine($"Shrinking seed {plan.Seed}, which has {plan}");
         var (smallest, failure) = new Shrinker(plan, result, options.Bug).Shrink();
-        Console.WriteLine($"{failure.Faults.Count} of its {plan.Schedule.Count} faults are enough:");
+        Console.WriteLine($"The failure needs {failure.Faults.Count} of its {plan.Schedule.Count} faults:");
         foreach (var fault in failure.Faults)
         {
             Console.WriteLine($"  {fault}");

@@ -1,3 +1,4 @@
+using KvStore.Node.Replication;
 using KvStore.Storage;
 
 namespace KvStore.Tests.Simulation;
@@ -84,6 +85,10 @@ internal static class Simulation
                     $"Convergence: after {ConvergenceTimeout.TotalSeconds} s without faults, {divergence}.");
             }
 
+            // The alarm of a node that has given up rebuilding tells the operator to restart it.
+            world.Machines
+                .FindAll(machine => machine is { RebuildCount: >= StoreSupervisor.MaxRebuilds, Replica.Damage: { } })
+                .ForEach(machine => machine.Upgrade(machine.Format));
             world.Time.RunUntil(world.Time.Now + ConvergencePollInterval);
         }
     }

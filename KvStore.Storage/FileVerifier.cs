@@ -1,4 +1,3 @@
-using System.Numerics;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
@@ -10,16 +9,11 @@ namespace KvStore.Storage;
 /// </summary>
 internal sealed partial class FileVerifier(LiveFile file)
 {
-    // A manifest has RocksDB's log format: blocks of records, each with a checksum, a length and a type in its header.
-    private const int ManifestBlockBytes = 32 << 10;
-    private const int RecordHeaderBytes = sizeof(uint) + sizeof(ushort) + 1;
-    private const uint RecordChecksumDelta = 0xA282EAD8;
-
-    private const int ChunkBytes = 32 * ManifestBlockBytes;
+    private const int ChunkBytes = 32 * RocksDbManifest.BlockBytes;
     private const int DirectIoAlignment = 4 << 10;
 
     private long _offset;
-    private uint _crc = uint.MaxValue;
+    private uint _checksum;
 
     /// <summary>Whether the whole file has been found intact.</summary>
     public bool IsComplete => _offset == file.Bytes;
@@ -48,31 +42,16 @@ internal sealed partial class FileVerifier(LiveFile file)
         }
         else
         {
-            _crc = UpdateCrc(_crc, buffer[..length]);
+            _checksum = Crc32C.Append(_checksum, buffer[..length]);
         }
 
         _offset += length;
-        if (IsComplete && file.Checksum is { } expected && ~_crc != expected)
+        if (IsComplete && file.Checksum is { } expected && _checksum != expected)
         {
-            throw new CorruptionException($"'{file.Path}' has the checksum {~_crc:x8} instead of {expected:x8}.");
+            throw new CorruptionException($"'{file.Path}' has the checksum {_checksum:x8} instead of {expected:x8}.");
         }
 
         return length;
-    }
-
-    private static uint UpdateCrc(uint crc, ReadOnlySpan<byte> bytes)
-    {
-        for (; bytes.Length >= sizeof(ulong); bytes = bytes[sizeof(ulong)..])
-        {
-            crc = BitOperations.Crc32C(crc, BinaryPrimitives.ReadUInt64LittleEndian(bytes));
-        }
-
-        foreach (var last in bytes)
-        {
-            crc = BitOperations.Crc32C(crc, last);
-        }
-
-        return crc;
     }
 
     // The page cache can hold an intact copy of what has decayed on the disk, and a scrub should not displace what
@@ -135,30 +114,16 @@ internal sealed partial class FileVerifier(LiveFile file)
         }
     }
 
-    // No record crosses the end of a block, and a block's last bytes are padding if no header fits into them.
     private void VerifyRecords(ReadOnlySpan<byte> chunk)
     {
-        for (var blockStart = 0; blockStart < chunk.Length; blockStart += ManifestBlockBytes)
+        for (var start = 0; start < chunk.Length; start += RocksDbManifest.BlockBytes)
         {
-            var rest = chunk.Slice(blockStart, Math.Min(ManifestBlockBytes, chunk.Length - blockStart));
-            while (rest.Length >= RecordHeaderBytes)
+            var block = chunk.Slice(start, Math.Min(RocksDbManifest.BlockBytes, chunk.Length - start));
+            if (RocksDbManifest.SkipValidRecords(block) is { IsEmpty: false } rest)
             {
-                var end = RecordHeaderBytes + BinaryPrimitives.ReadUInt16LittleEndian(rest[sizeof(uint)..]);
-                if (end > rest.Length || !HasValidChecksum(rest[..end]))
-                {
-                    throw new CorruptionException(
-                        $"'{file.Path}' has a corrupt record in the block at byte {_offset + blockStart}.");
-                }
-
-                rest = rest[end..];
+                var position = _offset + start + block.Length - rest.Length;
+                throw new CorruptionException($"'{file.Path}' has a corrupt record at byte {position}.");
             }
-        }
-
-        // The checksum covers the type and the payload, and is stored rotated and offset.
-        static bool HasValidChecksum(ReadOnlySpan<byte> record)
-        {
-            var crc = ~UpdateCrc(uint.MaxValue, record[(RecordHeaderBytes - 1)..]);
-            return uint.RotateRight(crc, 15) + RecordChecksumDelta == BinaryPrimitives.ReadUInt32LittleEndian(record);
         }
     }
 }

@@ -89,6 +89,7 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
         Array.ForEach(Directory.GetFiles(_ingestDirectory), File.Delete); // Left by a crash before their ingestion.
+        RocksDbManifest.ThrowIfLengthIsCorrupt(directory);
 
         _syncedSequenceFile = File.OpenHandle(
             Path.Combine(directory, "synced"), FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.ReadWrite);

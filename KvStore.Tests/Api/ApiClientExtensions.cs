@@ -27,6 +27,14 @@ internal static class ApiClientExtensions
     public static Task<ApiResponse> PostAdminAsync(this HttpClient client, string path, string? secret = null) =>
         client.RequestAsync(HttpMethod.Post, path, secret: secret);
 
+    /// <summary>Waits until a node has completed both parts of a scrub, and returns its report.</summary>
+    public static Task<JsonElement> WaitUntilScrubbedAsync(this HttpClient client) => Eventually.WaitForAsync(
+        () => client.GetJsonAsync("/admin/scrub"),
+        status => status.EnumerateObject().All(activity =>
+            activity.Value.TryGetProperty("verified_at", out var time) && time.ValueKind == JsonValueKind.String),
+        status => $"{status}",
+        "a complete scrub");
+
     /// <summary>Reads any key but "." and "..", which <see cref="Uri"/> removes; see <see cref="RawHttp"/>.</summary>
     public static Task<ApiResponse> GetKeyAsync(this HttpClient client, string key) =>
         client.FetchAsync(GetKeyPath(key));

@@ -31,8 +31,8 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
 
         Assert.Equal(HttpStatusCode.Accepted, (await Follower.PostAdminAsync("/admin/scrub")).Status);
 
-        await WaitUntilScrubbedAsync(_cluster.Client);
-        var status = await WaitUntilScrubbedAsync(Follower);
+        await _cluster.Client.WaitUntilScrubbedAsync();
+        var status = await Follower.WaitUntilScrubbedAsync();
         Assert.Equal(lastIndex, await _cluster.GetLastIndexAsync());
         Assert.Contains("kvstore_scrub_age_seconds{", (await Follower.FetchAsync("/metrics")).Text);
 
@@ -45,7 +45,7 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
     public async Task A_flipped_bit_in_a_file_that_is_never_read_is_reported_as_damage()
     {
         var manifest = Directory.GetFiles(Path.Combine(_cluster.GetDataDirectory(FollowerId), "db"), "MANIFEST-*");
-        FileDamage.FlipBit(manifest.Single(), offset: 20);
+        BitRot.Flip(manifest.Single(), offset: 20);
 
         await _cluster.PostAdminAsync("/admin/scrub");
 
@@ -59,7 +59,7 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
     public async Task A_scheduled_comparison_without_a_majority_raises_the_alarm_and_deletes_nothing()
     {
         await _cluster.StopAllAsync();
-        FileDamage.AlterValue(_cluster.GetDataDirectory(FollowerId), "key", "altered");
+        BitRot.AlterValue(_cluster.GetDataDirectory(FollowerId), "key", "altered");
         _cluster.Settings["SCRUB_INTERVAL_SECONDS"] = "1";
         await _cluster.InitializeAsync();
 
@@ -69,13 +69,6 @@ public sealed class ScrubEndpointTests : IAsyncLifetime
         Assert.Equal("value", await _cluster.Client.GetValueAsync("key"));
         Assert.Equal("altered", await Follower.GetValueAsync("key"));
     }
-
-    private static Task<JsonElement> WaitUntilScrubbedAsync(HttpClient node) => Eventually.WaitForAsync(
-        () => node.GetJsonAsync("/admin/scrub"),
-        status => status.EnumerateObject().All(activity =>
-            activity.Value.TryGetProperty("verified_at", out var time) && time.ValueKind == JsonValueKind.String),
-        status => $"{status}",
-        "a complete scrub");
 
     private static Task<JsonElement> WaitForAlarmAsync(HttpClient node, string kind) => Eventually.WaitForAsync(
         () => node.GetJsonAsync("/replication"),

@@ -39,9 +39,9 @@ public sealed class ScrubTests : IDisposable
         {
             foreach (var offset in new[] { 0, 4, file.Bytes / 2, file.Bytes - 60, file.Bytes - 1 })
             {
-                FileDamage.FlipBit(file.Path, offset);
+                BitRot.Flip(file.Path, offset);
                 Assert.Contains(file.Path, Assert.Throws<CorruptionException>(() => Verify(file)).Message);
-                FileDamage.FlipBit(file.Path, offset);
+                BitRot.Flip(file.Path, offset);
             }
         }
     }

@@ -1,0 +1,118 @@
+using KvStore.Storage;
+using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
+using Xunit.Abstractions;
+
+namespace KvStore.SystemTests.Corruption;
+
+/// <summary>The scrub of six node processes finds damage that no client meets.</summary>
+[Collection(ExclusiveTests.Name)]
+public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
+{
+    private const string AlteredKey = "short";
+
+    // At this rate, the 12 MB of data are compared in three ranges.
+    private readonly ProcessCluster _cluster = new(size: 6, output) { Settings = { ["SCRUB_RATE_MB"] = "4" } };
+
+    public async Task InitializeAsync()
+    {
+        await _cluster.StartAsync();
+        await _cluster.WriteAsync(keyCount: 120);
+        await Eventually.IsTrueAsync("a write", () => _cluster.TryWriteAsync(AlteredKey, "original"));
+        _cluster.Written[AlteredKey] = "original";
+        await _cluster.WaitUntilHealthyAsync();
+    }
+
+    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+
+    [Theory]
+    [InlineData("the state machine")]
+    [InlineData("the log")]
+    public async Task A_flipped_bit_in_data_that_no_client_reads_is_found_and_repaired(string part)
+    {
+        var follower = _cluster.Nodes[2];
+        await ScrubAsync(); // Moves all data into SST files.
+        if (part == "the log")
+        {
+            BitRot.FlipInLog(follower.DataDirectory);
+        }
+        else
+        {
+            BitRot.FlipInState(follower.DataDirectory);
+        }
+
+        await RequestScrubAsync();
+
+        await AssertOnlyRebuiltAsync(follower);
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public async Task A_node_with_an_altered_row_is_outvoted_on_schedule_and_rebuilds(int nodeIndex)
+    {
+        var node = _cluster.Nodes[nodeIndex];
+        await AlterAsync(node);
+        Assert.Equal("altered", await node.Http.GetValueAsync(AlteredKey));
+
+        _cluster.Settings["SCRUB_INTERVAL_SECONDS"] = "5";
+        await _cluster.Nodes[0].KillAsync();
+        _cluster.Start(_cluster.Nodes[0]);
+
+        await AssertOnlyRebuiltAsync(node);
+    }
+
+    [Fact]
+    public async Task Without_a_majority_nothing_is_deleted_until_the_operator_replaces_a_node()
+    {
+        ProcessNode[] altered = [.. _cluster.Nodes.Skip(3)];
+        await AlterAsync(altered);
+
+        await ScrubAsync();
+
+        await Task.WhenAll(_cluster.Nodes.Select(node => node.WaitForAlarmAsync("divergence")));
+        Assert.DoesNotContain(_cluster.Nodes, HasSetAside);
+        Assert.Equal("altered", await altered[0].Http.GetValueAsync(AlteredKey));
+        await _cluster.WriteAsync(keyCount: 1);
+
+        await altered[0].KillAsync();
+        Directory.Delete(altered[0].DataDirectory, recursive: true);
+        await _cluster.StartAsync();
+        await RequestScrubAsync();
+
+        await AssertOnlyRebuiltAsync(altered[1], altered[2]);
+        await Task.WhenAll(_cluster.Nodes.Select(node =>
+            node.WaitForStatusAsync("to clear its alarms", status => !status.GetArray("alarms").Any())));
+    }
+
+    private static bool HasSetAside(ProcessNode node) =>
+        Directory.Exists(Path.Combine(node.DataDirectory, DataDirectory.SetAsideName));
+
+    private async Task AlterAsync(params ProcessNode[] nodes)
+    {
+        foreach (var node in nodes)
+        {
+            await node.KillAsync();
+            BitRot.AlterValue(node.DataDirectory, AlteredKey, "altered");
+        }
+
+        await _cluster.StartAsync();
+    }
+
+    private async Task RequestScrubAsync() => await _cluster.Nodes[0].Http.PostAdminAsync("/admin/scrub");
+
+    // Only for the cluster's first scrub.
+    private async Task ScrubAsync()
+    {
+        await RequestScrubAsync();
+        await Task.WhenAll(_cluster.Nodes.Select(node => node.Http.WaitUntilScrubbedAsync()));
+    }
+
+    private async Task AssertOnlyRebuiltAsync(params ProcessNode[] nodes)
+    {
+        await Eventually.IsTrueAsync("the rebuild", () => Task.FromResult(nodes.All(HasSetAside)));
+        await _cluster.WaitUntilHealthyAsync();
+        Assert.Equal(nodes, _cluster.Nodes.Where(HasSetAside));
+        await Task.WhenAll(nodes.Select(_cluster.AssertHasAllValuesAsync));
+    }
+}

@@ -12,11 +12,18 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
     : ClusterTest(fixture, output), IClassFixture<CrashClusterFixture>
 {
     private const string RoundsVariable = "KVSTORE_CRASH_ROUNDS";
+    private const string MinutesVariable = "KVSTORE_CRASH_MINUTES";
     private const string SeedVariable = "KVSTORE_CRASH_SEED";
     private const int FaultsPerRound = 3;
     private const int MaxFaultDurationMs = 6_000; // Sometimes long enough for an election.
 
     private static readonly int FirstSeed = ReadVariable(SeedVariable) ?? Random.Shared.Next(1_000_000);
+    private static readonly int? Minutes = ReadVariable(MinutesVariable);
+    private static readonly int MaxRounds = ReadVariable(RoundsVariable) ?? (Minutes is null ? 3 : int.MaxValue);
+    private static readonly string[] CorruptibleFiles = ["*.sst", "*.sst", "*.log", "MANIFEST-*"];
+
+    private readonly CrashClusterFixture _fixture = fixture;
+    private readonly HashSet<string> _harmedNodes = []; // Those whose data this round has corrupted or replaced.
 
     private enum Fault
     {
@@ -27,18 +34,33 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         ClockJump,
         SlowDisk,
         FullDisk,
+        CorruptFileWhileRunning,
+        CorruptFileWhileStopped,
         StaleDisk,
         WipedDisk,
     }
 
-    /// <summary>The round numbers. Unlike the random seeds, they are the same during discovery and execution.</summary>
-    public static TheoryData<int> Rounds => [.. Enumerable.Range(0, ReadVariable(RoundsVariable) ?? 3)];
+    /// <summary>
+    /// The round numbers. Unlike the random seeds, they are the same during discovery and execution. With a time limit
+    /// their count is unknown, so the first test runs them all.
+    /// </summary>
+    public static TheoryData<int> Rounds => [.. Enumerable.Range(0, Minutes is null ? MaxRounds : 1)];
 
     [Theory]
     [MemberData(nameof(Rounds))]
     public async Task No_committed_write_is_lost_and_all_nodes_converge(int round)
     {
-        var seed = FirstSeed + round;
+        var stopwatch = Stopwatch.StartNew();
+        await RunRoundAsync(FirstSeed + round);
+        while (stopwatch.Elapsed.TotalMinutes < Minutes && ++round < MaxRounds)
+        {
+            await _fixture.ResetAsync();
+            await RunRoundAsync(FirstSeed + round);
+        }
+    }
+
+    private async Task RunRoundAsync(int seed)
+    {
         Output.WriteLine($"To replay: {SeedVariable}={seed} {RoundsVariable}=1 .ci/nightly crash");
         var random = new Random(seed);
         var keyPrefix = $"round-{seed}-";
@@ -46,6 +68,9 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
         await Cluster.EnableFakeClocksAsync();
         await Cluster.SetQuorumAsync(random.Next(1, 6));
         await Cluster.SetLagAsync(0, random.Next(3) * 100);
+        var linesBefore = Cluster.Log.Count;
+        var nodesBefore = await Task.WhenAll(Cluster.Nodes.Select(Cluster.GetInfoAsync));
+        _harmedNodes.Clear();
 
         var writers = WriteWorkload.Start(Cluster, keyPrefix, seed);
         var history = new LinearizabilityWorkload(Cluster, $"history-{seed}-", seed);
@@ -69,13 +94,26 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
             await writers.WaitForCommittedAsync(50);
         }
 
+        await Cluster.WaitForCleanScrubAsync();
         await Cluster.WaitForStableLeaderAsync();
+        await AssertHealthyNodesKeptTheirDataAsync(nodesBefore, Cluster.Log.Since(linesBefore));
         Output.WriteLine(string.Join(", ", writers.Writes.CountBy(write => write.Outcome)));
         Output.WriteLine(history.Summary);
         Assert.Empty(history.FindViolations());
         await AssertDurableAsync(writers.Writes, keyPrefix);
         await AssertExpiredAsync([.. writers.Writes.Where(write => write.ExpiresSoon).Select(write => write.Key)]);
         Cluster.NeedsReplacement = false;
+    }
+
+    private async Task AssertHealthyNodesKeptTheirDataAsync(NodeInfo[] nodesBefore, IReadOnlyList<string> log)
+    {
+        Assert.DoesNotContain(log, line => line.Contains("Raised the divergence alarm", StringComparison.Ordinal));
+        foreach (var before in nodesBefore.Where(node => !_harmedNodes.Contains(node.Id)))
+        {
+            Assert.Equal(before.StoreId, (await Cluster.GetInfoAsync(before.Id)).StoreId);
+            Assert.DoesNotContain(
+                log, line => line.Contains($"The data of {before.Id} is damaged", StringComparison.Ordinal));
+        }
     }
 
     private async Task AssertDurableAsync(IReadOnlyCollection<RecordedWrite> writes, string keyPrefix)
@@ -127,32 +165,55 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
                     Cluster.SlowDiskAsync(node, TimeSpan.FromMilliseconds(random.Next(10, 1_000)))));
                 break;
             case Fault.FullDisk:
+                // Healing restarts only the nodes that the test has stopped, so the others must resume by themselves.
                 await Cluster.HealAsync(); // A paused node would not notice the full disk.
-                await Cluster.FillDiskAsync();
+                Cluster.FillDisk();
                 break;
             default:
                 // There are no targets if every node was down.
                 var target = targets.FirstOrDefault() ?? Cluster.Nodes[random.Next(Cluster.Nodes.Count)];
-                await LoseDiskAsync(target, fault, writers);
+                await HarmStoreAsync(target, fault, random, writers);
                 break;
         }
     }
 
-    // The guarantees allow losing one disk at a time, so the cluster must be fully replicated before and after.
-    private async Task LoseDiskAsync(string node, Fault fault, WriteWorkload writers)
+    // The guarantees allow losing one store at a time, so any earlier damage must have been found and repaired.
+    private async Task HarmStoreAsync(string node, Fault fault, Random random, WriteWorkload writers)
     {
         await Cluster.HealAsync();
-        await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
-        if (fault == Fault.StaleDisk)
+        if (_harmedNodes.Count > 0)
         {
-            await Cluster.RestoreStaleCopyAsync(node, () => writers.WaitForCommittedAsync(20));
-        }
-        else
-        {
-            await Cluster.WipeAsync(node);
+            await Cluster.WaitForCleanScrubAsync();
         }
 
         await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
+        _harmedNodes.Add(node);
+        switch (fault)
+        {
+            // The next faults can hit the cluster before the node has noticed, or while it rebuilds.
+            case Fault.CorruptFileWhileRunning:
+                FlipBit();
+                return;
+            case Fault.CorruptFileWhileStopped:
+                await Cluster.KillAsync(node);
+                FlipBit();
+                await Cluster.StartAsync(node);
+                return;
+            case Fault.StaleDisk:
+                await Cluster.RestoreStaleCopyAsync(node, () => writers.WaitForCommittedAsync(20));
+                break;
+            default:
+                await Cluster.WipeAsync(node);
+                break;
+        }
+
+        await Cluster.WaitForStableLeaderAsync(requireCaughtUp: false);
+
+        void FlipBit()
+        {
+            var damage = Cluster.FlipBit(node, random.GetItems(CorruptibleFiles, 1)[0], random);
+            Output.WriteLine($"Flipped on {node}: {damage ?? "nothing"}");
+        }
     }
 
     private static int? ReadVariable(string name) =>

@@ -1,26 +1,21 @@
+using KvStore.Tests.Storage;
+
 namespace KvStore.Tests.Integration;
 
-/// <content>Fault injection for the system tests: full, slow, stale and wiped disks.</content>
+/// <content>Fault injection for the system tests: full, slow, corrupt, stale and wiped disks.</content>
 public sealed partial class Cluster
 {
     private const string SmallDiskSize = "3g";
 
-    private readonly List<Process> _processesOnFullDisk = [];
     private readonly List<Process> _tracers = [];
     private bool _isDiskMounted;
 
     private string FillerPath => Path.Combine(_dataPath, "filler");
 
-    /// <summary>Fills the file system that all nodes share. Each node exits when its next write fails.</summary>
-    public async Task FillDiskAsync()
+    /// <summary>Fills the file system that all nodes share, until <see cref="HealAsync"/>.</summary>
+    public void FillDisk()
     {
         Assert.True(_isDiskMounted, "Only a cluster on its own small disk may fill it.");
-        _processesOnFullDisk.AddRange(await GetProcessesAsync(Nodes));
-        foreach (var node in Nodes)
-        {
-            MarkDown(node);
-        }
-
         using var filler = File.OpenHandle(FillerPath, FileMode.Create, FileAccess.Write);
         var block = new byte[1 << 20].AsMemory();
         var length = 0L;
@@ -51,6 +46,29 @@ public sealed partial class Cluster
         lock (_tracers)
         {
             _tracers.Add(tracer);
+        }
+    }
+
+    /// <summary>Flips a random bit in one of a node's database files whose names match a pattern.</summary>
+    /// <returns>What was damaged; null if the node has no such file, or has just deleted it.</returns>
+    public string? FlipBit(string node, string pattern, Random random)
+    {
+        try
+        {
+            var files = BitRot.GetLargestFirst(GetDataDirectory(node), pattern).ToArray();
+            var file = files.Length > 0 ? new FileInfo(random.GetItems(files, 1)[0]) : null;
+            if (file is not { Length: > 0 })
+            {
+                return null;
+            }
+
+            var offset = random.NextInt64(file.Length);
+            BitRot.Flip(file.FullName, offset, bit: random.Next(8));
+            return $"byte {offset} of {file.Length} in {file.Name}";
+        }
+        catch (FileNotFoundException)
+        {
+            return null;
         }
     }
 
@@ -91,17 +109,6 @@ public sealed partial class Cluster
         }
 
         _tracers.Clear();
-    }
-
-    // Also kills the nodes that have not tried to write yet, so that all six are known to be down.
-    private async Task FreeDiskSpaceAsync()
-    {
-        if (_processesOnFullDisk.Count > 0)
-        {
-            File.Delete(FillerPath);
-            await KillAsync(Nodes, _processesOnFullDisk);
-            _processesOnFullDisk.Clear();
-        }
     }
 
     private async Task MountDiskAsync()

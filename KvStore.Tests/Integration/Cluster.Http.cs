@@ -76,10 +76,39 @@ public sealed partial class Cluster
 
     internal Task<StateResponse> GetStateAsync(string node) => GetAsync<StateResponse>(node, "/state");
 
-    internal Task<NodeInfo> GetInfoAsync(string node) => GetAsync<NodeInfo>(node, "/");
+    // These two retry, because a node closes its listeners for a moment when it reopens its store.
+    internal Task<NodeInfo> GetInfoAsync(string node) => Eventually.SucceedsAsync(() => GetAsync<NodeInfo>(node, "/"));
 
     internal Task<ReplicationResponse> GetReplicationAsync(string node) =>
-        GetAsync<ReplicationResponse>(node, "/replication");
+        Eventually.SucceedsAsync(() => GetAsync<ReplicationResponse>(node, "/replication"));
+
+    /// <summary>
+    /// Waits until every node has verified its files and taken part in a comparison, both begun after this call, and
+    /// no node has an alarm. The nodes must be scrubbing on a short schedule, and their clocks must be right.
+    /// </summary>
+    internal async Task WaitForCleanScrubAsync()
+    {
+        // A pass may have started before the call, so each node must complete two. Cluster time is not comparable
+        // with the test's clock.
+        for (var pass = 0; pass < 2; pass++)
+        {
+            var before = await ObserveAsync();
+            await Eventually.WaitForAsync(
+                ObserveAsync,
+                now => now.Zip(before).All(pair => pair.First?.IsNewerThan(pair.Second) == true),
+                now => string.Join("; ", now.AsEnumerable()),
+                "a scrub on every node");
+        }
+
+        await Eventually.WaitForAsync(
+            () => Task.WhenAll(Nodes.Select(GetReplicationAsync)),
+            reports => reports.All(report => report.Alarms is null or []),
+            reports => string.Join("; ", reports.SelectMany(report => report.Alarms ?? [])),
+            "all alarms to clear");
+
+        Task<ScrubResponse?[]> ObserveAsync() =>
+            Task.WhenAll(Nodes.Select(node => Eventually.SucceedsAsync(() => GetScrubAsync(node))));
+    }
 
     /// <summary>Returns the leader's view of a follower.</summary>
     internal async Task<FollowerStatus> GetFollowerAsync(string follower) =>
@@ -141,6 +170,17 @@ public sealed partial class Cluster
         using var response = await _client.SendAsync(request, cancellationToken);
         var body = await response.Content.ReadFromJsonAsync<WriteResponse>(Json, cancellationToken);
         return body! with { Code = response.StatusCode };
+    }
+
+    // Returns null while the node is rebuilding its store.
+    private async Task<ScrubResponse?> GetScrubAsync(string node)
+    {
+        using var request = new HttpRequestMessage(HttpMethod.Get, GetUri(node, "/admin/scrub"));
+        request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", Secret);
+        using var response = await _client.SendAsync(request);
+        return response.StatusCode == HttpStatusCode.ServiceUnavailable
+            ? null
+            : await ReadBodyAsync<ScrubResponse>(response);
     }
 
     private async Task<T> GetAsync<T>(string node, string path)

@@ -61,7 +61,9 @@ public sealed partial class Cluster : IAsyncDisposable
     /// <summary>Starts a cluster, and returns when all six nodes are healthy.</summary>
     /// <param name="mountSmallDisk">Whether to mount a file system that a test can fill. This requires root.</param>
     /// <param name="useTls">Whether peer and client connections use TLS.</param>
-    internal static async Task<Cluster> StartNewAsync(bool mountSmallDisk = false, bool useTls = false)
+    /// <param name="settings">Further environment variables of the nodes.</param>
+    internal static async Task<Cluster> StartNewAsync(
+        bool mountSmallDisk = false, bool useTls = false, Dictionary<string, string>? settings = null)
     {
         var cluster = new Cluster(useTls);
         try
@@ -71,7 +73,7 @@ public sealed partial class Cluster : IAsyncDisposable
                 await cluster.MountDiskAsync();
             }
 
-            await cluster.StartAppHostAsync();
+            await cluster.StartAppHostAsync(settings ?? []);
             return cluster;
         }
         catch (Exception e)
@@ -95,7 +97,7 @@ public sealed partial class Cluster : IAsyncDisposable
     public async Task HealAsync()
     {
         await DetachTracersAsync();
-        await FreeDiskSpaceAsync();
+        File.Delete(FillerPath);
 
         // Reset the clocks before starting nodes: after a full outage, cluster time resumes from most nodes' clocks.
         ResetClocks();
@@ -201,7 +203,7 @@ public sealed partial class Cluster : IAsyncDisposable
         Directory.Delete(_dataPath, recursive: true);
     }
 
-    private async Task StartAppHostAsync()
+    private async Task StartAppHostAsync(Dictionary<string, string> settings)
     {
         _telemetry = await OtlpReceiver.StartAsync();
         var builder = await DistributedApplicationTestingBuilder.CreateAsync<Projects.KvStore_AppHost>(
@@ -224,6 +226,10 @@ public sealed partial class Cluster : IAsyncDisposable
         {
             RouteThroughLinks(node, nodes);
             ConfigureTls(node);
+            foreach (var (name, value) in settings)
+            {
+                node.WithEnvironment(name, value);
+            }
         }
 
         ConfigureTls(builder.CreateResourceBuilder<KvStorePrimaryResource>(Primary));

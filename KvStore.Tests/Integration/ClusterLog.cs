@@ -7,7 +7,7 @@ namespace KvStore.Tests.Integration;
 /// </summary>
 internal sealed class ClusterLog : ILoggerProvider
 {
-    private const int MaxLines = 50_000;
+    private const int MaxLines = 500_000;
     private readonly List<string> _lines = [];
 
     /// <summary>The number of lines collected so far.</summary>

@@ -41,6 +41,8 @@ internal sealed record LagResponse(int MinDelayMs, int MaxDelayMs);
 internal sealed record ReplicationResponse(
     string Role, string? Leader, long Term, string? Problem, IReadOnlyList<FollowerStatus>? Followers)
 {
+    public IReadOnlyList<AlarmResponse>? Alarms { get; init; }
+
     /// <summary>Returns whether the nodes agree on a leader, and that leader reports all the others healthy.</summary>
     /// <param name="reports">One response per running node; null for a node that did not respond.</param>
     /// <param name="requireCaughtUp">Whether the followers must also have no lag.</param>
@@ -56,3 +58,19 @@ internal sealed record ReplicationResponse(
 
 /// <summary>The leader's view of one follower.</summary>
 internal sealed record FollowerStatus(string Id, string State, string? Cause, long LagEntries);
+
+/// <summary>An alarm that a node has raised.</summary>
+internal sealed record AlarmResponse(string Kind, string Message);
+
+/// <summary>The body of <c>GET /admin/scrub</c>.</summary>
+internal sealed record ScrubResponse(ScrubResponse.Part Files, ScrubResponse.Part Comparison)
+{
+    /// <summary>Returns whether both parts have completed another pass since an earlier response.</summary>
+    public bool IsNewerThan(ScrubResponse? earlier) =>
+        Files.VerifiedAt is not null
+        && Comparison.VerifiedAt is not null
+        && Files.VerifiedAt != earlier?.Files.VerifiedAt
+        && Comparison.VerifiedAt != earlier?.Comparison.VerifiedAt;
+
+    internal sealed record Part(DateTime? VerifiedAt);
+}

@@ -166,7 +166,7 @@ internal sealed class BackupRestorer
     {
         foreach (var entry in segment.Decode(content).Skip((int)(_store.Index + 1 - segment.FirstIndex)))
         {
-            if (_point.IsBefore(entry.Index, entry.TimeMs))
+            if (entry.Index > LastIndex || _point.IsBefore(entry.Index, entry.TimeMs))
             {
                 return true;
             }

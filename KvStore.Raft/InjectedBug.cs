@@ -118,4 +118,7 @@ public enum InjectedBug
 
     /// <summary>A node carries on after a write has failed on a full disk, as if the write had succeeded.</summary>
     IgnoresFullDisk,
+
+    /// <summary>The leader archives the entries on its disk without waiting for them to be committed.</summary>
+    ArchivesUncommittedEntries,
 }

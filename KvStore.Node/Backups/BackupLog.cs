@@ -15,8 +15,9 @@ internal static partial class BackupLog
     public static partial void BackupGap(this ILogger logger, long firstIndex);
 
     [LoggerMessage(4403, LogLevel.Warning,
-        "The previous leader archived the log up to index {Index}, but {Location} does not have it. "
-        + "Check that all nodes share one BACKUP_URL; a directory must be on a file system that all of them mount.")]
+        "The previous leader's archive had reached index {Index}, but the backups in {Location} end earlier. "
+        + "Unless that leader failed before its first upload, check that all nodes share one BACKUP_URL. "
+        + "A directory must be on a file system that all of them mount.")]
     public static partial void ArchiveNotShared(this ILogger logger, long index, string location);
 
     [LoggerMessage(4404, LogLevel.Information, "Backed up a snapshot at index {Index}: {SizeBytes} bytes")]

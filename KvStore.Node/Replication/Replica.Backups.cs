@@ -8,7 +8,9 @@ internal sealed partial class Replica
     /// <summary>Opens the committed entries in an inclusive range; null if the first one has been compacted.</summary>
     public LogReader? OpenCommittedLog(long firstIndex, long lastIndex = long.MaxValue)
     {
-        var committedIndex = Math.Min(_raft.CommitIndex, _raft.PersistedIndex);
+        var committedIndex = BugInjection.IsActive(InjectedBug.ArchivesUncommittedEntries)
+            ? _raft.PersistedIndex
+            : Math.Min(_raft.CommitIndex, _raft.PersistedIndex);
         return firstIndex < _raft.FirstIndex ? null : _store.OpenLog(firstIndex, Math.Min(lastIndex, committedIndex));
     }
 

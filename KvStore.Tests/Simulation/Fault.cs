@@ -76,4 +76,7 @@ internal enum Fault
 
     /// <summary>A row appears in a state machine with valid checksums.</summary>
     SilentDivergence,
+
+    /// <summary>The backup target is down or slow, fails requests, or garbles objects.</summary>
+    BackupTarget,
 }

@@ -25,6 +25,7 @@ internal sealed class FaultInjector(World world)
         new(Fault.ClockDrift, Weight: 2, ClockFaults.Drift),
         new(Fault.LeaderChange, Weight: 2, OperatorActions.ChangePreferredLeader),
         new(Fault.SilentDivergence, Weight: 1, Divergences.Inject),
+        new(Fault.BackupTarget, Weight: 3, BackupWorkload.DisturbStorage),
         new(Fault.MessageLoss, FaultKind.Continuous, NetworkFaults.LoseMessages),
         new(Fault.MessageDuplication, FaultKind.Continuous, NetworkFaults.DuplicateMessages),
         new(Fault.InterruptedSnapshots, FaultKind.Continuous, MachineFaults.InterruptSnapshotTransfers),

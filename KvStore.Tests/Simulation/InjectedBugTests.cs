@@ -10,6 +10,7 @@ namespace KvStore.Tests.Simulation;
 public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
+        + "|Recoverability"
         + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
@@ -52,6 +53,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.LeaseIgnoresClockDrift] =
             cluster => LeaseTests.ElectAnotherLeaderDuringLease(cluster, LeaderLease.MaxClockDrift),
         [InjectedBug.LeaseReadSkipsCommit] = ReadUncommittedWrite,
+        [InjectedBug.ArchivesUncommittedEntries] = BackupScenarioTests.WriteToIsolatedLeader,
         [InjectedBug.DamagedVotersCountAsHealthy] = RebuildTests.DamageTooManyStoresAndRepairThem,
         [InjectedBug.PlaceholderAcceptsEntries] = RebuildTests.WriteWhileAnUnopenableStoreMustBeKept,
         [InjectedBug.RebuildingStoreServesReads] = cluster => RebuildTests.DamageStore(cluster, "follower1"),

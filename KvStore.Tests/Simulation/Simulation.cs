@@ -143,6 +143,11 @@ internal static class Simulation
     // Runs before any node has started, so a workload may still change the options.
     private static void StartWorkloads(World world)
     {
+        if (world.Workloads.Contains(Workload.Backups))
+        {
+            BackupWorkload.StartRandom(world);
+        }
+
         // The bound is redrawn in each iteration, which gives 1 to 8 clients.
         for (var clientId = 1; clientId <= world.Pick(1, 3, 8); clientId++)
         {

@@ -1,3 +1,4 @@
+using KvStore.Node.Backups;
 using KvStore.Node.Replication;
 using Xunit.Abstractions;
 
@@ -57,6 +58,10 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "StateDisputed",
         "disk rolled back",
         nameof(RaftEvent.StaleStoreDetected),
+        "backup restored",
+        "garbled backup object",
+        nameof(BackupLog.BackupGap),
+        nameof(BackupLog.BackupsPruned),
         nameof(RaftEvent.SteppedDown),
         nameof(RaftEvent.LogTruncated),
         nameof(RaftEvent.SnapshotInstalled),

@@ -19,4 +19,7 @@ internal enum Workload
 
     /// <summary>The nodes compare their state hashes every few seconds.</summary>
     StateComparison,
+
+    /// <summary>The leader writes continuous backups, and random points are restored from them.</summary>
+    Backups,
 }

@@ -60,6 +60,9 @@ internal sealed class World
     /// </summary>
     public List<Func<string?>> ConvergenceChecks { get; } = [];
 
+    /// <summary>The continuous backups; null if the nodes write none.</summary>
+    public BackupWorkload? Backups { get; set; }
+
     /// <summary>Whether the fault phase has ended, so that continuous faults must stop.</summary>
     public bool AreFaultsOver { get; set; }
 

@@ -1,0 +1,340 @@
+using Google.Protobuf;
+using KvStore.Backup;
+using KvStore.Node.Configuration;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+using KvStore.Tests.Backup;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Scenarios with continuous backups. The oracle checks the contents of every restored store.</summary>
+public sealed class BackupScenarioTests
+{
+    private const int MaxUnarchivedLogBytes = 8_000;
+
+    private readonly Scenario _cluster = new(limits: new RaftLimits
+    {
+        RetainedLogBytes = 200,
+        MaxUnarchivedLogBytes = MaxUnarchivedLogBytes,
+        MaxEntryBytes = 400,
+        FragmentBytes = 100,
+        MaxInflightFragments = 1,
+    });
+
+    private BackupWorkload Backups => _cluster.World.Backups!;
+
+    private MemoryBackupTarget Target => Backups.Storage.Contents;
+
+    private long LastIndex => _cluster.LastIndexOf(_cluster.Leader);
+
+    private bool IsAlarmRaised => _cluster.World.Leader!.Replica!.Alarms.IsActive(AlarmKind.Backup);
+
+    /// <summary>The scenario for <see cref="InjectedBug.ArchivesUncommittedEntries"/>.</summary>
+    internal static void WriteToIsolatedLeader(Scenario cluster)
+    {
+        var backups = new BackupWorkload(cluster.World, options => options);
+        cluster.Wait(3);
+        cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
+        cluster.Write("leader");
+        cluster.Wait(2);
+        backups.Restore(new RestorePoint());
+    }
+
+    [Fact]
+    public void A_restore_by_time_ends_before_the_first_later_write()
+    {
+        StartBackups();
+        _cluster.Write("leader", count: 3);
+        var (index, time) = (LastIndex, _cluster.World.Time.GetUtcNow());
+        _cluster.Wait(0.1);
+        _cluster.Write("leader", count: 3);
+        _cluster.Wait(2);
+
+        Assert.Equal(index, Backups.Restore(new RestorePoint(time)).Index);
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+        AssertRefused(new RestorePoint(time.AddHours(-1)), "before the oldest snapshot");
+        AssertRefused(new RestorePoint(time.AddHours(1)), "after the end");
+        AssertRefused(new RestorePoint(Index: LastIndex + 1), "after the end");
+        AssertRefused(new RestorePoint(ClusterId: "other"), "no backups of cluster other");
+    }
+
+    [Fact]
+    public void Every_index_within_a_large_write_can_be_restored()
+    {
+        StartBackups();
+        var firstIndex = LastIndex;
+        _cluster.World.Network.MaxDelayMs = 50;
+        var large = new SimulatedCommand(1_000, [("large", KeyOperation.ChangeScores)]) { MemberBytes = 900 };
+        _cluster.Submit("leader", large);
+        _cluster.Write("leader", count: 10);
+        _cluster.Wait(5);
+
+        Assert.True(_cluster.World.Counts.Get("fragment Last") > 0);
+        for (var index = firstIndex; index <= LastIndex; index++)
+        {
+            Backups.Restore(new RestorePoint(Index: index));
+        }
+    }
+
+    [Fact]
+    public void An_idle_cluster_sends_no_requests()
+    {
+        StartBackups(options => options with { PruneInterval = TimeSpan.FromHours(1) });
+        _cluster.Write("leader");
+        _cluster.Wait(2);
+        var requestCount = Backups.Storage.RequestCount;
+
+        _cluster.Wait(60);
+
+        Assert.Equal(requestCount, Backups.Storage.RequestCount);
+        Assert.Equal(TimeSpan.Zero, Backups.GetAgent("leader").ArchiveLag);
+    }
+
+    [Fact]
+    public void Small_segments_are_merged()
+    {
+        StartBackups(options => options with { MaxSmallSegments = 10 });
+        WriteEverySecond(35);
+
+        Assert.InRange(Backups.History.Segments.Count, 4, 12);
+        Assert.Equal(LastIndex, Assert.Single(Backups.History.Ranges).LastIndex);
+    }
+
+    [Fact]
+    public void Followers_keep_the_log_that_a_failed_leader_has_not_archived()
+    {
+        StartBackups();
+        Backups.Storage.Fault = BackupStorageFault.Down;
+        _cluster.Write("leader", count: 50);
+        _cluster.Crash("leader");
+        Backups.Storage.Fault = BackupStorageFault.None;
+        _cluster.Wait(15);
+
+        Assert.Single(Backups.History.Snapshots);
+        Assert.Equal(LastIndex, Assert.Single(Backups.History.Ranges).LastIndex);
+        Assert.All(
+            _cluster.World.Machines.Skip(1), machine => Assert.True(machine.Replica!.Raft.FirstIndex > LastIndex - 10));
+    }
+
+    [Fact]
+    public void A_dead_target_raises_the_alarm_and_leaves_a_gap_that_a_snapshot_closes()
+    {
+        StartBackups();
+        Backups.Storage.Fault = BackupStorageFault.Down;
+        var indexInGap = LastIndex + 10;
+        _cluster.Write("leader", count: 400);
+
+        Assert.True(IsAlarmRaised);
+        Assert.True(Backups.GetAgent("leader").FailureCount > 0);
+        Assert.True(Backups.GetAgent("leader").ArchiveLag > TimeSpan.FromSeconds(30));
+        foreach (var raft in _cluster.World.Machines.Select(machine => machine.Replica!.Raft))
+        {
+            Assert.Equal(LastIndex, raft.LastIndex);
+            Assert.InRange(raft.Log.BytesBetween(0, raft.LastIndex), 0, MaxUnarchivedLogBytes + 200);
+        }
+
+        Backups.Storage.Fault = BackupStorageFault.None;
+        _cluster.Wait(20);
+
+        Assert.False(IsAlarmRaised);
+        Assert.True(new RestorePoint(Index: indexInGap).IsIn(Assert.Single(Backups.History.Gaps)));
+        AssertRefused(new RestorePoint(Index: indexInGap), "in a gap");
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+    }
+
+    [Fact]
+    public void A_new_leader_replaces_a_last_segment_that_is_damaged()
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        _cluster.Wait(2);
+        Target.Damage(Backups.History.Segments[^1].Name);
+        Backups.Storage.Unreliable.Add(Backups.History.Segments[^1].Name);
+        _cluster.Crash("leader");
+        _cluster.Wait(15);
+
+        Assert.Empty(Verify().Damaged);
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+    }
+
+    [Fact]
+    public void Archiving_stops_if_the_target_has_entries_that_the_cluster_has_lost()
+    {
+        StartBackups();
+        _cluster.Write("leader");
+        _cluster.Wait(2);
+        var entry = new Entry { Index = LastIndex + 1, Term = 1, TimeMs = _cluster.World.Time.NowMs, IsConfig = true };
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var slice = new LogSlice(entry.Index, 1, new EntryBatch { Entries = { entry } }.ToByteString());
+        Backups.Storage.Unreliable.Add(Complete(LogSegment.WriteAsync(location, slice, entry.TimeMs, 0, default)).Name);
+        var objectCount = Target.Objects.Count;
+
+        _cluster.Crash("leader");
+        _cluster.Wait(30);
+
+        var alarm = Assert.Single(_cluster.World.Leader!.Replica!.Alarms.Active);
+        Assert.Contains("choose a new BACKUP_URL", alarm.Message);
+        Assert.Equal(objectCount, Target.Objects.Count);
+    }
+
+    [Fact]
+    public void A_restore_falls_back_to_an_older_snapshot_and_verify_names_the_damage()
+    {
+        StartBackups();
+        WriteEverySecond(3);
+        var snapshot = TakeSnapshot();
+        WriteEverySecond(3);
+        var part = snapshot.Objects[^1].Name;
+        Target.Damage(part);
+
+        var result = Backups.Restore(new RestorePoint());
+
+        Assert.Equal(LastIndex, result.Index);
+        Assert.Equal(Backups.History.Snapshots[0].Index, result.SnapshotIndex);
+        Assert.Contains(part, Assert.Single(result.Warnings));
+        Assert.Equal(part, Assert.Single(Verify().Damaged).Name);
+        Assert.Single(Verify().Intact.Snapshots);
+    }
+
+    [Fact]
+    public void A_damaged_segment_ends_what_can_be_restored()
+    {
+        StartBackups();
+        WriteEverySecond(5);
+        var segment = Backups.History.Segments[^2];
+        Target.Damage(segment.Name);
+
+        AssertRefused(new RestorePoint(), $"Restore to index {segment.FirstIndex - 1}");
+        Assert.Equal(segment.FirstIndex - 1, Assert.Single(Verify().Intact.Ranges).LastIndex);
+        Backups.Restore(new RestorePoint(Index: segment.FirstIndex - 1));
+    }
+
+    [Fact]
+    public void A_restore_and_a_verification_follow_segments_that_are_merged_meanwhile()
+    {
+        StartBackups(options => options with { MaxSmallSegments = 6 });
+        WriteEverySecond(3);
+        var index = LastIndex;
+        var before = Target.Objects.ToList();
+        WriteEverySecond(6);
+        var after = Target.Objects.ToList();
+        Assert.NotEmpty(before.Except(after));
+        Target.OnGet = _ => Replace(after);
+
+        Replace(before);
+        Assert.Equal(index, Backups.Restore(new RestorePoint()).Index);
+
+        Replace(before);
+        var result = Verify();
+        Assert.Empty(result.Damaged);
+        Assert.True(Assert.Single(result.Intact.Ranges).LastIndex >= index);
+
+        void Replace(List<KeyValuePair<string, byte[]>> objects)
+        {
+            Target.Objects.Clear();
+            objects.ForEach(item => Target.Objects.Add(item.Key, item.Value));
+        }
+    }
+
+    [Fact]
+    public void Retention_keeps_the_window_and_other_clusters_and_removes_the_rest()
+    {
+        var retention = TimeSpan.FromSeconds(20);
+        StartBackups(options => options with { SnapshotInterval = TimeSpan.FromSeconds(10), Retention = retention });
+        var other = Target.Objects.ToDictionary(
+            item => item.Key.Replace(_cluster.World.ClusterId, "other", StringComparison.Ordinal), item => item.Value);
+        other["notes.txt"] = [1];
+        other.ToList().ForEach(item => Target.Objects.Add(item.Key, item.Value));
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var abandoned = BackupSnapshot.Create(location, LastIndex, _cluster.World.Time.NowMs);
+        var orphan = Complete(abandoned.WritePartAsync(location, new SnapshotChunk(), default));
+        AssertRefused(new RestorePoint(Index: LastIndex), "several clusters");
+
+        WriteEverySecond(90);
+
+        var history = Backups.History;
+        Backups.Restore(new RestorePoint(_cluster.World.Time.GetUtcNow() - retention));
+        Assert.InRange(history.Snapshots.Count, 3, 4);
+        Assert.All(history.Segments, segment => Assert.True(segment.LastIndex > history.Snapshots[0].Index));
+        Assert.DoesNotContain(orphan.Name, Target.Objects.Keys);
+        Assert.All(other.Keys, name => Assert.Contains(name, Target.Objects.Keys));
+        Assert.Equal(_cluster.World.ClusterId, Backups.Restore(new RestorePoint()).ClusterId);
+    }
+
+    [Fact]
+    public void Retention_keeps_an_old_snapshot_until_an_intact_one_replaces_it()
+    {
+        StartBackups(options => options with { Retention = TimeSpan.FromSeconds(5) });
+        var first = Backups.History.Snapshots[0];
+        WriteEverySecond(2);
+        var damaged = TakeSnapshot();
+        Target.Damage(damaged.Objects[^1].Name);
+        Backups.Storage.Unreliable.Add(damaged.Manifest!);
+
+        _cluster.Wait(13);
+
+        Assert.True(IsAlarmRaised);
+        Assert.Equal(first.Folder, Backups.History.Snapshots[0].Folder);
+
+        _cluster.Wait(30);
+
+        Assert.False(IsAlarmRaised);
+        Assert.NotEqual(first.Folder, Assert.Single(Backups.History.Snapshots).Folder);
+    }
+
+    [Fact]
+    public void A_store_whose_restore_did_not_finish_cannot_be_opened()
+    {
+        StartBackups();
+        WriteEverySecond(3);
+        Target.Damage(Backups.History.Segments[^1].Name);
+        var disk = new MemoryDisk();
+        using var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, new Random(1));
+
+        Assert.Throws<BackupException>(
+            () => Complete(BackupRestorer.RestoreAsync(Target, new RestorePoint(), store, progress: null, default)));
+
+        var error = Assert.Throws<StorageException>(() => NodeStore.Open(new MemoryEngine(disk), "a", new Random(1)));
+        Assert.Contains("did not finish", error.Message);
+    }
+
+    private static T Complete<T>(Task<T> task)
+    {
+        Assert.True(task.IsCompleted);
+        return task.GetAwaiter().GetResult();
+    }
+
+    private void StartBackups(Func<BackupOptions, BackupOptions>? configure = null)
+    {
+        _ = new BackupWorkload(_cluster.World, configure ?? (options => options));
+        _cluster.Wait(3);
+        Assert.Single(Backups.History.Snapshots);
+    }
+
+    private void WriteEverySecond(int count)
+    {
+        for (var i = 0; i < count; i++)
+        {
+            _cluster.Write("leader", key: $"key{i % 5}");
+            _cluster.Wait(0.9);
+        }
+
+        _cluster.Wait(1.5);
+    }
+
+    private BackupSnapshot TakeSnapshot()
+    {
+        var request = Backups.GetAgent("leader").TakeSnapshotAsync();
+        _cluster.Wait(2);
+        return Complete(request);
+    }
+
+    private VerifyResult Verify()
+    {
+        var history = Complete(BackupHistory.LoadAsync(Target, _cluster.World.ClusterId, default));
+        return Complete(BackupVerifier.VerifyAsync(Target, history, progress: null, default));
+    }
+
+    private void AssertRefused(RestorePoint point, string reason) =>
+        Assert.Contains(reason, Assert.Throws<BackupException>(() => Backups.Restore(point)).Message);
+}

@@ -166,11 +166,12 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
             : world.Oracle.CommittedSuccessCount > successCount;
     }
 
-    // The other clients may be waiting for a node outside the core. Like an operator, this one first lowers a write
-    // quorum that the core cannot reach.
+    // The other clients may be waiting for a node outside the core. Like an operator, this one first lowers the write
+    // quorum to the commit quorum. Nothing holds the log back for further followers, so under load they can need one
+    // snapshot after another (Rule 12).
     private void Probe(Machine leader)
     {
-        var maxWriteQuorum = world.Quorums.Election - 1;
+        var maxWriteQuorum = world.Quorums.Commit;
         if (leader.Replica!.Raft.LatestSettings!.WriteQuorum > maxWriteQuorum)
         {
             leader.ChangeSettings(settings => settings with { WriteQuorum = maxWriteQuorum });

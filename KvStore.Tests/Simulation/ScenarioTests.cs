@@ -71,6 +71,42 @@ public sealed class ScenarioTests
     }
 
     [Fact]
+    public void A_leader_elected_by_a_delayed_vote_may_lack_entries_committed_in_a_later_term()
+    {
+        var cluster = new Scenario();
+        var delayed = new List<(string From, Message Message)>();
+        cluster.World.Network.Filter = (from, to, message) =>
+        {
+            delayed.AddRange(to == "follower1" && message is VoteResponse ? [(from, message)] : []);
+            return to != "follower1";
+        };
+        cluster.ForceCampaign("follower1");
+        cluster.Wait(3);
+
+        var candidate = cluster.World.GetMachine("follower1");
+        delayed.ForEach(vote => candidate.Post(replica => replica.Receive(vote.From, vote.Message)));
+        cluster.Wait(0.1);
+
+        Assert.True(candidate.IsLeader);
+        var latest = cluster.GetRaft(cluster.Leader);
+        Assert.True(latest.Terms.TermAt(latest.CommitIndex) > candidate.Replica!.Raft.Term);
+    }
+
+    [Fact]
+    public void A_pause_is_noticed_even_if_the_first_step_was_at_time_zero()
+    {
+        var cluster = new Scenario();
+        cluster.Crash("follower1");
+        cluster.Start("follower1");
+        var raft = cluster.GetRaft("follower1");
+
+        raft.Tick(TimeSpan.Zero, cluster.World.Time.NowMs);
+        raft.Tick(TimeSpan.FromSeconds(5), cluster.World.Time.NowMs + 5_000);
+
+        Assert.True(raft.WasProcessPaused);
+    }
+
+    [Fact]
     public void Two_concurrent_settings_changes_both_take_effect()
     {
         var cluster = new Scenario();

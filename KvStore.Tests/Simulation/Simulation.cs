@@ -6,10 +6,6 @@ namespace KvStore.Tests.Simulation;
 /// <summary>
 /// Runs a cluster with random clients and faults, then repairs all faults and checks that the nodes converge.
 /// </summary>
-/// <remarks>
-/// Regression tests pin seeds. Changing the order of random draws, here or in the product, makes those seeds run
-/// different schedules.
-/// </remarks>
 internal static class Simulation
 {
     private const long MaxExpiredKeyAgeMs = 5_000;
@@ -34,7 +30,7 @@ internal static class Simulation
             world.Random.NextBytes(new byte[plan.Timing * sizeof(long)]);
             StartWorkloads(world);
             RunFaultPhase(world, plan, faults);
-            if (plan.Faults.Contains(Fault.Permanent))
+            if (plan.HasLivenessPhase)
             {
                 faults.RepairAll();
                 Heal(world);

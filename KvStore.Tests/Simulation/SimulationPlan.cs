@@ -44,6 +44,9 @@ internal sealed record SimulationPlan
     /// <summary>Whether the nodes retain so little log that any node that was down needs a snapshot.</summary>
     public bool HasShortLog { get; init; }
 
+    /// <summary>Whether a <see cref="LivenessPhase"/> runs. Two nodes leave none outside a quorum.</summary>
+    public bool HasLivenessPhase => Faults.Contains(Fault.Permanent) && NodeCount > 2;
+
     /// <summary>Varies the latencies, timeouts and requests, but not the parameters or the faults.</summary>
     public int Timing { get; init; }
 

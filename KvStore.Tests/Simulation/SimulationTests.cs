@@ -72,14 +72,6 @@ public sealed class SimulationTests(ITestOutputHelper output)
         nameof(RaftEvent.FormatUpgraded),
     ];
 
-    [Fact]
-    public void A_leader_elected_by_a_delayed_vote_may_lack_entries_committed_in_a_later_term() =>
-        Assert.Null(Simulation.Run(SimulationPlan.CreateClassic(464606582)).Failure);
-
-    [Fact]
-    public void A_node_that_pauses_right_after_its_start_ignores_the_time_in_queued_messages() =>
-        Assert.Null(Simulation.Run(SimulationPlan.CreateClassic(864010904)).Failure);
-
     // The seeds are fixed, so that a rare schedule cannot fail an unrelated change. .ci/nightly explores new seeds.
     [Fact]
     public void All_guarantees_hold_for_a_fixed_range_of_seeds()

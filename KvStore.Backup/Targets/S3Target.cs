@@ -14,6 +14,7 @@ namespace KvStore.Backup.Targets;
 internal sealed class S3Target(S3Settings settings) : IBackupTarget
 {
     private const int MaxRetries = 2;
+    private const int MaxListingRestarts = 10;
 
     private readonly Lock _lock = new();
     private Task<AmazonS3Client>? _client;
@@ -69,7 +70,7 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
         async Task<IReadOnlyList<BackupObject>> List(AmazonS3Client client, IdleTimeout timeout)
         {
             var objects = new List<BackupObject>();
-            var tokens = new HashSet<string>();
+            var tokenCounts = new Dictionary<string, int>();
             var request = new ListObjectsV2Request { BucketName = settings.Bucket, Prefix = settings.Prefix + prefix };
             while (true)
             {
@@ -84,10 +85,16 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
                     return ObjectName.Normalize(objects, prefix);
                 }
 
-                // A partial listing would look like a gap in the archive.
-                request.ContinuationToken = page.NextContinuationToken is { Length: > 0 } token && tokens.Add(token)
-                    ? token
-                    : throw new InvalidDataException("The server truncated the listing without a new token.");
+                // rclone starts over if the last object of a page has been deleted, so a token can come up again.
+                var token = page.NextContinuationToken ?? "";
+                tokenCounts[token] = tokenCounts.GetValueOrDefault(token) + 1;
+                if (token.Length == 0 || tokenCounts[token] > MaxListingRestarts)
+                {
+                    // A partial listing would look like a gap in the archive.
+                    throw new InvalidDataException("The server truncated the listing without a new token.");
+                }
+
+                request.ContinuationToken = token;
             }
         }
     }
@@ -171,6 +178,9 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
 
     private AmazonS3Client CreateClient()
     {
+        // A profile can name an endpoint too. Left to itself, the SDK would take an empty AWS_ENDPOINT_URL for one.
+        var endpoint = settings.Endpoint?.AbsoluteUri ?? new AmazonS3Config().ServiceURL;
+        var hasEndpoint = !string.IsNullOrWhiteSpace(endpoint);
         var config = new AmazonS3Config
         {
             // By default, the SDK frames an upload in chunks to append a checksum. rclone stores that framing as data.
@@ -178,29 +188,27 @@ internal sealed class S3Target(S3Settings settings) : IBackupTarget
             ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,
             RetryMode = RequestRetryMode.Standard,
             MaxErrorRetry = MaxRetries,
+            ForcePathStyle = settings.UsesPathStyle ?? hasEndpoint,
+            IgnoreConfiguredEndpointUrls = true,
         };
-        if (settings.Endpoint is { } endpoint)
+        if (hasEndpoint)
         {
-            config.ServiceURL = endpoint.AbsoluteUri;
+            config.ServiceURL = endpoint;
             config.AuthenticationRegion = settings.Region ?? RegionEndpoint.USEast1.SystemName;
         }
-        else if (settings.Region is { } region)
+        else
         {
-            config.RegionEndpoint = RegionEndpoint.GetBySystemName(region);
-        }
-        else if (config.ServiceURL is null && config.RegionEndpoint is null)
-        {
-            config.RegionEndpoint = RegionEndpoint.USEast1;
+            config.RegionEndpoint = settings.Region is { } region
+                ? RegionEndpoint.GetBySystemName(region)
+                : config.RegionEndpoint ?? RegionEndpoint.USEast1;
         }
 
-        // A profile can name an endpoint too.
-        config.ForcePathStyle = settings.UsesPathStyle ?? config.ServiceURL is not null;
         return settings.Credentials is { } credentials
             ? new AmazonS3Client(credentials, config)
             : new AmazonS3Client(config);
     }
 
-    private string Server => settings.Endpoint?.GetLeftPart(UriPartial.Authority) ?? "Amazon S3";
+    private string Server => settings.Endpoint?.GetLeftPart(UriPartial.Authority) ?? "S3";
 
     private string Explain(Exception exception) => exception switch
     {

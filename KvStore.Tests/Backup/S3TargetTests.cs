@@ -56,6 +56,18 @@ public sealed class S3TargetTests : IAsyncLifetime
         Assert.Equal(["a", "b", "c"], (await target.ListAsync("", default)).Select(item => item.Name));
     }
 
+    // rclone 1.73 does this when the object that a continuation token names has been deleted.
+    [Fact]
+    public async Task A_listing_that_the_server_starts_over_is_complete()
+    {
+        var pages = new Queue<string>(
+            [FormatPage("a", "a"), FormatPage("b", "b"), FormatPage("a", "a"), FormatPage(token: null, "c")]);
+        await ServeAsync(http => http.Response.WriteAsync(pages.Dequeue()));
+        using var target = new S3Target(_settings);
+
+        Assert.Equal(["a", "b", "c"], (await target.ListAsync("", default)).Select(item => item.Name));
+    }
+
     [Fact]
     public async Task A_listing_that_does_not_advance_fails()
     {

@@ -64,7 +64,7 @@ internal static class CliApplication
     // A RootCommand would take its name from the executable, which is KvStore.Cli rather than kvstore.
     private static CliCommand CreateRootCommand(CliContext context)
     {
-        var snapshot = new CliCommand("snapshot", "Back up a cluster to a file, or restore it from one.")
+        var snapshot = new CliCommand("snapshot", "Save a cluster's data to a file, or restore it from one.")
         {
             Epilog = """
                 Examples:
@@ -72,6 +72,21 @@ internal static class CliApplication
                   kvstore snapshot restore backup.snap --data data/leader
                 """,
             Subcommands = { new SnapshotSaveCommand(context), new SnapshotRestoreCommand(context) },
+        };
+
+        var backup = new CliCommand("backup", "Inspect the backups at BACKUP_URL, or restore a point in time.")
+        {
+            Epilog = """
+                Examples:
+                  kvstore backup list --url s3://bucket/shop
+                  kvstore backup log --flushes
+                  kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
+                """,
+            Subcommands =
+            {
+                new BackupListCommand(context), new BackupLogCommand(context), new BackupVerifyCommand(context),
+                new BackupRestoreCommand(context), new BackupCreateCommand(context),
+            },
         };
 
         var help = new HelpOption("--help", "-h");
@@ -83,26 +98,30 @@ internal static class CliApplication
                 Examples:
                   kvstore status
                   kvstore transfer-leader follower2
+                  kvstore backup list
                   kvstore snapshot save backup.snap
                   kvstore import redis://old-redis:6379 --to localhost:6380
 
                 Environment:
                   NODES                Node addresses to use when --node is not given.
-                  CLUSTER_SECRET       The secret for transfer-leader and snapshot save.
+                  CLUSTER_SECRET       For transfer-leader, backup create and snapshot save.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
+                  BACKUP_URL, AWS_*    Where the backups are, as on the nodes.
 
                 Exit codes:
                   0    Success.
                   1    The command failed.
                   2    The arguments or environment variables are invalid.
-                  3    The cluster is degraded (status), or data is missing (import).
+                  3    The cluster is degraded (status), data is missing (import), or
+                       backups are damaged (backup verify).
                   130  Interrupted by Ctrl+C.
                 """,
             Options = { help, new VersionOption() },
             Subcommands =
             {
-                new StatusCommand(context), new TransferLeaderCommand(context), snapshot, new ImportCommand(context),
+                new StatusCommand(context), new TransferLeaderCommand(context), backup, snapshot,
+                new ImportCommand(context),
             },
         };
     }

@@ -18,7 +18,7 @@ const string Usage = """
       NODES     The names and addresses of all nodes: leader=http://localhost:8000,follower1=http://localhost:8001,...
     A proxy requires only NODES. See docs/operations.md for the others.
 
-    To save or restore a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
+    To restore a backup or a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
     (kvstore --help).
     """;
 
@@ -31,7 +31,7 @@ switch (args)
         return 0;
     case ["proxy", .. var settings]:
         return await RunAsync("proxy", () => RunProxyAsync(settings));
-    case [("snapshot" or "import") and var command, ..]:
+    case [("backup" or "snapshot" or "import") and var command, ..]:
         // The arguments are not echoed, because an import's URL can contain a password.
         await Console.Error.WriteLineAsync(
             $"'{command}' is a command of the kvstore tool. Run 'kvstore {command} --help' for its usage.");

@@ -131,6 +131,24 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
+    /// <summary>Has the leader add a snapshot to its backups. There is no timeout: the size is unbounded.</summary>
+    public async Task<CreatedBackup> CreateBackupAsync(Uri leader, string? secret, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var url = new Uri(leader, "/admin/backup");
+            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, secret, cancellationToken);
+            return (await response.Content.ReadFromJsonAsync<CreatedBackup>(JsonOptions, cancellationToken))!;
+        }
+        catch (HttpRequestException e)
+        {
+            throw new CliException(
+                $"The request to the leader failed: {Describe(e)}. "
+                + "Run 'kvstore backup list' to see whether the snapshot was completed.",
+                e);
+        }
+    }
+
     public void Dispose() => _http.Dispose();
 
     private Task<Probe[]> ProbeAllAsync(Uri[] addresses, CancellationToken cancellationToken) =>

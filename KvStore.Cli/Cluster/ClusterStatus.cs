@@ -1,3 +1,5 @@
+using KvStore.Cli.Infrastructure;
+
 namespace KvStore.Cli.Cluster;
 
 /// <summary>The state of a whole cluster. <c>kvstore status --json</c> serializes this type.</summary>
@@ -13,4 +15,20 @@ internal sealed record ClusterStatus(
     long Term,
     int? WriteQuorum,
     string? ClusterId,
-    IReadOnlyList<NodeStatus> Nodes);
+    IReadOnlyList<NodeStatus> Nodes)
+{
+    /// <exception cref="CliException">There is no leader, or it did not respond.</exception>
+    public NodeStatus GetReachableLeader()
+    {
+        var leader = Nodes.FirstOrDefault(node => node.Id == Leader)
+            ?? throw new CliException("The cluster has no leader. Run 'kvstore status' to see why.");
+        if (!leader.Responded)
+        {
+            throw new CliException(
+                $"The leader, {leader.Id}, is not reachable from this machine at {leader.Address}. "
+                + "Pass an address that reaches it with --node.");
+        }
+
+        return leader;
+    }
+}

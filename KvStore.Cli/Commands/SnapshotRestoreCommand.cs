@@ -9,14 +9,8 @@ internal sealed class SnapshotRestoreCommand : CliCommand
 {
     private readonly CliContext _context;
     private readonly Option<bool> _json = CreateJsonOption();
+    private readonly Option<string> _dataDirectory = RestoreDirectory.CreateOption();
     private readonly Argument<string> _file = new("file") { Description = "A file from 'kvstore snapshot save'." };
-
-    private readonly Option<string> _dataDirectory = new("--data")
-    {
-        Description = "The DATA_DIR to create. It must be empty or not exist.",
-        HelpName = "dir",
-        Required = true,
-    };
 
     public SnapshotRestoreCommand(CliContext context)
         : base("restore", "Create a data directory for a new cluster from a snapshot.")
@@ -37,10 +31,10 @@ internal sealed class SnapshotRestoreCommand : CliCommand
         AddPositional(_file);
         Options.Add(_dataDirectory);
         Options.Add(_json);
-        SetHandler((parseResult, cancellationToken) => Task.FromResult(Execute(parseResult, cancellationToken)));
+        SetHandler(ExecuteAsync);
     }
 
-    private ExitCode Execute(ParseResult parseResult, CancellationToken cancellationToken)
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
         var path = parseResult.GetRequiredValue(_file);
         var directory = parseResult.GetRequiredValue(_dataDirectory);
@@ -49,7 +43,12 @@ internal sealed class SnapshotRestoreCommand : CliCommand
             throw new CliException($"{path} does not exist. Pass a file from 'kvstore snapshot save'.");
         }
 
-        var index = Restore(path, new DirectoryInfo(directory), cancellationToken);
+        await using var file = File.OpenRead(path);
+        var index = await RestoreDirectory.CreateAsync(directory, store =>
+        {
+            store.Restore(ReadChunks(file, cancellationToken));
+            return Task.FromResult(store.LastIndex);
+        });
         if (parseResult.GetValue(_json))
         {
             _context.WriteJson(new { File = path, DataDirectory = directory, Index = index });
@@ -57,41 +56,10 @@ internal sealed class SnapshotRestoreCommand : CliCommand
         else
         {
             _context.Output.WriteLine($"Restored {path} at index {index} to {directory}.");
-            _context.Output.WriteLine(
-                "Start the first node in NODES on this directory, and every other node on an empty one.");
+            _context.Output.WriteLine(RestoreDirectory.NextStep);
         }
 
         return ExitCode.Success;
-    }
-
-    /// <summary>Restores the snapshot and returns its index. A failure leaves the directory as it was.</summary>
-    private static long Restore(string path, DirectoryInfo directory, CancellationToken cancellationToken)
-    {
-        var existed = directory.Exists;
-        if (existed && directory.EnumerateFileSystemInfos().Any())
-        {
-            throw new CliException($"{directory} is not empty. Restore into a new or empty directory.");
-        }
-
-        using var file = File.OpenRead(path);
-        directory.Create();
-        try
-        {
-            using var store = NodeStore.Open(directory.FullName, nodeId: null);
-            store.Restore(ReadChunks(file, cancellationToken));
-            return store.LastIndex;
-        }
-        catch
-        {
-            // A directory that already existed may be a mount point, so only its contents are removed.
-            Clear(directory);
-            if (!existed)
-            {
-                directory.Delete();
-            }
-
-            throw;
-        }
     }
 
     private static IEnumerable<SnapshotChunk> ReadChunks(Stream file, CancellationToken cancellationToken)
@@ -100,19 +68,6 @@ internal sealed class SnapshotRestoreCommand : CliCommand
         {
             cancellationToken.ThrowIfCancellationRequested();
             yield return chunk;
-        }
-    }
-
-    private static void Clear(DirectoryInfo directory)
-    {
-        foreach (var subdirectory in directory.GetDirectories())
-        {
-            subdirectory.Delete(recursive: true);
-        }
-
-        foreach (var file in directory.GetFiles())
-        {
-            file.Delete();
         }
     }
 }

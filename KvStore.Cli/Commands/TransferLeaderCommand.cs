@@ -46,7 +46,7 @@ internal sealed class TransferLeaderCommand : CliCommand
         var secret = _context.GetClusterSecret();
         using var client = _connection.CreateClient(parseResult, _context);
         var status = await client.GetStatusAsync(cancellationToken);
-        var leader = FindLeader(status);
+        var leader = status.GetReachableLeader();
         var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
@@ -66,20 +66,6 @@ internal sealed class TransferLeaderCommand : CliCommand
         }
 
         return ExitCode.Success;
-    }
-
-    private static NodeStatus FindLeader(ClusterStatus status)
-    {
-        var leader = status.Nodes.FirstOrDefault(node => node.Id == status.Leader)
-            ?? throw new CliException("The cluster has no leader. Run 'kvstore status' to see why.");
-        if (!leader.Responded)
-        {
-            throw new CliException(
-                $"The leader, {leader.Id}, is not reachable from this machine at {leader.Address}. "
-                + "Pass an address that reaches it with --node.");
-        }
-
-        return leader;
     }
 
     private static NodeStatus FindTarget(ClusterStatus status, string id)

@@ -170,19 +170,19 @@ internal sealed class Importer
     /// <returns>The number of keys sent.</returns>
     private long Copy(IEnumerable<RdbKey> keys, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(_context, "copied", getTotal);
-        new KeyCopier(_target, _databases, progress.Add, _cancellationToken)
+        using var progress = new ProgressReporter(_context, count => $"{count:N0} keys copied", getTotal);
+        new KeyCopier(_target, _databases, count => progress.Add(count), _cancellationToken)
             .Copy(keys.Where(key => IsCopied(key.Database) && key.Problem is null));
-        return progress.KeyCount;
+        return progress.Count;
     }
 
     /// <returns>The number of keys compared.</returns>
     private long Verify(IEnumerable<RdbKey> keys, KeyCopier.Reread reread, Func<long> getTotal)
     {
-        using var progress = new ProgressReporter(_context, "verified", getTotal);
-        var copier = new KeyCopier(_target, _databases, progress.Add, _cancellationToken);
+        using var progress = new ProgressReporter(_context, count => $"{count:N0} keys verified", getTotal);
+        var copier = new KeyCopier(_target, _databases, count => progress.Add(count), _cancellationToken);
         _missing.AddRange(copier.Verify(SkipEmpty(keys.Where(key => IsCopied(key.Database))), reread));
-        return progress.KeyCount;
+        return progress.Count;
     }
 
     private IEnumerable<RdbKey> SkipEmpty(IEnumerable<RdbKey> keys)

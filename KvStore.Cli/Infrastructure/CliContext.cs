@@ -1,5 +1,6 @@
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using KvStore.Backup.Targets;
 using KvStore.ServiceDefaults.Configuration;
 using Microsoft.Extensions.Options;
 
@@ -60,6 +61,27 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
 
         return settings.GetClusterSecret();
     });
+
+    /// <summary>Creates the target at a URL or, if that is null, at <c>BACKUP_URL</c>.</summary>
+    /// <exception cref="OptionsValidationException">There is no URL, or it or a variable is invalid.</exception>
+    public IBackupTarget CreateBackupTarget(string? url)
+    {
+        var settings = new SettingsReader(environment);
+        try
+        {
+            var location = url
+                ?? settings.GetString(BackupSettingException.UrlSetting)
+                ?? throw Invalid($"Pass --url or set BACKUP_URL, as on the nodes: {BackupTarget.UrlForms}.");
+            return BackupTarget.Create(location, settings.GetString);
+        }
+        catch (BackupSettingException e)
+        {
+            var isOption = url is not null && e.Name == BackupSettingException.UrlSetting;
+            throw Invalid(isOption ? $"--url must be {e.Expected}." : e.Message);
+        }
+
+        static OptionsValidationException Invalid(string message) => new(nameof(Cli), typeof(CliContext), [message]);
+    }
 
     private T Read<T>(Func<SettingsReader, T> read)
     {

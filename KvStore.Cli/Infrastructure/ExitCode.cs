@@ -11,7 +11,7 @@ internal enum ExitCode
     /// <summary>The arguments or environment variables are invalid. Nothing was changed.</summary>
     Usage = 2,
 
-    /// <summary>The command ran to completion and found an unhealthy cluster or an incomplete import.</summary>
+    /// <summary>The command ran to completion and found an unhealthy cluster, or missing or damaged data.</summary>
     ProblemsFound = 3,
 
     /// <summary>Stopped by Ctrl+C or SIGTERM. The value is the shell's convention for SIGINT, 128 + 2.</summary>

@@ -1,6 +1,4 @@
-using KvStore.Cli.Infrastructure;
-
-namespace KvStore.Cli.Import;
+namespace KvStore.Cli.Infrastructure;
 
 /// <summary>Reports the progress of a phase on standard error: a bar on a terminal, or periodic lines.</summary>
 internal sealed class ProgressReporter : IDisposable
@@ -11,29 +9,29 @@ internal sealed class ProgressReporter : IDisposable
     private static readonly TimeSpan LineInterval = TimeSpan.FromSeconds(5);
 
     private readonly CliContext _context;
-    private readonly string _verb;
+    private readonly Func<long, string> _describe;
     private readonly Func<long> _getTotal;
     private readonly long _startedAt = Stopwatch.GetTimestamp();
     private readonly Lock _lock = new();
     private readonly Timer _timer;
-    private long _keyCount;
+    private long _count;
     private bool _isDisposed;
 
-    /// <param name="verb">What has happened to the counted keys, such as <c>copied</c>.</param>
-    /// <param name="getTotal">Returns the estimated number of keys, or 0 while it is unknown.</param>
-    public ProgressReporter(CliContext context, string verb, Func<long> getTotal)
+    /// <param name="describe">Turns the count into a phrase such as <c>500 keys copied</c>.</param>
+    /// <param name="getTotal">Returns the estimated final count, or 0 while it is unknown.</param>
+    public ProgressReporter(CliContext context, Func<long, string> describe, Func<long> getTotal)
     {
         _context = context;
-        _verb = verb;
+        _describe = describe;
         _getTotal = getTotal;
         var interval = context.IsErrorTerminal ? BarInterval : LineInterval;
         _timer = new Timer(_ => Write(isFinal: false), null, interval, interval);
     }
 
-    public long KeyCount => Interlocked.Read(ref _keyCount);
+    public long Count => Interlocked.Read(ref _count);
 
-    /// <summary>Counts finished keys. Thread-safe.</summary>
-    public void Add(int keyCount) => Interlocked.Add(ref _keyCount, keyCount);
+    /// <summary>Counts finished keys or bytes. Thread-safe.</summary>
+    public void Add(long count) => Interlocked.Add(ref _count, count);
 
     /// <summary>Writes the final count.</summary>
     public void Dispose()
@@ -53,16 +51,16 @@ internal sealed class ProgressReporter : IDisposable
             }
 
             _isDisposed = isFinal;
-            var keyCount = KeyCount;
+            var count = Count;
             var seconds = Stopwatch.GetElapsedTime(_startedAt).TotalSeconds;
-            var text = string.Create(CultureInfo.InvariantCulture, $"{keyCount:N0} keys {_verb} in {seconds:N0} s");
-            var line = _context.IsErrorTerminal ? $"\r{FormatBar(keyCount)}{text} " : text;
+            var text = string.Create(CultureInfo.InvariantCulture, $"{_describe(count)} in {seconds:N0} s");
+            var line = _context.IsErrorTerminal ? $"\r{FormatBar(count)}{text} " : text;
             var endsLine = isFinal || !_context.IsErrorTerminal;
             _context.Error.Write(endsLine ? line + Environment.NewLine : line);
         }
     }
 
-    private string FormatBar(long keyCount)
+    private string FormatBar(long count)
     {
         var total = _getTotal();
         if (total == 0)
@@ -70,7 +68,7 @@ internal sealed class ProgressReporter : IDisposable
             return "";
         }
 
-        var ratio = Math.Min(1, keyCount / (double)total);
+        var ratio = Math.Min(1, count / (double)total);
         var bar = new string('█', (int)(ratio * BarWidth)).PadRight(BarWidth, '░');
         return $"{bar} {ratio:P0}  ";
     }

@@ -1,0 +1,113 @@
+using System.CommandLine;
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>A command that reads the backups directly, and so works while the cluster is down.</summary>
+internal abstract class BackupCommand : CliCommand
+{
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    private readonly Option<string> _url = new("--url")
+    {
+        Description = $"Where the backups are: {BackupTarget.UrlForms}. Default: BACKUP_URL.",
+        HelpName = "url",
+    };
+
+    private readonly Option<string> _clusterId = new("--cluster")
+    {
+        Description = "Use only the backups of this cluster. Each restore starts a new cluster, with a new ID.",
+        HelpName = "id",
+    };
+
+    protected BackupCommand(string name, string description, CliContext context)
+        : base(name, description)
+    {
+        Context = context;
+        Options.Add(_url);
+        Options.Add(_clusterId);
+        Options.Add(_json);
+        SetHandler(async (parseResult, cancellationToken) =>
+        {
+            using var target = context.CreateBackupTarget(parseResult.GetValue(_url));
+            return await ExecuteAsync(parseResult, target, cancellationToken);
+        });
+    }
+
+    protected CliContext Context { get; }
+
+    /// <summary>Creates an option that takes a positive integer.</summary>
+    protected static Option<long?> CreateNumberOption(string name, string description) => new(name)
+    {
+        Description = description,
+        HelpName = "number",
+        Arity = ArgumentArity.ExactlyOne,
+        CustomParser = result =>
+        {
+            var text = result.Tokens[0].Value;
+            if (long.TryParse(text, CultureInfo.InvariantCulture, out var number) && number > 0)
+            {
+                return number;
+            }
+
+            result.AddError($"{name} must be a whole number from 1, not '{text}'.");
+            return null;
+        },
+    };
+
+    protected static object ToJson(BackupRange range) => new
+    {
+        range.FirstIndex,
+        range.LastIndex,
+        FirstTime = BackupRange.Format(range.FirstTime),
+        LastTime = BackupRange.Format(range.LastTime),
+    };
+
+    protected abstract Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken);
+
+    /// <summary>Adds a command's own options, which its help lists before the shared ones.</summary>
+    protected void AddOptions(params Option[] options)
+    {
+        foreach (var (position, option) in options.Index())
+        {
+            Options.Insert(position, option);
+        }
+    }
+
+    protected bool IsJson(ParseResult parseResult) => parseResult.GetValue(_json);
+
+    protected string? GetClusterId(ParseResult parseResult) => parseResult.GetValue(_clusterId);
+
+    /// <summary>Lists the backups of the chosen cluster, or of all clusters. The most recent one is last.</summary>
+    /// <exception cref="BackupException">There are none.</exception>
+    protected async Task<IReadOnlyList<BackupHistory>> LoadHistoriesAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken) =>
+        (await BackupCatalog.LoadAsync(target, cancellationToken)).GetHistories(GetClusterId(parseResult));
+
+    /// <summary>Prints what can and cannot be restored, in the order of the log.</summary>
+    protected void WriteRanges(BackupHistory history)
+    {
+        var lines = history.Ranges.Select(range => (range.FirstIndex, Text: $"Can be restored: {range}"))
+            .Concat(history.Gaps.Select(gap => (gap.FirstIndex, Text: $"Gap:             {gap}")))
+            .OrderBy(line => line.FirstIndex)
+            .Select(line => line.Text);
+        foreach (var line in lines.DefaultIfEmpty("Nothing can be restored: there is no complete snapshot."))
+        {
+            Context.Output.WriteLine(line);
+        }
+    }
+
+    /// <summary>Warns when the command has had to choose between clusters.</summary>
+    protected void WarnOfOtherClusters(IReadOnlyList<BackupHistory> histories)
+    {
+        if (histories.Count > 1)
+        {
+            Context.Error.WriteLine(
+                $"Warning: There are backups of {histories.Count} clusters. Using the most recent one, "
+                + $"{histories[^1].ClusterId}. 'kvstore backup list' shows the others, and --cluster chooses one.");
+        }
+    }
+}

@@ -1,0 +1,60 @@
+using System.CommandLine;
+using KvStore.Backup;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore backup create</c>: asks the leader for a snapshot ahead of its schedule.</summary>
+internal sealed class BackupCreateCommand : CliCommand
+{
+    private readonly CliContext _context;
+    private readonly ConnectionOptions _connection = new();
+    private readonly Option<bool> _json = CreateJsonOption();
+
+    public BackupCreateCommand(CliContext context)
+        : base("create", "Ask the leader to add a snapshot to the backups now.")
+    {
+        _context = context;
+        Epilog = """
+            The leader writes to its own BACKUP_URL while writes continue. The command
+            returns when the snapshot is stored and verified; Ctrl+C does not cancel the
+            snapshot. Requires CLUSTER_SECRET or CLUSTER_SECRET_FILE if the cluster has a
+            secret.
+
+            Examples:
+              kvstore backup create
+              kvstore backup create --node https://db1:8000 --json
+
+            Exit codes:
+              0  The snapshot is complete.
+              1  The snapshot failed, or backups are not configured.
+              2  Invalid usage.
+            """;
+        _connection.AddTo(this);
+        Options.Add(_json);
+        SetHandler(ExecuteAsync);
+    }
+
+    private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
+    {
+        var secret = _context.GetClusterSecret();
+        using var client = _connection.CreateClient(parseResult, _context);
+        var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
+        _context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
+        var snapshot = await client.CreateBackupAsync(new Uri(leader.Address), secret, cancellationToken);
+
+        var time = BackupRange.Format(snapshot.Time);
+        if (parseResult.GetValue(_json))
+        {
+            _context.WriteJson(new { snapshot.ClusterId, Index = snapshot.Version, Time = time, snapshot.SizeBytes });
+        }
+        else
+        {
+            _context.Output.WriteLine(
+                $"Backed up cluster {snapshot.ClusterId} at index {snapshot.Version} "
+                + $"({time}, {ByteSize.Format(snapshot.SizeBytes)}).");
+        }
+
+        return ExitCode.Success;
+    }
+}

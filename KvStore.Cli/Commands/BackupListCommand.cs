@@ -1,0 +1,83 @@
+using System.CommandLine;
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore backup list</c>: shows the snapshots, and the times and indexes that can be restored.</summary>
+internal sealed class BackupListCommand : BackupCommand
+{
+    public BackupListCommand(CliContext context)
+        : base("list", "Show the snapshots, and which points in time can be restored.", context)
+    {
+        Epilog = """
+            The command reads only the names of the objects. To check their content, run
+            'kvstore backup verify'. Times are in UTC.
+
+            Examples:
+              kvstore backup list
+              kvstore backup list --url s3://bucket/shop --json
+
+            Exit codes:
+              0  The backups were listed.
+              1  There are no backups, or they cannot be read.
+              2  Invalid usage.
+            """;
+    }
+
+    protected override async Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    {
+        var histories = await LoadHistoriesAsync(parseResult, target, cancellationToken);
+        if (IsJson(parseResult))
+        {
+            Context.WriteJson(new { Url = target.Location, Clusters = histories.Select(ToJson) });
+            return ExitCode.Success;
+        }
+
+        foreach (var (position, history) in histories.Index())
+        {
+            Context.Output.Write(position == 0 ? "" : Environment.NewLine);
+            Write(history);
+        }
+
+        return ExitCode.Success;
+    }
+
+    private static object ToJson(BackupHistory history) => new
+    {
+        history.ClusterId,
+        history.SizeBytes,
+        Ranges = history.Ranges.Select(ToJson),
+        Gaps = history.Gaps.Select(ToJson),
+        Snapshots = GetSnapshots(history).Select(snapshot => new
+        {
+            snapshot.Index,
+            Time = BackupRange.Format(snapshot.Time),
+            snapshot.SizeBytes,
+            Complete = snapshot.IsComplete,
+        }),
+    };
+
+    private static IEnumerable<BackupSnapshot> GetSnapshots(BackupHistory history) =>
+        history.Snapshots.Concat(history.IncompleteSnapshots).OrderBy(snapshot => snapshot.TimeMs);
+
+    private void Write(BackupHistory history)
+    {
+        var logBytes = history.Segments.Sum(segment => segment.Object.SizeBytes);
+        Context.Output.WriteLine(
+            $"Cluster {history.ClusterId}: {ByteSize.Format(history.SizeBytes - logBytes)} of snapshots, "
+            + $"{ByteSize.Format(logBytes)} of log");
+        WriteRanges(history);
+        Context.Output.WriteLine();
+        var rows = GetSnapshots(history).Select(snapshot => new[]
+        {
+            BackupRange.Format(snapshot.Time),
+            $"{snapshot.Index}",
+            ByteSize.Format(snapshot.SizeBytes),
+            snapshot.IsComplete ? "complete" : "incomplete",
+        });
+        TextTable.Write(Context.Output, [["SNAPSHOT", "INDEX", "SIZE", "STATE"], .. rows]);
+    }
+}

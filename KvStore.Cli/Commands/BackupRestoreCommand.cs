@@ -1,0 +1,108 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore backup restore</c>: creates a data directory with the data of a point in time.</summary>
+internal sealed class BackupRestoreCommand : BackupCommand
+{
+    private readonly Option<string> _dataDirectory = RestoreDirectory.CreateOption();
+    private readonly TimeOption _time = new("--time", "Restore the writes up to and including this time.");
+
+    private readonly Option<long?> _index =
+        CreateNumberOption("--index", "Restore the writes up to and including this log index.");
+
+    public BackupRestoreCommand(CliContext context)
+        : base("restore", "Create a data directory for a new cluster from a point in time.", context)
+    {
+        Epilog = """
+            Without --time or --index, the command restores the latest archived write. To
+            find the point before a mistake, run 'kvstore backup log'.
+
+            The command changes neither the backups nor a running cluster. Afterwards, stop
+            all nodes, and start the first node in NODES on the new directory and every
+            other node on an empty one. They form a new cluster.
+
+            Examples:
+              kvstore backup restore --time 2026-03-01T09:30:00Z --data data/leader
+              kvstore backup restore --index 48210 --data data/leader
+              kvstore backup restore --url s3://bucket/shop --data data/leader
+
+            Exit codes:
+              0  The data directory was created.
+              1  Nothing was restored.
+              2  Invalid usage.
+            """;
+        AddOptions(_dataDirectory, _time, _index);
+        Validators.Add(ValidatePoint);
+    }
+
+    protected override async Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    {
+        var directory = parseResult.GetRequiredValue(_dataDirectory);
+        var point = new RestorePoint(
+            parseResult.GetValue(_time), parseResult.GetValue(_index), GetClusterId(parseResult));
+        if (point is { IsLatest: true, ClusterId: null })
+        {
+            // After the loss of all disks, the most recent cluster may be an empty one that started by itself.
+            WarnOfOtherClusters(await LoadHistoriesAsync(parseResult, target, cancellationToken));
+        }
+
+        var (result, keyCount) = await RestoreDirectory.CreateAsync(directory, async store =>
+        {
+            using var progress = new BackupProgressReporter(Context, "restored");
+            var restored = await BackupRestorer.RestoreAsync(target, point, store, progress, cancellationToken);
+            return (restored, CountKeys(store));
+        });
+
+        foreach (var warning in result.Warnings)
+        {
+            Context.Error.WriteLine($"Warning: {warning}");
+        }
+
+        var time = BackupRange.Format(result.Time);
+        if (IsJson(parseResult))
+        {
+            Context.WriteJson(new
+            {
+                DataDirectory = directory,
+                result.ClusterId,
+                result.Index,
+                Time = time,
+                result.SnapshotIndex,
+                KeyCount = keyCount,
+                result.Warnings,
+            });
+        }
+        else
+        {
+            Context.Output.WriteLine(
+                $"Restored {keyCount:N0} keys of cluster {result.ClusterId} at index {result.Index} ({time}) "
+                + $"to {directory}.");
+            Context.Output.WriteLine(RestoreDirectory.NextStep);
+        }
+
+        return ExitCode.Success;
+    }
+
+    // The count tells the operator at once whether the point lies before or after a flush.
+    private static long CountKeys(NodeStore store)
+    {
+        var counts = store.Cache.OpenKeyspace(includeHidden: true).Counts;
+        var catalog = store.Cache.GetCatalog(includeHidden: true);
+        return counts.Spaces.Where(space => catalog.FindDatabase(space) is not null).Sum(space => counts[space].Keys);
+    }
+
+    private void ValidatePoint(CommandResult result)
+    {
+        if (result.GetResult(_time) is not null && result.GetResult(_index) is not null)
+        {
+            result.AddError("Specify either --time or --index, not both.");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+using System.CommandLine;
+using KvStore.Backup;
+using KvStore.Backup.Targets;
+using KvStore.Cli.Infrastructure;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary><c>kvstore backup verify</c>: reads every object, and reports damage and what it costs.</summary>
+internal sealed class BackupVerifyCommand : BackupCommand
+{
+    public BackupVerifyCommand(CliContext context)
+        : base("verify", "Download the backups, and check that they are complete and intact.", context)
+    {
+        Epilog = """
+            The command changes nothing, and the cluster can keep running. If it finds
+            damage, run 'kvstore backup create', so that later points do not depend on it.
+
+            Examples:
+              kvstore backup verify
+              kvstore backup verify --url /mnt/backups --json
+
+            Exit codes:
+              0  The backups are intact.
+              1  There are no backups, or they cannot be read.
+              2  Invalid usage.
+              3  An object is damaged, the log has a gap, or no snapshot is complete.
+            """;
+    }
+
+    protected override async Task<ExitCode> ExecuteAsync(
+        ParseResult parseResult, IBackupTarget target, CancellationToken cancellationToken)
+    {
+        var results = new List<VerifyResult>();
+        foreach (var history in await LoadHistoriesAsync(parseResult, target, cancellationToken))
+        {
+            using var progress = new BackupProgressReporter(Context, "verified");
+            results.Add(await BackupVerifier.VerifyAsync(target, history, progress, cancellationToken));
+        }
+
+        var isIntact = results.TrueForAll(IsIntact);
+        if (IsJson(parseResult))
+        {
+            Context.WriteJson(new { Url = target.Location, Intact = isIntact, Clusters = results.Select(ToJson) });
+        }
+        else
+        {
+            results.ForEach(Write);
+            Context.Output.WriteLine(isIntact
+                ? "The backups are intact."
+                : "The backups have problems. To start again from a new snapshot, run 'kvstore backup create'.");
+        }
+
+        return isIntact ? ExitCode.Success : ExitCode.ProblemsFound;
+    }
+
+    private static bool IsIntact(VerifyResult result) =>
+        result is { Damaged.Count: 0, Intact: { Gaps.Count: 0, Ranges.Count: > 0 } };
+
+    private static object ToJson(VerifyResult result) => new
+    {
+        result.Intact.ClusterId,
+        result.ObjectCount,
+        result.SizeBytes,
+        result.Damaged,
+        Ranges = result.Intact.Ranges.Select(ToJson),
+        Gaps = result.Intact.Gaps.Select(ToJson),
+    };
+
+    private void Write(VerifyResult result)
+    {
+        Context.Output.WriteLine(
+            $"Cluster {result.Intact.ClusterId}: {result.ObjectCount:N0} objects, {ByteSize.Format(result.SizeBytes)}");
+        foreach (var damaged in result.Damaged)
+        {
+            Context.Output.WriteLine($"Damaged:         {damaged.Name} {damaged.Problem}");
+        }
+
+        WriteRanges(result.Intact);
+        Context.Output.WriteLine();
+    }
+}

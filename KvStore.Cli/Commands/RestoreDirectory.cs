@@ -1,0 +1,62 @@
+using System.CommandLine;
+using KvStore.Cli.Infrastructure;
+using KvStore.Storage;
+
+namespace KvStore.Cli.Commands;
+
+/// <summary>The data directory that the restore commands create, and from which a new cluster bootstraps.</summary>
+internal static class RestoreDirectory
+{
+    public const string NextStep =
+        "Start the first node in NODES on this directory, and every other node on an empty one.";
+
+    public static Option<string> CreateOption() => new("--data")
+    {
+        Description = "The DATA_DIR to create. It must be empty or not exist.",
+        HelpName = "dir",
+        Required = true,
+    };
+
+    /// <summary>Creates a store in the directory and fills it. A failure leaves the directory as it was.</summary>
+    /// <exception cref="CliException">The directory is not empty.</exception>
+    public static async Task<T> CreateAsync<T>(string path, Func<NodeStore, Task<T>> restore)
+    {
+        var directory = new DirectoryInfo(path);
+        var existed = directory.Exists;
+        if (existed && directory.EnumerateFileSystemInfos().Any())
+        {
+            throw new CliException($"{directory} is not empty. Restore into a new or empty directory.");
+        }
+
+        directory.Create();
+        try
+        {
+            using var store = NodeStore.Open(directory.FullName, nodeId: null);
+            return await restore(store);
+        }
+        catch
+        {
+            // A directory that already existed may be a mount point, so only its contents are removed.
+            Clear(directory);
+            if (!existed)
+            {
+                directory.Delete();
+            }
+
+            throw;
+        }
+    }
+
+    private static void Clear(DirectoryInfo directory)
+    {
+        foreach (var subdirectory in directory.GetDirectories())
+        {
+            subdirectory.Delete(recursive: true);
+        }
+
+        foreach (var file in directory.GetFiles())
+        {
+            file.Delete();
+        }
+    }
+}

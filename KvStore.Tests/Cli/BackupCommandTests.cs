@@ -134,7 +134,7 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
     }
 
     /// <summary>The backups that a cluster left behind.</summary>
-    public sealed class Backups : IAsyncLifetime
+    public sealed class Backups : IAsyncLifetime, IDisposable
     {
         private const string Writes = """
             MSET a 1 b 2 c 3 d 4 → +OK
@@ -178,10 +178,8 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
                 "the last write to be archived");
         }
 
-        public Task DisposeAsync()
-        {
-            _folder.Dispose();
-            return Task.CompletedTask;
-        }
+        public Task DisposeAsync() => Task.CompletedTask;
+
+        public void Dispose() => _folder.Dispose();
     }
 }

@@ -1,0 +1,189 @@
+using KvStore.Backup.Targets;
+using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
+using Xunit.Abstractions;
+
+namespace KvStore.SystemTests.Backup;
+
+/// <summary>Backups of real node processes, restored with the real tool, on each kind of target.</summary>
+[Collection(ExclusiveTests.Name)]
+public sealed class PointInTimeRestoreTests(ITestOutputHelper output) : IAsyncLifetime, IDisposable
+{
+    // "@" stands for a prefix, so that the same data can be in a snapshot and in the logs of two leaders.
+    private static readonly string Write = $"""
+        SET @text v → +OK
+        SET @expiring v EXAT 33000000000 → +OK
+        SET @large {new string('x', 3_000_000)}tail → +OK
+        SETBIT @bits 4000000 1 → :0
+        HSET @hash a 1 b 2 → :2
+        HEXPIREAT @hash 32000000000 FIELDS 1 a → *1 :1
+        RPUSH @list a b c → :3
+        SADD @set {string.Join(' ', Enumerable.Range(0, 3_000))} → :3000
+        ZADD @scores 1.5 a 2 b → :2
+        GEOADD @places 28.86 47.01 chisinau → :1
+        PFADD @estimate a b c → :1
+        XADD @stream 1-1 a 1 → $3 1-1
+        XGROUP CREATE @stream g 0 → +OK
+        XREADGROUP GROUP g c STREAMS @stream > → …
+        ACL SETUSER @user on >password ~k +get → +OK
+        SELECT 3 → +OK
+        SET @other three → +OK
+        """;
+
+    private const string Check = """
+        GET @text → $1 v
+        EXPIRETIME @expiring → :33000000000
+        GETRANGE @large 2999999 -1 → $5 xtail
+        BITPOS @bits 1 → :4000000
+        HGETALL @hash → *4 $1 a $1 1 $1 b $1 2
+        HEXPIRETIME @hash FIELDS 2 a b → *2 :32000000000 :-1
+        LRANGE @list 0 -1 → *3 $1 a $1 b $1 c
+        SCARD @set → :3000
+        ZRANGE @scores 0 -1 WITHSCORES → *4 $1 a $3 1.5 $1 b $1 2
+        GEOSEARCH @places FROMLONLAT 28.8 47 BYRADIUS 10 km → *1 $8 chisinau
+        PFCOUNT @estimate → :3
+        XPENDING @stream g → *4 :1 $3 1-1 $3 1-1 *1 *2 $1 c $1 1
+        FCALL @answer 0 → :42
+        SELECT 3 → +OK
+        GET @other → $5 three
+        AUTH @user password → +OK
+        """;
+
+    private const int KeysPerPrefix = 12;
+
+    private readonly TemporaryFolder _folder = new();
+    private S3Server? _server;
+
+    public static TheoryData<string> Targets => ["directory", "rclone", "SeaweedFS"];
+
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public Task DisposeAsync() => _server?.DisposeAsync() ?? Task.CompletedTask;
+
+    public void Dispose() => _folder.Dispose();
+
+    [Theory]
+    [MemberData(nameof(Targets))]
+    public async Task After_a_mistaken_FLUSHALL_the_second_before_it_has_all_types_TTLs_users_and_functions(string kind)
+    {
+        await using var cluster = new BackupCluster(await CreateTargetAsync(kind), output);
+        await cluster.StartAsync();
+        await WriteAsync(cluster, "snapshot_");
+        var snapshot = (await cluster.RunBackupAsync("create", "--json")).AssertSuccess().Json;
+        await WriteAsync(cluster, "old_leader_");
+        await cluster.FailOverAsync();
+        await WriteAsync(cluster, "new_leader_");
+        await WaitForOneSecondOfClusterTimeAsync(cluster);
+
+        await cluster.AssertRepliesAsync("""
+            FLUSHALL → +OK
+            FUNCTION FLUSH → +OK
+            ACL DELUSER snapshot_user old_leader_user new_leader_user → :3
+            SET after v → +OK
+            """);
+        await cluster.WaitUntilArchivedAsync();
+        (await cluster.RunBackupAsync("verify")).AssertSuccess();
+        var flush = (await cluster.RunBackupAsync("log", "--flushes", "--json")).Json.GetArray("writes").Single();
+        var secondBefore = flush.GetProperty("time").GetDateTimeOffset().AddSeconds(-1).ToOffset(TimeSpan.FromHours(2));
+        var restored = await cluster.RestoreAsync("--time", $"{secondBefore:O}");
+
+        Assert.Equal(snapshot.GetInt64("index"), restored.GetInt64("snapshot_index"));
+        Assert.Equal(3 * KeysPerPrefix, restored.GetInt64("key_count"));
+        await CheckAsync(cluster, "snapshot_", "old_leader_", "new_leader_");
+        await cluster.AssertRepliesAsync("EXISTS after → :0");
+
+        // The restored cluster backs up to the same place, and its followers have the data too.
+        await cluster.FailOverAsync();
+        await WriteAsync(cluster, "restored_");
+        await cluster.WaitUntilArchivedAsync();
+        await cluster.RestoreAsync();
+        await CheckAsync(cluster, "snapshot_", "old_leader_", "new_leader_", "restored_");
+    }
+
+    [Theory]
+    [InlineData("dead")]
+    [InlineData("hanging")]
+    public async Task Writes_and_a_failover_succeed_while_the_target_is_down_and_the_archive_has_no_gap(string fault)
+    {
+        await using var cluster = new BackupCluster(await CreateTargetAsync("rclone"), output);
+        await cluster.StartAsync();
+        await cluster.WaitUntilArchivedAsync();
+
+        await (fault == "dead" ? _server!.KillAsync() : _server!.PauseAsync());
+        await WriteAsync(cluster, "old_leader_");
+        await cluster.FailOverAsync();
+        await WriteAsync(cluster, "new_leader_");
+        await cluster.WaitForAlarmAsync(isRaised: true);
+        await (fault == "dead" ? _server.StartAsync() : _server.ResumeAsync());
+
+        await cluster.WaitUntilArchivedAsync();
+        await cluster.WaitForAlarmAsync(isRaised: false);
+        (await cluster.RunBackupAsync("verify")).AssertSuccess();
+        await cluster.RestoreAsync();
+        await CheckAsync(cluster, "old_leader_", "new_leader_");
+        Assert.DoesNotContain(S3Server.SecretAccessKey, cluster.Log, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [MemberData(nameof(Targets))]
+    public async Task Verify_finds_a_flipped_bit_and_a_restore_uses_the_previous_snapshot(string kind)
+    {
+        var settings = await CreateTargetAsync(kind);
+        using var target = BackupTarget.Create(settings["BACKUP_URL"], settings.GetValueOrDefault);
+        await using var cluster = new BackupCluster(settings, output);
+        await cluster.StartAsync();
+        await cluster.WaitUntilArchivedAsync();
+        await WriteAsync(cluster, "data_");
+        await cluster.WaitUntilArchivedAsync();
+        (await cluster.RunBackupAsync("create")).AssertSuccess();
+
+        var part = (await target.ListAsync("", default)).Last(item => item.Name.Contains("/part-")).Name;
+        var content = (await target.GetAsync(part, default))!;
+        content[content.Length / 2] ^= 1;
+        await target.PutAsync(part, content, default);
+
+        var verified = (await cluster.RunBackupAsync("verify")).AssertExitCode(3);
+        Assert.Contains($"{part} does not match its SHA-256", verified.Output, StringComparison.Ordinal);
+        Assert.Single((await cluster.RestoreAsync()).GetArray("warnings"));
+        await CheckAsync(cluster, "data_");
+    }
+
+    private static async Task WriteAsync(BackupCluster cluster, string prefix)
+    {
+        await cluster.AssertRepliesAsync(Write.Replace("@", prefix, StringComparison.Ordinal));
+        using var client = await cluster.ConnectAsync();
+        var library = $"#!lua name={prefix}\nredis.register_function('{prefix}answer', function() return 42 end)";
+        Assert.EndsWith(prefix, await client.ExecuteAsync($"FUNCTION LOAD \"{library}\""), StringComparison.Ordinal);
+    }
+
+    private static async Task CheckAsync(BackupCluster cluster, params string[] prefixes)
+    {
+        foreach (var prefix in prefixes)
+        {
+            await cluster.AssertRepliesAsync(Check.Replace("@", prefix, StringComparison.Ordinal));
+        }
+    }
+
+    // TTLs run on cluster time, as the times of log entries do.
+    private static async Task WaitForOneSecondOfClusterTimeAsync(BackupCluster cluster)
+    {
+        using var client = await cluster.ConnectAsync();
+        var startMs = await GetTtlMsAsync();
+        await Eventually.IsTrueAsync("a second to pass", async () => await GetTtlMsAsync() < startMs - 1000);
+
+        async Task<long> GetTtlMsAsync() =>
+            long.Parse((await client.ExecuteAsync("PTTL snapshot_expiring"))[1..], CultureInfo.InvariantCulture);
+    }
+
+    private async Task<Dictionary<string, string>> CreateTargetAsync(string kind)
+    {
+        if (kind == "directory")
+        {
+            return new() { ["BACKUP_URL"] = _folder.Path };
+        }
+
+        _server = kind == "rclone" ? new RcloneServer() : new SeaweedServer();
+        await _server.StartAsync();
+        return new(_server.Variables) { ["BACKUP_URL"] = S3Server.CreateUrl() };
+    }
+}

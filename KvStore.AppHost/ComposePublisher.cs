@@ -6,8 +6,8 @@ internal static class ComposePublisher
 {
     private static readonly string[] BackupVariables =
     [
-        "BACKUP_S3_PATH_STYLE", "AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY",
-        "AWS_SESSION_TOKEN",
+        "BACKUP_INTERVAL_HOURS", "BACKUP_RETENTION_HOURS", "BACKUP_MAX_LOG_MB", "BACKUP_S3_PATH_STYLE",
+        "AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN",
     ];
 
     /// <summary>

@@ -80,6 +80,21 @@ public enum InjectedBug
     /// <summary>A long-running command that fails validation is not re-executed, and never completes.</summary>
     LongRunningCommandNotReexecuted,
 
+    /// <summary>A watcher receives entries that are visible but not committed.</summary>
+    WatchReadsUncommitted,
+
+    /// <summary>A watch that starts beyond its node's commit index gets an ID with a guessed term.</summary>
+    WatchIdPrecedesCommit,
+
+    /// <summary>A watch continues after its database has been flushed or swapped.</summary>
+    WatchIgnoresFlush,
+
+    /// <summary>A swap of databases does not wake the clients that are blocked on the keys that it brings in.</summary>
+    SwapWakesNoClient,
+
+    /// <summary>A leader that steps down leaves its blocked clients waiting.</summary>
+    DeposedLeaderKeepsClientsBlocked,
+
     /// <summary>The cache evicts the version of a key that is not on disk yet.</summary>
     EvictsUnappliedKey,
 

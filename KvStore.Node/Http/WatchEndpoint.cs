@@ -23,12 +23,12 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
     // Guards the most recently started log read and the index at which it starts.
     private readonly Lock _sharedReadLock = new();
-    private Task<List<EntryEvents>?>? _sharedRead;
+    private Task<List<WatchedEntry<WatchEvent>>?>? _sharedRead;
     private long _sharedReadIndex;
 
     // Watchers reach a large write at different times, and a copy for each of them would exhaust the memory.
     private readonly SemaphoreSlim _largeWriteGate = new(1);
-    private readonly WeakReference<EntryEvents?> _largeWrite = new(null);
+    private readonly WeakReference<WatchedEntry<WatchEvent>?> _largeWrite = new(null);
 
     private int _watcherCount;
 
@@ -55,38 +55,21 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         WatchEndpoint endpoint) =>
         endpoint.WatchAsync(context, KeyEncoding.ParsePrefix(prefix, prefixBase64), from);
 
-    private static EntryEvents CreateEvents(Entry entry) => new(
-        new LogPosition(entry.Term, entry.Index),
-        entry.GetReplacedDatabases(),
-        ChunkRow.AssembleWrites(entry)
-            .Where(write => !ElementRow.IsElementKey(write.Key.Span))
-            .Select(CreateEvent)
-            .ToList());
-
-    private static WatchEvent CreateEvent(Entry write)
+    private static WatchEvent CreateEvent(ReadOnlyMemory<byte> key, ReadResult result)
     {
-        var header = write.IsDelete ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
-        var result = ReadResult.FromRow(StateRow.FromWrite(write), new LogPosition(write.Term, write.Index));
-        var key = StoredKey.Decode(write.Key.Memory);
+        var header = result.Value is null ? "event: delete\ndata: "u8 : "event: put\ndata: "u8;
         var info = KeyInfo.Create(key.Span, result);
-        byte[] lines = [.. header, .. ApiJson.Serialize(info), (byte)'\n'];
-        return new WatchEvent(StoredKey.GetSpace(write.Key.Span), key, lines, info.LargeValue);
+        return new WatchEvent([.. header, .. ApiJson.Serialize(info), (byte)'\n'], info.LargeValue);
     }
 
     private static void WriteText(IBufferWriter<byte> body, string text) => Encoding.UTF8.GetBytes(text, body);
 
-    private static ApiProblem LogCompacted(long index) =>
-        ChangesLost($"The log has been compacted and no longer contains version {index}.");
-
-    private static ApiProblem DatabaseReplaced(int database, long index) =>
-        ChangesLost($"Version {index} deleted all keys of database {database}, or swapped them for others.");
-
-    private static ApiProblem ChangesLost(string reason) => new(
+    private static ApiException ToApiException(ChangesLostException lost) => new(new ApiProblem(
         StatusCodes.Status410Gone,
-        $"{reason} Watch without 'from', read the keys you need, and skip changes up to the versions you read.");
+        $"{lost.Message} Watch without 'from', read the keys you need, and skip changes up to the versions you read."));
 
     // A read that failed, or that timed out with no entries, has to be repeated. Any other result stays valid.
-    private static bool IsReusable(Task<List<EntryEvents>?> read) =>
+    private static bool IsReusable(Task<List<WatchedEntry<WatchEvent>>?> read) =>
         !read.IsCompleted || read is { IsCompletedSuccessfully: true, Result: null or { Count: > 0 } };
 
     private async Task WatchAsync(HttpContext context, byte[] prefix, string? from)
@@ -97,7 +80,6 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             throw new ApiException(ApiProblem.Unavailable(reason));
         }
 
-        var position = await FindStartPositionAsync(context, from);
         var watcherCount = Interlocked.Increment(ref _watcherCount);
         try
         {
@@ -107,7 +89,14 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
                     $"This node already has {MaxWatchers} watchers. Use another node."));
             }
 
-            await StreamChangesAsync(context, database, prefix, position);
+            try
+            {
+                await StreamChangesAsync(context, await OpenCursorAsync(context, database, from), prefix);
+            }
+            catch (ChangesLostException e)
+            {
+                throw ToApiException(e);
+            }
         }
         catch (ApiException e) when (context.Response.HasStarted)
         {
@@ -125,10 +114,10 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
         }
     }
 
-    // Returns the log position after which the stream starts. By default, only future changes are streamed.
-    private async Task<LogPosition> FindStartPositionAsync(HttpContext context, string? from)
+    private async Task<WatchCursor> OpenCursorAsync(HttpContext context, int database, string? from)
     {
-        long? afterIndex = from is null ? null : RequestParameter.ParseInteger("from", from) - 1;
+        long? fromIndex = from is null ? null : RequestParameter.ParseInteger("from", from);
+        LogPosition? resumeId = null;
 
         // A client that reconnects sends this header with its original URL, so the header overrides "from".
         string? lastEventId = context.Request.Headers[LastEventIdHeader];
@@ -141,38 +130,15 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             // Like a session token, the ID must still be in the log, and this node must catch up with it first.
             var (outcome, _) = await loop.ReadAfterAsync(lastEvent, static _ => true);
             SessionToken.ThrowIfReadFailed(outcome, lastEvent, context, loop);
-            afterIndex = lastEvent.Index;
+            resumeId = lastEvent;
         }
 
-        var (position, firstIndex) = await loop.QueryAsync(replica =>
-        {
-            var index = Math.Max(0, afterIndex ?? replica.Raft.ApplicableIndex);
-            return (new LogPosition(replica.Raft.Terms.TermAt(index), index), replica.Raft.FirstIndex);
-        });
-        if (position.Index + 1 < firstIndex)
-        {
-            throw new ApiException(LogCompacted(position.Index + 1));
-        }
-
-        return position;
+        return await loop.QueryAsync(replica => WatchCursor.Open(replica, database, fromIndex, resumeId));
     }
 
-    // Returns the space that holds the database as of an index, or null if that index is not committed yet.
-    private async Task<int?> FindSpaceAsync(int database, long index)
+    // Streams the changes from the cursor on, until the client disconnects or the node stops.
+    private async Task StreamChangesAsync(HttpContext context, WatchCursor cursor, byte[] prefix)
     {
-        var catalog = await loop.QueryAsync(replica =>
-            replica.Raft.ApplicableIndex < index ? null : replica.GetCatalogAt(replica.Raft.ApplicableIndex));
-
-        // Earlier catalogs are not kept. The stream would end at that entry anyway, if not before.
-        return catalog?.GetAssignedIndex(database) is { } assignedIndex && assignedIndex > index
-            ? throw new ApiException(DatabaseReplaced(database, assignedIndex))
-            : catalog?.GetSpace(database);
-    }
-
-    // Streams the changes after the position until the client disconnects or the node stops.
-    private async Task StreamChangesAsync(HttpContext context, int database, byte[] prefix, LogPosition position)
-    {
-        var space = await FindSpaceAsync(database, position.Index);
         var body = context.Response.BodyWriter;
         var headers = context.Response.Headers;
         headers.ContentType = EventStreamMediaType;
@@ -183,16 +149,16 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             if (body.UnflushedBytes == 0)
             {
                 // With no events to send, a comment keeps the connection alive and the ID advances the resume point.
-                WriteText(body, $": changes from version {position.Index + 1} on\nid: {position}\n\n");
+                var idLine = cursor.ResumeId is { } id ? $"id: {id}\n" : "";
+                WriteText(body, $": changes from version {cursor.NextIndex} on\n{idLine}\n");
             }
 
             await StreamingResponse.FlushOrAbortAsync(context, time);
             var flushedAt = loop.Timestamp;
             do
             {
-                var nextIndex = position.Index + 1;
-                var entries = await GetSharedRead(nextIndex).WaitAsync(context.RequestAborted)
-                    ?? throw new ApiException(LogCompacted(nextIndex));
+                var entries = await GetSharedRead(cursor.NextIndex).WaitAsync(context.RequestAborted)
+                    ?? throw ChangesLostException.Compacted(cursor.NextIndex);
                 if (IsStopping)
                 {
                     return;
@@ -200,20 +166,15 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
                 var caller = Caller.Authenticate(context); // The user's permissions may have changed meanwhile.
                 _ = caller.SelectDatabase();
-                space ??= await FindSpaceAsync(database, position.Index);
+                if (!cursor.IsAnchored && !await loop.QueryAsync(cursor.TryAnchor))
+                {
+                    continue;
+                }
+
                 foreach (var entry in entries)
                 {
-                    // The log does not name the deleted keys, and clients ignore event types that they do not know.
-                    if (entry.ReplacedDatabases.Contains(database))
-                    {
-                        throw new ApiException(DatabaseReplaced(database, entry.Position.Index));
-                    }
-
-                    var events = entry.Events.FindAll(candidate => candidate.Space == space
-                        && candidate.Key.Span.StartsWith(prefix)
-                        && caller.CanRead(candidate.Key));
+                    var events = cursor.Advance(entry, prefix, caller.CanRead);
                     await WriteEventsAsync(context, entry.Position, events);
-                    position = entry.Position;
                 }
             }
             while (body.UnflushedBytes == 0 && loop.ElapsedSince(flushedAt) < KeepAliveInterval);
@@ -238,7 +199,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     }
 
     // Most watchers wait for the same index, so they share one log read and its serialized events.
-    private Task<List<EntryEvents>?> GetSharedRead(long fromIndex)
+    private Task<List<WatchedEntry<WatchEvent>>?> GetSharedRead(long fromIndex)
     {
         lock (_sharedReadLock)
         {
@@ -254,7 +215,7 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
 
     // Waits up to the keep-alive interval for entries that are committed and visible. Returns an empty list if there
     // are none, or null if the log has been compacted past the index.
-    private async Task<List<EntryEvents>?> ReadEntriesAsync(long fromIndex)
+    private async Task<List<WatchedEntry<WatchEvent>>?> ReadEntriesAsync(long fromIndex)
     {
         var readChanges = await loop.ReadWhenAsync(
             raft => raft.ApplicableIndex >= fromIndex || IsStopping,
@@ -266,11 +227,12 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
             return null;
         }
 
-        var result = new List<EntryEvents>(entries.Count);
+        var result = new List<WatchedEntry<WatchEvent>>(entries.Count);
         foreach (var entry in entries)
         {
             var isLarge = entry is { IsWrite: true, Fragment: not null };
-            if ((isLarge ? await ReadLargeWriteAsync(entry) : CreateEvents(entry)) is not { } events)
+            var events = isLarge ? await ReadLargeWriteAsync(entry) : WatchedEntry.Create(entry, CreateEvent);
+            if (events is null)
             {
                 return null;
             }
@@ -282,14 +244,14 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     }
 
     // Returns null if the fragments have been compacted.
-    private async Task<EntryEvents?> ReadLargeWriteAsync(Entry entry)
+    private async Task<WatchedEntry<WatchEvent>?> ReadLargeWriteAsync(Entry entry)
     {
         await _largeWriteGate.WaitAsync();
         try
         {
             if (!_largeWrite.TryGetTarget(out var events) || events.Position.Index != entry.Index)
             {
-                events = loop.TryReadFragments(entry) ? CreateEvents(entry) : null;
+                events = loop.TryReadFragments(entry) ? WatchedEntry.Create(entry, CreateEvent) : null;
                 _largeWrite.SetTarget(events);
             }
 
@@ -302,9 +264,5 @@ internal sealed class WatchEndpoint(ReplicationLoop loop, IHostApplicationLifeti
     }
 
     /// <summary>The change of one key, serialized as the <c>event</c> and <c>data</c> lines of an event.</summary>
-    private readonly record struct WatchEvent(
-        int Space, ReadOnlyMemory<byte> Key, byte[] Lines, ReadOnlyMemory<byte> LargeValue);
-
-    /// <summary>The events of one log entry, one for each key that it changed.</summary>
-    private sealed record EntryEvents(LogPosition Position, int[] ReplacedDatabases, List<WatchEvent> Events);
+    private readonly record struct WatchEvent(byte[] Lines, ReadOnlyMemory<byte> LargeValue);
 }

@@ -83,7 +83,7 @@ internal sealed class BlockedCommands(Func<DatabaseKey, ReadResult> read, TimePr
             return;
         }
 
-        var keys = entry.AffectsUnlistedKeys
+        var keys = entry.AffectsUnlistedKeys && !BugInjection.IsActive(InjectedBug.SwapWakesNoClient)
             ? _byKey.Keys
             : ElementRow.GetTopLevelWrites(entry).Select(write => catalog.Resolve(write.Key.Memory))
                 .OfType<DatabaseKey>();

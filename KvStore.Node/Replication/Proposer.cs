@@ -57,7 +57,8 @@ internal sealed partial class Proposer(
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
     {
-        if (commands.Blocked.Count > 0 && !CanAcceptWrites)
+        if (commands.Blocked.Count > 0 && !CanAcceptWrites
+            && !BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsClientsBlocked))
         {
             commands.UnblockAll();
         }

@@ -162,7 +162,9 @@ internal sealed partial class Replica
     public Func<IReadOnlyList<Entry>?> CreateChangeReader(long from)
     {
         ThrowIfHalted();
-        var lastIndex = _raft.ApplicableIndex;
+        var lastIndex = BugInjection.IsActive(InjectedBug.WatchReadsUncommitted)
+            ? _raft.VisibleIndex
+            : _raft.ApplicableIndex;
         if (from > lastIndex)
         {
             return static () => [];

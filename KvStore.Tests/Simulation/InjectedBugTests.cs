@@ -10,8 +10,8 @@ namespace KvStore.Tests.Simulation;
 public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
-        + "|Recoverability"
-        + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability):";
+        + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability"
+        + "|Recoverability|Watch Consistency|Blocking):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
     private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
@@ -43,6 +43,11 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.ResponsesMixedUp] = cluster => cluster.IncrementConcurrently("leader", clients: 10),
         [InjectedBug.GroupCommitWaitsForAllClients] = WriteAloneAfterBursts,
         [InjectedBug.LongRunningCommandNotReexecuted] = RunConflictingLongRunningCommands,
+        [InjectedBug.WatchReadsUncommitted] = WatchAndBlockingScenarios.WatchFollowerInMinority,
+        [InjectedBug.WatchIdPrecedesCommit] = WatchAndBlockingScenarios.WatchAheadOfStaleFollower,
+        [InjectedBug.WatchIgnoresFlush] = WatchAndBlockingScenarios.FlushWatchedDatabase,
+        [InjectedBug.SwapWakesNoClient] = WatchAndBlockingScenarios.SwapListIntoBlockedKey,
+        [InjectedBug.DeposedLeaderKeepsClientsBlocked] = WatchAndBlockingScenarios.DeposeLeaderWithBlockedClient,
         [InjectedBug.EvictsUnappliedKey] = UpdateKeyWhileOthersFillTheCache,
         [InjectedBug.EvictsUnappliedLeaf] = cluster => cluster.Update("leader", KeyOperation.ChangeScores, count: 40),
         [InjectedBug.HashesComparedAcrossIndexes] = ComparisonTests.DelayRequestUntilAfterWrite,

@@ -185,15 +185,19 @@ internal sealed partial class Oracle
 
     private void CheckNeverLogged(SimulatedCommand command)
     {
-        if (command.IsIdempotent)
+        // With an idempotency key, another attempt with the same ID may be logged.
+        if (!command.IsIdempotent)
         {
-            return; // Another attempt with the same ID may be logged.
+            CheckNeverLogged(command.Id);
         }
+    }
 
-        _rejectedCommandIds.Add(command.Id);
-        if (_loggedCommandIds.Contains(command.Id))
+    private void CheckNeverLogged(ulong commandId)
+    {
+        _rejectedCommandIds.Add(commandId);
+        if (_loggedCommandIds.Contains(commandId))
         {
-            Fail($"Accurate Outcomes: command {command.Id} was rejected, but is in a log.");
+            Fail($"Accurate Outcomes: command {commandId} was rejected, but is in a log.");
         }
     }
 

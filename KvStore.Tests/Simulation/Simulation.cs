@@ -150,6 +150,17 @@ internal static class Simulation
             new SimulatedClient(world, clientId).Start();
         }
 
+        if (world.Workloads.Contains(Workload.Watchers))
+        {
+            new SimulatedWatcher(world).Start();
+            new SimulatedWatcher(world).Start();
+        }
+
+        if (world.Workloads.Contains(Workload.BlockedClients))
+        {
+            SimulatedQueueClient.StartAll(world);
+        }
+
         if (world.Workloads.Contains(Workload.StateComparison))
         {
             world.Divergences.StartComparing();

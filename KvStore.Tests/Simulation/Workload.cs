@@ -17,6 +17,12 @@ internal enum Workload
     /// <summary>Several databases and binary keys; clients also move keys, and swap and flush databases.</summary>
     Databases,
 
+    /// <summary>Clients watch the changes, and resume their streams on other nodes.</summary>
+    Watchers,
+
+    /// <summary>Clients block on lists, to which another client pushes.</summary>
+    BlockedClients,
+
     /// <summary>The nodes compare their state hashes every few seconds.</summary>
     StateComparison,
 

@@ -1,0 +1,118 @@
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// One watcher's position in the committed log. It decides which changes the watcher receives, with which ID the
+/// watcher can resume on any node, and when the stream must end because it would have a gap.
+/// </summary>
+/// <remarks>
+/// The class does no I/O, so that the simulation can drive it as <c>GET /watch</c> does: read the entries from
+/// <see cref="NextIndex"/> with <see cref="Replica.CreateChangeReader"/>, and pass each to <see cref="Advance"/>.
+/// It can be used on any thread, but not concurrently.
+/// </remarks>
+internal sealed class WatchCursor
+{
+    private readonly int _database;
+    private int? _space; // Holds the database as of the cursor's position.
+
+    private WatchCursor(int database, long nextIndex, LogPosition? lastEventId)
+    {
+        _database = database;
+        NextIndex = nextIndex;
+        ResumeId = lastEventId;
+    }
+
+    /// <summary>The index of the first entry that the watcher has not passed.</summary>
+    public long NextIndex { get; private set; }
+
+    /// <summary>
+    /// The position of the last entry that the watcher has passed. Null while the watcher waits for an entry that this
+    /// node has not committed, because the term of that entry can still change.
+    /// </summary>
+    public LogPosition? ResumeId { get; private set; }
+
+    /// <summary>Whether this node has committed the entry before <see cref="NextIndex"/>.</summary>
+    public bool IsAnchored => _space is not null;
+
+    /// <summary>Starts a watch. Call it on the loop.</summary>
+    /// <param name="fromIndex">The first index to watch; null for the next entry that this node commits.</param>
+    /// <param name="lastEventId">
+    /// The <see cref="ResumeId"/> of an earlier stream, which overrides <paramref name="fromIndex"/>. It must have
+    /// passed <see cref="Replica.ReadAfter"/>.
+    /// </param>
+    /// <exception cref="ChangesLostException">The first change is no longer available.</exception>
+    public static WatchCursor Open(Replica replica, int database, long? fromIndex, LogPosition? lastEventId)
+    {
+        var nextIndex = Math.Max(1, (lastEventId?.Index + 1) ?? fromIndex ?? (replica.Raft.ApplicableIndex + 1));
+        if (nextIndex < replica.Raft.FirstIndex)
+        {
+            throw ChangesLostException.Compacted(nextIndex);
+        }
+
+        var cursor = new WatchCursor(database, nextIndex, lastEventId);
+        cursor.TryAnchor(replica);
+        return cursor;
+    }
+
+    /// <summary>Looks up the database and the term at the start, if that is committed. Call it on the loop.</summary>
+    /// <returns>The new value of <see cref="IsAnchored"/>.</returns>
+    /// <exception cref="ChangesLostException">The database has been replaced since the start.</exception>
+    public bool TryAnchor(Replica replica)
+    {
+        var raft = replica.Raft;
+        var start = raft.Terms.PositionAt(NextIndex - 1);
+        if (start.Index > raft.ApplicableIndex)
+        {
+            ResumeId ??= BugInjection.IsActive(InjectedBug.WatchIdPrecedesCommit) ? start : null;
+            return false;
+        }
+
+        // A client may present a session token as an ID, and a token can name an entry that is never committed.
+        if (ResumeId is { } presented && presented != start)
+        {
+            throw ChangesLostException.Overwritten(presented);
+        }
+
+        // Earlier catalogs are not kept. The stream would end at the replacement anyway, if not before.
+        var catalog = replica.GetCatalogAt(raft.ApplicableIndex);
+        if (catalog.GetAssignedIndex(_database) > start.Index)
+        {
+            throw ChangesLostException.DatabaseReplaced(_database, catalog.GetAssignedIndex(_database));
+        }
+
+        _space = catalog.GetSpace(_database);
+        ResumeId = start;
+        return true;
+    }
+
+    /// <summary>Passes the entry at <see cref="NextIndex"/>. The cursor must be anchored.</summary>
+    /// <param name="prefix">What the watched keys start with.</param>
+    /// <param name="canRead">Whether the watcher may see a key.</param>
+    /// <returns>The events for the watcher, which may be none.</returns>
+    /// <exception cref="ChangesLostException">The entry replaces the database.</exception>
+    public List<TEvent> Advance<TEvent>(
+        WatchedEntry<TEvent> entry, ReadOnlySpan<byte> prefix, Func<ReadOnlyMemory<byte>, bool> canRead)
+    {
+        Invariant.Check(
+            IsAnchored && entry.Position.Index == NextIndex,
+            $"Watch Consistency: a watcher was given entry {entry.Position}, but waits for index {NextIndex}.");
+
+        // The log does not name the deleted keys, and clients ignore event types that they do not know.
+        if (entry.ReplacedDatabases.Contains(_database) && !BugInjection.IsActive(InjectedBug.WatchIgnoresFlush))
+        {
+            throw ChangesLostException.DatabaseReplaced(_database, NextIndex);
+        }
+
+        var events = new List<TEvent>();
+        foreach (var change in entry.Changes)
+        {
+            if (change.Space == _space && change.Key.Span.StartsWith(prefix) && canRead(change.Key))
+            {
+                events.Add(change.Event);
+            }
+        }
+
+        ResumeId = entry.Position;
+        NextIndex++;
+        return events;
+    }
+}

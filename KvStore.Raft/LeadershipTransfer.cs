@@ -14,6 +14,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     private Progress? _target;
     private List<Progress>? _failedShutdownTargets; // Null unless this node is shutting down.
     private TimeSpan _deadline = TimeSpan.MaxValue;
+    private TimeSpan _startedAt;
     private long _lastIndexAtPreviousHeartbeat;
     private bool _hasSentTimeoutNow;
 
@@ -71,6 +72,18 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
     }
 
+    /// <summary>
+    /// Starts the timeout only after the fsync of the step that has started the transfer. No entries are sent during
+    /// that fsync, and on a slow disk it would use up the target's time to catch up.
+    /// </summary>
+    public void OnSynced(TimeSpan syncTime)
+    {
+        if (IsInProgress && _startedAt == state.Now)
+        {
+            _deadline += syncTime;
+        }
+    }
+
     private void MaybeFailBack(Progress preferred)
     {
         var isReady = IsEligible(preferred)
@@ -114,6 +127,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         }
 
         _target = target;
+        _startedAt = state.Now;
         _hasSentTimeoutNow = false;
         _deadline = state.Now + PhaseTimeout;
         state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));

@@ -225,6 +225,7 @@ public sealed class RaftNode : RaftState
         {
             _averageSyncTime += (sample - _averageSyncTime) / 4;
             _lastSyncAt = Now;
+            Leader?.Transfer.OnSynced(sample);
         }
         else if (Now - _lastSyncAt > SyncTimeMaxAge)
         {

@@ -67,6 +67,9 @@ public abstract class RaftState(
     /// <summary>Whether a leadership transfer is in progress, during which new proposals must wait.</summary>
     public bool IsTransferringLeadership => Leader?.Transfer.IsInProgress ?? false;
 
+    /// <summary>Whether this node's fsyncs are so slow that another node should be leader.</summary>
+    public bool IsDiskSlow { get; internal set; }
+
     /// <summary>Why this node cannot participate and what the operator should do; null if it can.</summary>
     public string? ExclusionReason { get; internal set; }
 
@@ -205,9 +208,6 @@ public abstract class RaftState(
 
     /// <summary>Whether a process pause preceded this step, so that its messages may be old.</summary>
     internal bool WasProcessPaused { get; set; }
-
-    /// <summary>Whether this node's fsyncs are so slow that another node should be leader.</summary>
-    internal bool IsDiskSlow { get; set; }
 
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }

@@ -227,8 +227,9 @@ internal sealed partial class Replica
         var batchDelay = _scheduler.Exclusive is null ? Commands.GetBatchDelay(Executor.OffloadedCount) : TimeSpan.Zero;
 
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
-        var shouldPropose = batchDelay == TimeSpan.Zero
-            && (!_raft.IsTransferringLeadership || Commands.QueuedCount >= _options.Limits.MaxPendingEntries);
+        // With a slow disk it is full after every fsync, and the target would never catch up.
+        var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !_raft.IsDiskSlow;
+        var shouldPropose = batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain);
         if (shouldPropose)
         {
             _proposer.ProposePending();

@@ -38,6 +38,21 @@ public sealed class GrayFailureTests
         Assert.NotEqual("leader", cluster.Leader);
     }
 
+    [Theory]
+    [InlineData(5)] // The queue is full after every fsync.
+    [InlineData(60)] // The target needs several round trips to catch up.
+    public void A_busy_leader_with_a_slow_disk_transfers_leadership_at_the_first_attempt(int queueLength)
+    {
+        var limits = new RaftLimits { MaxPendingEntries = queueLength, MaxInflightBytes = 1, MaxMessageBytes = 1 };
+        var cluster = new Scenario(limits: limits);
+        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(3);
+
+        cluster.Write("leader", count: 200);
+
+        Assert.NotEqual("leader", cluster.Leader);
+        Assert.Equal(1, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+    }
+
     [Fact]
     public void Leadership_returns_to_a_node_whose_disk_was_slow_even_if_nothing_is_written()
     {

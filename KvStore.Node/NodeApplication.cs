@@ -102,7 +102,12 @@ internal static class NodeApplication
         }
 
         services.AddSingleton<IDataDirectory>(
-            new DataDirectory(options.DataDirectory, options.NodeId, options.CacheBytes, reservedBytes: 0));
+            new DataDirectory(
+                options.DataDirectory,
+                options.NodeId,
+                options.CacheBytes,
+                reservedBytes: options.MinFreeDiskBytes ?? DiskQuota.MaxReserveBytes,
+                options.QuotaBytes));
         services.AddSingleton<StoreSupervisor>();
         services.AddSingleton<ReplicationLoop>();
         services.AddSingleton(provider => provider.GetRequiredService<ReplicationLoop>().Alarms);

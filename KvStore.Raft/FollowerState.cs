@@ -151,6 +151,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             IsDiskSlow = state.IsDiskSlow,
             IsDamaged = state.IsDamaged,
             LeaseRequestMs = _leaseRequestMs,
+            HeadroomBytes = state.HeadroomBytes,
         });
         _needsResponse = false;
         _pendingProbeNumber = 0;

@@ -136,4 +136,10 @@ public enum InjectedBug
 
     /// <summary>The leader archives the entries on its disk without waiting for them to be committed.</summary>
     ArchivesUncommittedEntries,
+
+    /// <summary>A write that is refused for lack of space is logged all the same.</summary>
+    RefusedWriteIsLogged,
+
+    /// <summary>The leader accepts writes while it has space itself, whatever its followers report.</summary>
+    QuotaIgnoresFollowers,
 }

@@ -45,6 +45,8 @@ internal sealed class LeaderState(
 
     public LeadershipTransfer Transfer { get; } = new(state);
 
+    public QuorumHeadroom Headroom => field ??= new(state, _followers, _electedAt);
+
     public LeaderLease Lease => field ??= new(state, _followers, _termStartIndex, previousLeases);
 
     /// <summary>When the next heartbeat, batch of entries, transfer deadline or lease expiry is due.</summary>

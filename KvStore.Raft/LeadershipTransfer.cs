@@ -2,7 +2,8 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// Transfers leadership (Rule 13; section 3.10 of Ongaro's thesis): to the preferred leader when that node is ready,
-/// and to the most up-to-date follower when this node is shutting down, its disk is slow or its store is damaged.
+/// and to the most up-to-date follower when this node is shutting down, its disk is slow or full, or its store is
+/// damaged.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
@@ -43,7 +44,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         {
             StartToMostUpToDateFollower();
         }
-        else if (state.IsDamaged)
+        else if (state.IsDamaged || state.Leader!.Headroom.ShouldTransferLeadership())
         {
             // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
             StartToMostUpToDateFollower(minMatchIndex: _lastIndexAtPreviousHeartbeat);
@@ -87,6 +88,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     private void MaybeFailBack(Progress preferred)
     {
         var isReady = IsEligible(preferred)
+            && !(preferred.IsFull && state.Leader!.Headroom.GetQuorumBytes() >= state.AmpleHeadroomBytes)
             && preferred.LastResponse?.HasActiveMajority == true
             && preferred.MatchIndex >= _lastIndexAtPreviousHeartbeat;
         if (!isReady)
@@ -107,7 +109,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     {
         var target = state.Followers!
             .Where(follower => IsEligible(follower) && _failedShutdownTargets?.Contains(follower) != true)
-            .MaxBy(follower => follower.MatchIndex);
+            .MaxBy(follower => (state.Leader!.Headroom.HasAmpleHeadroom(follower), follower.MatchIndex));
         if (target?.MatchIndex >= minMatchIndex && state.HasActiveLeader)
         {
             Start(target);

@@ -186,6 +186,12 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 
     /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>
     public bool IsDamaged { get; init; }
+
+    /// <summary>
+    /// The size of the entries after <c>MatchIndex</c> that the follower has space for (Rule 19); null if it has no
+    /// limit or runs an older release.
+    /// </summary>
+    public long? HeadroomBytes { get; init; }
 }
 
 /// <summary>The leader's permission for a follower to replace its damaged store with an empty one (Rule 20).</summary>

@@ -32,6 +32,9 @@ public sealed class Progress(Peer peer)
     /// <summary>Whether the follower's last response reported a damaged store (Rule 20).</summary>
     public bool IsDamaged => LastResponse is { IsDamaged: true };
 
+    /// <summary>Whether the follower has reported that it has no space for more data (Rule 19).</summary>
+    public bool IsFull => LastResponse?.HeadroomBytes == 0;
+
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
 

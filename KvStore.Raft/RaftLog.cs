@@ -51,7 +51,8 @@ internal sealed class RaftLog
     /// <summary>The term and index of the last entry.</summary>
     public LogPosition LastPosition => new(Terms.LastTerm, LastIndex);
 
-    private long EndOffset => StartOffsetOf(_batches.Count);
+    /// <summary>The total size of the entries that were ever appended and not truncated.</summary>
+    public long EndOffset => StartOffsetOf(_batches.Count);
 
     /// <summary>Appends a batch of entries.</summary>
     /// <param name="terms">The terms that start in the batch; null for none. Known terms are ignored.</param>

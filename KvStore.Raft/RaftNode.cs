@@ -66,6 +66,31 @@ public sealed class RaftNode : RaftState
         }
     }
 
+    /// <summary>
+    /// Whether this node has just become leader, and new proposals must wait until its followers have reported their
+    /// headroom (Rule 19). No entry could be committed before those responses anyway.
+    /// </summary>
+    public bool IsAwaitingHeadroom => Leader?.Headroom.IsAwaitingReports ?? false;
+
+    /// <summary>The size of the log that compaction leaves in place. A small disk has less than the limit.</summary>
+    public long RetainedLogBytes
+    {
+        get => Math.Min(field, Options.Limits.RetainedLogBytes);
+        set;
+    } = long.MaxValue;
+
+    /// <summary>
+    /// The index up to which compaction leaves only a sixteenth of <see cref="RetainedLogBytes"/> in place, because the
+    /// data that those entries wrote is gone.
+    /// </summary>
+    public long ObsoleteIndex { get; set; }
+
+    /// <summary>
+    /// Whether the disk is nearly full. The log then does not grow for backups that are behind, because a backup target
+    /// that is down must not stop writes.
+    /// </summary>
+    public bool IsDiskLow { get; set; }
+
     /// <summary>Starts a step by setting the current time.</summary>
     /// <param name="now">The monotonic time, measured from any fixed instant.</param>
     /// <param name="wallClockMs">The wall clock in Unix milliseconds, one of many inputs to the cluster time.</param>
@@ -168,6 +193,21 @@ public sealed class RaftNode : RaftState
 
     /// <summary>Resets the failback delay to its minimum, at the operator's request (Rule 13).</summary>
     public void ResetFailbackBackoff() => FailbackBackoff.Reset();
+
+    /// <summary>Reports how much more data this node has space for (Rule 19).</summary>
+    /// <param name="bytes">The size of the entries that can follow the last one; 0 if the node is full.</param>
+    /// <param name="ampleBytes">The headroom that other nodes need to take over when this one is full.</param>
+    public void SetHeadroom(long bytes, long ampleBytes)
+    {
+        MaxLogOffset = Log.EndOffset + bytes;
+        AmpleHeadroomBytes = ampleBytes;
+    }
+
+    /// <summary>
+    /// Returns the size of the further entries that enough followers have space for (Rule 19);
+    /// <see cref="long.MaxValue"/> if they have no limit, or if this node is not the leader.
+    /// </summary>
+    public long GetQuorumHeadroomBytes() => Leader?.Headroom.GetQuorumBytes() ?? long.MaxValue;
 
     /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
     public void AppliedTo(long index) => Log.AppliedIndex = index;
@@ -345,8 +385,9 @@ public sealed class RaftNode : RaftState
     // Discards old entries to keep the log bounded (Rule 12). Returns whether any were discarded.
     private bool CompactLog()
     {
-        var retainedBytes = Options.Limits.RetainedLogBytes;
-        if (!Log.ShouldCompact(retainedBytes))
+        var retainedBytes = RetainedLogBytes;
+        var isOverSize = Log.ShouldCompact(retainedBytes);
+        if (!isOverSize && FirstIndex > ObsoleteIndex)
         {
             return false;
         }
@@ -355,13 +396,15 @@ public sealed class RaftNode : RaftState
         // with a new snapshot (the Bounded Resources invariant).
         var limit = Math.Min(_snapshots.CompactionLimit, Leader?.CompactionLimit ?? long.MaxValue);
         var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
-        return Log.Compact(retainedBytes, canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit);
+        var upTo = canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit;
+        return (FirstIndex <= ObsoleteIndex && Log.Compact(retainedBytes / 16, Math.Min(upTo, ObsoleteIndex)))
+            || (isOverSize && Log.Compact(retainedBytes, upTo));
     }
 
     // Keeps the entries that are not archived yet, within a bound (the Bounded Resources invariant).
     private long GetArchiveCompactionLimit()
     {
-        var maxBytes = Options.Limits.MaxUnarchivedLogBytes;
+        var maxBytes = Math.Min(Options.Limits.MaxUnarchivedLogBytes, IsDiskLow ? RetainedLogBytes : long.MaxValue);
         return maxBytes > 0 && Log.BytesBetween(ArchivedIndex, LastIndex) <= maxBytes ? ArchivedIndex : long.MaxValue;
     }
 

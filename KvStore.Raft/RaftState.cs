@@ -135,6 +135,12 @@ public abstract class RaftState(
     /// <summary>The approximate size of the entries after <see cref="CommitIndex"/>.</summary>
     public long UncommittedBytes => Log.BytesBetween(CommitIndex, LastIndex);
 
+    /// <summary>
+    /// The size of the further entries that this node has space for (Rule 19); null if it has no limit. Every appended
+    /// entry reduces it until the driver calls <see cref="RaftNode.SetHeadroom"/> again.
+    /// </summary>
+    public long? HeadroomBytes => MaxLogOffset is { } offset ? Math.Max(0, offset - Log.EndOffset) : null;
+
     /// <summary>The index up to which all entries are committed and visible, and may therefore be applied.</summary>
     public long ApplicableIndex => Math.Min(CommitIndex, VisibleIndex);
 
@@ -208,6 +214,12 @@ public abstract class RaftState(
 
     /// <summary>Whether a process pause preceded this step, so that its messages may be old.</summary>
     internal bool WasProcessPaused { get; set; }
+
+    /// <summary>The <see cref="RaftLog.EndOffset"/> at which this node's space is used up; null for none.</summary>
+    internal long? MaxLogOffset { get; set; }
+
+    /// <summary>The headroom from which a follower should lead, if this node has no space left.</summary>
+    internal long AmpleHeadroomBytes { get; set; } = 1;
 
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }

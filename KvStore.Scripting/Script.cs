@@ -29,6 +29,9 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
 
     private static long _cacheBytes;
 
+    /// <summary>Whether a script declares the <c>allow-oom</c> flag. Always false for a library.</summary>
+    public bool AllowsOom { get; private init; }
+
     /// <summary>Returns the compiled form of a script, from the cache if possible.</summary>
     /// <param name="txn">The transaction that is charged for the compilation.</param>
     /// <exception cref="CommandException">The source has a syntax error or an invalid shebang line.</exception>
@@ -82,8 +85,11 @@ internal sealed record Script(string Name, Prototype Code, bool IsReadOnly, bool
     {
         var text = Encoding.Latin1.GetString(source);
         var code = Compile(text);
-        var isReadOnly = ScriptHeader.ParseFlags(text).Contains(ScriptHeader.ReadOnlyFlag);
-        return new Script(ComputeSha1(source), code, isReadOnly, IsLibrary: false);
+        var flags = ScriptHeader.ParseFlags(text);
+        return new Script(ComputeSha1(source), code, flags.Contains(ScriptHeader.ReadOnlyFlag), IsLibrary: false)
+        {
+            AllowsOom = flags.Contains(ScriptHeader.AllowOomFlag),
+        };
     }
 
     private static Script CompileLibrary(ReadOnlySpan<byte> source)

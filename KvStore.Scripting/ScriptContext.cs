@@ -42,6 +42,9 @@ internal sealed class ScriptContext(Transaction txn, ScriptCommandExecutor execu
     /// <summary>Whether write commands are rejected.</summary>
     public bool IsReadOnly { get; set; }
 
+    /// <summary>Whether the script may add data above the quota.</summary>
+    public bool AllowsOom { get; set; }
+
     /// <summary>Whether the script has selected RESP3 replies with <c>redis.setresp</c>.</summary>
     public bool IsResp3 { get; set; }
 

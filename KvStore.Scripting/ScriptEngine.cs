@@ -74,10 +74,12 @@ internal sealed class ScriptEngine
         {
             Globals = functionName is null ? CreateGlobals(("KEYS", keys), ("ARGV", arguments)) : CreateGlobals(),
             IsReadOnly = isReadOnly || script.IsReadOnly,
+            AllowsOom = script.AllowsOom,
         };
 
         context.AllowMemoryFor(request.ByteCount);
         var database = txn.Database;
+        var hadAddedData = txn.HasAddedData;
         Reply reply;
         try
         {
@@ -92,6 +94,11 @@ internal sealed class ScriptEngine
         catch (LuaRuntimeException e)
         {
             reply = CreateErrorReply(e, script, functionName);
+        }
+
+        if (context.AllowsOom)
+        {
+            txn.HasAddedData = hadAddedData;
         }
 
         txn.Select(database); // As in Redis, SELECT in a script lasts until the script ends.
@@ -229,6 +236,7 @@ internal sealed class ScriptEngine
         CommandException.ThrowIf(
             context.IsReadOnly && !isReadOnly, "ERR Can not execute a script with write flag using *_ro command.");
         context.IsReadOnly = isReadOnly;
+        context.AllowsOom = function.Flags.Contains(ScriptHeader.AllowOomFlag);
         return LuaCall.GetResult(_state.CallAsync(function.Callback, [keys, arguments])).FirstOrDefault();
     }
 }

@@ -10,6 +10,9 @@ internal static class ScriptHeader
     /// <summary>The flag that declares that a script or function does not write.</summary>
     public const string ReadOnlyFlag = "no-writes";
 
+    /// <summary>The flag that exempts a script or function from the quota.</summary>
+    public const string AllowOomFlag = "allow-oom";
+
     /// <summary>The error for a name that fails <see cref="IsValidName"/>, without an error code.</summary>
     public const string InvalidNameError =
         "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
@@ -17,11 +20,11 @@ internal static class ScriptHeader
     private const string Shebang = "#!";
 
     /// <summary>
-    /// The flags that Redis accepts. Only <see cref="ReadOnlyFlag"/> has an effect; the others concern server states
-    /// that a node does not have.
+    /// The flags that Redis accepts. Only the first two have an effect; the others concern server states that a node
+    /// does not have.
     /// </summary>
     public static readonly string[] KnownFlags =
-        [ReadOnlyFlag, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+        [ReadOnlyFlag, AllowOomFlag, "allow-stale", "no-cluster", "allow-cross-slot-keys"];
 
     /// <summary>Returns a script's flags. A script without a shebang line has none.</summary>
     /// <exception cref="CommandException">The shebang line is invalid.</exception>

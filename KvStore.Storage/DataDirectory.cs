@@ -5,7 +5,9 @@ namespace KvStore.Storage;
 /// </summary>
 /// <param name="cacheBytes">The memory for the store's caches.</param>
 /// <param name="reservedBytes">The free space below which the cluster stops accepting writes.</param>
-internal sealed class DataDirectory(string path, string nodeId, long cacheBytes, long reservedBytes) : IDataDirectory
+/// <param name="quotaBytes">The limit on the size of the data; null for none.</param>
+internal sealed class DataDirectory(
+    string path, string nodeId, long cacheBytes, long reservedBytes, long? quotaBytes = null) : IDataDirectory
 {
     /// <summary>The folder with the database.</summary>
     public const string DatabaseName = "db";
@@ -35,7 +37,7 @@ internal sealed class DataDirectory(string path, string nodeId, long cacheBytes,
         WaitUntilStoreIsClosed();
         try
         {
-            var store = NodeStore.Open(path, nodeId, cacheBytes, isDamaged);
+            var store = NodeStore.Open(path, nodeId, cacheBytes, isDamaged, quotaBytes);
             _storeClosed = store.Closed;
             return store;
         }

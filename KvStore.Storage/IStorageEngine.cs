@@ -15,6 +15,23 @@ internal interface IStorageEngine : IDisposable
     /// <summary>Completes once the engine is disposed and its last view is released. Thread-safe.</summary>
     Task Closed => Task.CompletedTask;
 
+    /// <summary>Measures the volume and the state machine, without reading any rows. Thread-safe.</summary>
+    /// <param name="state">The column family that holds the state machine.</param>
+    /// <returns>Null if the size of the volume is unknown or unlimited, and no quota can apply.</returns>
+    DiskUsage? MeasureDisk(ColumnFamily state) => null;
+
+    /// <summary>Tells the engine what the latest commit to the state machine did, so it can plan compactions.</summary>
+    /// <param name="writtenBytes">The size of the rows that were written.</param>
+    /// <param name="replacedBytes">The known size of the rows that were deleted or overwritten.</param>
+    void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes)
+    {
+    }
+
+    /// <summary>Sets whether space is so short that the engine should compact even for a small gain.</summary>
+    void SetShortOfSpace(bool isShort)
+    {
+    }
+
     /// <summary>Returns the value of <paramref name="key"/>, or null if the key does not exist.</summary>
     byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> key);
 

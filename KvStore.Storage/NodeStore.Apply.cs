@@ -186,10 +186,15 @@ internal sealed partial class NodeStore
         AppliedIndex = lastIndex;
         _fragments.OnApplied(lastIndex);
         _recentLogRows.RemoveAll(row => row.LastIndex <= lastIndex);
+        var unappliedBytes = UnappliedBytes;
+        var replacedBytes = 0L;
         foreach (var entry in operation.Entries)
         {
             CountUnapplied(entry.Entry, sign: -1);
+            replacedBytes += entry.Entry.ReplacedBytes;
         }
+
+        _engine.OnApplied(_cache.Family, writtenBytes: unappliedBytes - UnappliedBytes, replacedBytes);
 
         // This must follow the commit, because readers check the cache first and the engine second.
         _cache.EndApply(count, trees);

@@ -138,14 +138,20 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="nodeId">The node that must own the store, or null to open it regardless of its owner.</param>
     /// <param name="cacheBytes">The memory for cached rows and for RocksDB's block cache together.</param>
     /// <param name="isDamaged">Whether the store is known to be damaged, and must stay writable regardless.</param>
+    /// <param name="quotaBytes">The node's quota, to which a small store scales its files; null for none.</param>
     /// <exception cref="StorageException">
     /// The store is corrupt, locked, too new, or owned by another node. The message tells the operator what to do.
     /// </exception>
     public static NodeStore Open(
-        string directory, string? nodeId, long cacheBytes = DefaultCacheBytes, bool isDamaged = false)
+        string directory,
+        string? nodeId,
+        long cacheBytes = DefaultCacheBytes,
+        bool isDamaged = false,
+        long? quotaBytes = null)
     {
         var blockCacheBytes = cacheBytes / BlockCacheShare;
-        var engine = new RocksDbEngine(Path.Combine(directory, DataDirectory.DatabaseName), blockCacheBytes, isDamaged);
+        var databasePath = Path.Combine(directory, DataDirectory.DatabaseName);
+        var engine = new RocksDbEngine(databasePath, blockCacheBytes, isDamaged, quotaBytes);
         try
         {
             var archive = new TruncatedEntryArchive(Path.Combine(directory, "cut"));
@@ -162,7 +168,7 @@ internal sealed partial class NodeStore : IDisposable
     /// <param name="random">The source of store and collection IDs. Any thread that runs a transaction uses it.</param>
     /// <param name="archive">Receives truncated entries, or null to discard them.</param>
     /// <param name="cacheBytes">The memory for cached rows.</param>
-    /// <inheritdoc cref="Open(string, string?, long, bool)"/>
+    /// <inheritdoc cref="Open(string, string?, long, bool, long?)"/>
     public static NodeStore Open(
         IStorageEngine engine,
         string? nodeId,
@@ -254,6 +260,12 @@ internal sealed partial class NodeStore : IDisposable
 
         return true;
     }
+
+    /// <inheritdoc cref="IStorageEngine.MeasureDisk"/>
+    public DiskUsage? MeasureDisk() => _engine.MeasureDisk(_cache.Family);
+
+    /// <inheritdoc cref="IStorageEngine.SetShortOfSpace"/>
+    public void SetShortOfSpace(bool isShort) => _engine.SetShortOfSpace(isShort);
 
     /// <summary>Exposes an entry's writes through <see cref="Visible"/>. Does nothing if they are exposed.</summary>
     public void MakeVisible(long index)

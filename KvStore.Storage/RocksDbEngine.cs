@@ -26,15 +26,12 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
 
     // recycle_log_file_num: fsync has no size to update in a recycled WAL file, and takes a third less CPU and time.
     // atomic_flush: otherwise "meta", which rarely fills a write buffer, would keep every WAL file alive.
-    // write_buffer_size: larger buffers mean fewer files but worse memory locality for each insert. The size is random
-    //   so that the nodes do not all flush at once while clients wait for a quorum.
     // level0_slowdown_writes_trigger: RocksDB throttles all column families together, at times to a few KB/s, which
     //   stops the log and with it the heartbeats. A backlog only slows reads, and one compaction takes all of it.
     // memtable_op_scan_flush_trigger: a scan that meets this many deleted rows in the memtable has it flushed.
-    private static readonly string OptionsText = $"""
+    private const string OptionsText = """
         create_if_missing=true; create_missing_column_families=true;
         wal_recovery_mode=kPointInTimeRecovery; recycle_log_file_num=2; atomic_flush=true; paranoid_checks=true;
-        write_buffer_size={Random.Shared.Next(6 << 20, 10 << 20)};
         memtable_prefix_bloom_size_ratio=0.02; memtable_whole_key_filtering=true;
         level0_file_num_compaction_trigger=8; level0_slowdown_writes_trigger=400; level0_stop_writes_trigger=800;
         compression=kLZ4Compression; memtable_op_scan_flush_trigger=20000;
@@ -79,12 +76,14 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
     /// <param name="isDamaged">
     /// Whether to turn compactions off. RocksDB refuses all writes once a compaction has met corrupt data.
     /// </param>
+    /// <param name="quotaBytes">The node's quota, to which a small database scales its files; null for none.</param>
     /// <exception cref="CorruptionException">The database is corrupt.</exception>
     /// <exception cref="DiskFullException">There is no room for the files that opening creates.</exception>
     /// <exception cref="StorageException">The database is open in another process.</exception>
     /// <exception cref="IOException">The directory cannot be used.</exception>
     /// <exception cref="UnauthorizedAccessException">The process has no access to the directory.</exception>
-    public RocksDbEngine(string directory, long blockCacheBytes = 32 << 20, bool isDamaged = false)
+    public RocksDbEngine(
+        string directory, long blockCacheBytes = 32 << 20, bool isDamaged = false, long? quotaBytes = null)
     {
         _ingestDirectory = Path.Combine(directory, "incoming");
         Directory.CreateDirectory(_ingestDirectory);
@@ -97,11 +96,15 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
         RandomAccess.Read(_syncedSequenceFile, MemoryMarshal.AsBytes(new Span<long>(ref syncedSequence)), 0);
 
         _blockCacheBytes = blockCacheBytes;
-        _options = CreateOptions(blockCacheBytes);
+        Volume = new Volume(directory);
+        var budgetBytes = DiskUsage.GetBudgetBytes(Volume.Measure().CapacityBytes, quotaBytes);
+        _options = CreateOptions(blockCacheBytes, budgetBytes);
         rocksdb_options_set_disable_auto_compactions(_options, isDamaged ? 1 : 0);
         nint[] familyOptions = [.. FamilyNames.Select(_ => _options)];
+        familyOptions[(int)ColumnFamily.Log] = CreateLogOptions(_options);
         _db = rocksdb_open_column_families(
             _options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
+        rocksdb_options_destroy(familyOptions[(int)ColumnFamily.Log]);
         _handle = new DatabaseHandle(_db, _families, _options);
         if (ConsumeError(error) is { } message)
         {
@@ -116,6 +119,8 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
             throw new CorruptionException(
                 $"The database in '{directory}' is corrupt: synced writes are missing from its write-ahead log.");
         }
+
+        _reclaimer = isDamaged ? null : new SpaceReclaimer(this, budgetBytes);
     }
 
     public Action<CorruptionException>? OnCorruption { get; set; }
@@ -199,6 +204,7 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
         _mustSyncNextWrite = false;
         rocksdb_write(_db, sync ? SyncedWriteOptions : UnsyncedWriteOptions, ((WriteBatch)batch).Handle, out var error);
         ThrowIfError(error);
+        _reclaimer?.OnRangesDeleted(((WriteBatch)batch).DeletedRanges);
         if (sync)
         {
             var sequence = rocksdb_get_latest_sequence_number(_db);
@@ -214,15 +220,17 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
 
     public void Dispose()
     {
+        _reclaimer?.Dispose();
         _handle.Dispose();
         _syncedSequenceFile.Dispose();
     }
 
-    private static nint CreateOptions(long blockCacheBytes)
+    private static nint CreateOptions(long blockCacheBytes, long budgetBytes)
     {
         var options = rocksdb_options_create();
         var table = $"block_based_table_factory={{block_cache={blockCacheBytes}; filter_policy=bloomfilter:10:false}}";
-        rocksdb_get_options_from_string(options, $"{OptionsText}; {table}", options, out var error);
+        var text = $"{OptionsText}; {FormatSizeOptions(budgetBytes)}; {table}";
+        rocksdb_get_options_from_string(options, text, options, out var error);
         ThrowIfError(error);
         rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);
         var checksums = rocksdb_file_checksum_gen_crc32c_factory_create(); // Of whole files, for the scrub.
@@ -317,14 +325,20 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
     {
         public nint Handle { get; } = rocksdb_writebatch_create();
 
+        public List<DeletedRange>? DeletedRanges { get; private set; }
+
         public void Put(ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
             rocksdb_writebatch_put_cf(Handle, families[(int)family], key, key.Length, value, value.Length);
 
         public void Delete(ColumnFamily family, ReadOnlySpan<byte> key) =>
             rocksdb_writebatch_delete_cf(Handle, families[(int)family], key, key.Length);
 
-        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end) =>
+        public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> from, ReadOnlySpan<byte> end)
+        {
             rocksdb_writebatch_delete_range_cf(Handle, families[(int)family], from, from.Length, end, end.Length);
+            DeletedRanges ??= [];
+            DeletedRanges.Add(new DeletedRange(family, from.ToArray(), end.ToArray()));
+        }
 
         public void Dispose() => rocksdb_writebatch_destroy(Handle);
     }

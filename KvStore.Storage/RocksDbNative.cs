@@ -38,6 +38,41 @@ internal static unsafe partial class RocksDbNative
     public static partial int rocksdb_property_int(nint db, string name, out long value);
 
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial int rocksdb_property_int_cf(nint db, nint family, string name, out long value);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    public static partial string? rocksdb_property_value_cf(nint db, nint family, string name);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_approximate_sizes_cf(
+        nint db,
+        nint family,
+        int count,
+        byte** starts,
+        nint* startLengths,
+        byte** ends,
+        nint* endLengths,
+        out long sizes,
+        out nint error);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_compact_range_cf(
+        nint db, nint family, [In] byte[]? start, nint startLength, [In] byte[]? end, nint endLength);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_disable_manual_compaction(nint db);
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_cancel_all_background_work(nint db, byte wait);
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_flushoptions_create();
+
+    [LibraryImport(Library)]
+    public static partial void rocksdb_flush_cfs(
+        nint db, nint options, [In] nint[] families, int count, out nint error);
+
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     public static partial void rocksdb_get_options_from_string(
         nint options, string text, nint newOptions, out nint error);
 

@@ -5,6 +5,8 @@ namespace KvStore.Cli.Import;
 /// <summary>A connection to the target's leader that retries across failovers. Not thread-safe.</summary>
 internal sealed class TargetConnection(ImportTarget target, CancellationToken cancellationToken) : IDisposable
 {
+    private const string OutOfSpaceError = "OOM ";
+
     private static readonly TimeSpan RetryTimeout = TimeSpan.FromMinutes(1); // An election takes seconds.
     private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(200);
     private static readonly string[] TransientErrors = ["READONLY", "LOADING", "TRYAGAIN", "UNKNOWN", "MASTERDOWN"];
@@ -20,7 +22,7 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
     /// </remarks>
     /// <param name="commandCount">How many commands <paramref name="enqueue"/> adds.</param>
     /// <param name="enqueue">Adds the commands to the client. Called once for each attempt.</param>
-    /// <exception cref="IOException">Every attempt has failed for a minute.</exception>
+    /// <exception cref="IOException">The target is full, or every attempt has failed for a minute.</exception>
     public Reply[] Send(int commandCount, Action<RespClient> enqueue)
     {
         var startedAt = Stopwatch.GetTimestamp();
@@ -31,7 +33,7 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
             try
             {
                 var replies = SendOnce(commandCount, enqueue);
-                var failed = Array.FindIndex(replies, IsTransientError);
+                var failed = Array.FindIndex(replies, reply => IsTransientError(reply) || IsOutOfSpaceError(reply));
                 if (failed < 0)
                 {
                     return replies;
@@ -42,6 +44,12 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
             catch (IOException e)
             {
                 error = e.Message;
+            }
+
+            // Every further key would be refused too, and one that is rebuilt in several commands would be cut short.
+            if (error.StartsWith(OutOfSpaceError, StringComparison.Ordinal))
+            {
+                throw new IOException($"The target {target} is full. Make space, and run the import again: {error}");
             }
 
             _leader?.Dispose();
@@ -56,6 +64,9 @@ internal sealed class TargetConnection(ImportTarget target, CancellationToken ca
     }
 
     public void Dispose() => _leader?.Dispose();
+
+    private static bool IsOutOfSpaceError(Reply reply) =>
+        reply.Kind == ReplyKind.Error && reply.ToText().StartsWith(OutOfSpaceError, StringComparison.Ordinal);
 
     private static bool IsTransientError(Reply reply) => reply.Kind == ReplyKind.Error
         && TransientErrors.Any(code => reply.ToText().StartsWith(code, StringComparison.Ordinal));

@@ -10,6 +10,7 @@ internal sealed record NodeOptions : ReplicaOptions
     private const long BytesPerMb = 1 << 20;
     private const int MinCacheMb = 16;
     private const int MaxCacheMb = 1 << 20;
+    private const int MaxDiskMb = 1_000_000_000;
 
     /// <summary><c>NODES</c>: the ID and address of every node of the cluster, including this one.</summary>
     public required IReadOnlyList<NodeAddress> Addresses { get; init; }
@@ -101,6 +102,8 @@ internal sealed record NodeOptions : ReplicaOptions
             DataDirectory = Path.GetFullPath(settings.GetString("DATA_DIR") ?? Path.Combine("data", nodeId)),
             CacheBytes = BytesPerMb
                 * GetInteger("CACHE_SIZE_MB", MinCacheMb, MaxCacheMb, defaultCacheMb, "the size of the cache in MiB"),
+            QuotaBytes = GetBytes("QUOTA_MB", min: 1, "the limit on the stored data in MiB"),
+            MinFreeDiskBytes = GetBytes("MIN_FREE_DISK_MB", min: 0, "the disk space that stays free, in MiB"),
             ScrubInterval = TimeSpan.FromSeconds(GetInteger(
                 "SCRUB_INTERVAL_SECONDS", 0, int.MaxValue, 86_400, "the time between scrubs, or 0 for no schedule")),
             ScrubBytesPerSecond =
@@ -120,6 +123,9 @@ internal sealed record NodeOptions : ReplicaOptions
         ValidateSyntax(settings);
         settings.ThrowIfInvalid();
         return options;
+
+        long? GetBytes(string name, int min, string description) =>
+            settings.GetString(name) is null ? null : BytesPerMb * GetInteger(name, min, MaxDiskMb, min, description);
 
         int? GetPort(string name, int min, string description) =>
             settings.GetString(name) is null ? null : GetInteger(name, min, ushort.MaxValue, 0, description);

@@ -9,6 +9,15 @@ internal record ReplicaOptions : RaftOptions
     /// </summary>
     public TimeSpan WriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
+    /// <summary><c>QUOTA_MB</c>, in bytes: the limit on the size of the stored data; null for none.</summary>
+    public long? QuotaBytes { get; init; }
+
+    /// <summary>
+    /// <c>MIN_FREE_DISK_MB</c>, in bytes: the free space that new data must leave; null to derive it from the sizes of
+    /// the volume and the data.
+    /// </summary>
+    public long? MinFreeDiskBytes { get; init; }
+
     /// <summary>
     /// <c>SCRUB_INTERVAL_SECONDS</c>: how often a node verifies its files, and how often the nodes compare their state
     /// hashes. With zero, they do so only at an operator's request.

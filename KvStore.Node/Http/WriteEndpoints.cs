@@ -28,14 +28,16 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
             .WithPreconditionHeaders()
             .WithIdempotencyKey()
             .WithSessionToken()
-            .Produces<WriteInfo>();
+            .Produces<WriteInfo>()
+            .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
         app.MapPost("/batch", WriteBatchAsync)
             .WithSummary("Write and delete several keys atomically")
             .WithJsonBody<BatchBody>()
             .WithDatabase()
             .WithIdempotencyKey()
             .WithSessionToken()
-            .Produces<WriteInfo>();
+            .Produces<WriteInfo>()
+            .Produces<ApiProblem>(StatusCodes.Status507InsufficientStorage, ApiProblem.MediaType);
         app.MapDelete("/keys/{key}", DeleteAsync)
             .WithSummary("Delete a key")
             .WithDescription("`DELETE /keys?key_base64=…` deletes a key of any bytes.")
@@ -162,6 +164,9 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
             case WriteResult.Unknown unknown:
                 var position = new LogPosition(unknown.Term, unknown.Index);
                 return WriteProblems.Unknown(unknown, CreateToken(sessionPosition, position));
+
+            case WriteResult.Rejected { IsOutOfSpace: true } rejected:
+                return WriteProblems.OutOfSpace(rejected.Reason);
 
             case WriteResult.Rejected rejected:
                 return WriteProblems.Unavailable(rejected.Reason) with { IsNotLeader = rejected.IsFinal };

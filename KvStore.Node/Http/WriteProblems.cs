@@ -19,6 +19,10 @@ internal static class WriteProblems
     public static ApiProblem Unavailable(string reason) =>
         ApiProblem.Unavailable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };
 
+    /// <summary>Creates the 507 for a write that would exceed the quota.</summary>
+    public static ApiProblem OutOfSpace(string reason) =>
+        new(StatusCodes.Status507InsufficientStorage, $"{reason} Nothing was written.") { Outcome = RejectedOutcome };
+
     /// <summary>Creates a 422 for a write that was rejected and cannot succeed if it is retried unchanged.</summary>
     public static ApiProblem Unprocessable(string reason) =>
         ApiProblem.Unprocessable($"{reason} Nothing was written.") with { Outcome = RejectedOutcome };

@@ -94,6 +94,7 @@ internal sealed record WriteRequest(bool IsBatch, KeyWrite[] Writes)
 
         foreach (var write in Writes)
         {
+            txn.IsAddingData = write.Value is not null;
             if (write.Value is null)
             {
                 txn.Delete(write.Key);

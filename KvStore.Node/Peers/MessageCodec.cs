@@ -261,6 +261,7 @@ internal static class MessageCodec
             IsDiskSlow = response.IsDiskSlow,
             IsDamaged = response.IsDamaged,
             LeaseRequestMs = response.LeaseRequestMs,
+            HeadroomBytesPlusOne = response.HeadroomBytes + 1 ?? 0,
         },
         _ => null,
     };
@@ -303,6 +304,7 @@ internal static class MessageCodec
             HasActiveMajority = fields.HasActiveMajority,
             IsDiskSlow = fields.IsDiskSlow,
             IsDamaged = fields.IsDamaged,
+            HeadroomBytes = fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null,
             LeaseRequestMs = fields.LeaseRequestMs,
         };
 }

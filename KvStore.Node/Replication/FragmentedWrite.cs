@@ -40,7 +40,8 @@ internal sealed class FragmentedWrite(
     /// <summary>The size of the other writes that were logged among the fragments.</summary>
     public long InterleavedBytes { get; set; }
 
-    private int TotalBytes => _rows.Length + _events.Length;
+    /// <summary>The size of all fragments together.</summary>
+    public int TotalBytes => _rows.Length + _events.Length;
 
     /// <summary>Returns whether few enough fragments are on their way for another entry to follow.</summary>
     public bool HasRoom()

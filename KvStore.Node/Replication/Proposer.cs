@@ -20,6 +20,7 @@ internal sealed partial class Proposer(
     CommandExecutor executor,
     PendingWrites writes,
     PendingReads reads,
+    DiskQuota quota,
     ClusterTime clock)
 {
     // The number of failed validations after which a long-running command executes exclusively.
@@ -132,6 +133,7 @@ internal sealed partial class Proposer(
         var batch = new EntryBatch();
         var batchBytes = 0;
         var isLogFull = IsLogFull;
+        var headroomBytes = quota.GetHeadroomBytes();
         while (batchBytes < options.Limits.MaxMessageBytes && clock.Elapsed < deadline)
         {
             // A settings change is proposed on its own, so it cannot follow entries that are still being collected.
@@ -141,7 +143,8 @@ internal sealed partial class Proposer(
                 break;
             }
 
-            switch (CheckAdmission(command, isLogFull) ?? Validate(command))
+            var verdict = CheckAdmission(command, isLogFull) ?? Validate(command);
+            switch (verdict is Verdict.Append ? CheckQuota(command, ref headroomBytes) : verdict)
             {
                 case Verdict.Append when command.UpdateSettings is not null:
                     AppendSettings(command);
@@ -165,6 +168,12 @@ internal sealed partial class Proposer(
                 case Verdict.Offload when !BugInjection.IsActive(InjectedBug.LongRunningCommandNotReexecuted):
                     scheduler.Offload(command, isExclusive: command.ConflictCount >= ConflictsBeforeExclusive);
                     continue;
+                case Verdict.Respond { Result: WriteResult.Rejected { IsOutOfSpace: true } } refusal
+                    when BugInjection.IsActive(InjectedBug.RefusedWriteIsLogged) && _run is null:
+                    batch.Entries.Add(CreateEntry(command, raft.LastIndex + 1 + batch.Entries.Count));
+                    store.Add(batch.Entries[^1]);
+                    Respond(command, refusal);
+                    break;
                 case Verdict.Respond response:
                     Respond(command, response);
                     break;
@@ -241,6 +250,26 @@ internal sealed partial class Proposer(
         }
 
         return null;
+    }
+
+    /// <summary>Rule 19: refuses a validated write that grows the data beyond the headroom.</summary>
+    /// <param name="headroomBytes">What the batch has left of the headroom. An accepted write reduces it.</param>
+    private Verdict CheckQuota(PendingCommand command, ref long headroomBytes)
+    {
+        if (command.Transaction is not { HasAddedData: true } txn)
+        {
+            return Verdict.Append.Instance;
+        }
+
+        // A large write in progress has a claim to its space until it is applied.
+        var bytes = txn.Entry!.DataBytes;
+        if (bytes + (_run?.TotalBytes ?? 0L) < headroomBytes || !txn.GrowsData)
+        {
+            headroomBytes -= bytes;
+            return Verdict.Append.Instance;
+        }
+
+        return new Verdict.Respond(quota.Refuse());
     }
 
     /// <summary>Ensures that a command has been executed against the current log tail, if the loop can.</summary>

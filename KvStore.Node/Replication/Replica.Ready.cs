@@ -56,7 +56,7 @@ internal sealed partial class Replica
             _output.Send(to, message);
         }
 
-        _raft.Advance(fsyncTime, _store.GetCompactionLimit(_options.Limits.RetainedLogBytes));
+        _raft.Advance(fsyncTime, _store.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
         PublishLeaderReads(ready); // The fsync can have advanced the commit index.
         CloseFinishedSnapshots();
     }

@@ -68,7 +68,8 @@ internal sealed partial class Replica
         _writes = new PendingWrites(_raft, Commands, Statistics);
         _reads = new PendingReads(_raft, options.WriteTimeout);
         _scheduler = new CommandScheduler(Commands, Executor, _clock, output);
-        _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, _clock);
+        Quota = new DiskQuota(options, store, _raft, Alarms);
+        _proposer = new Proposer(options, store, _raft, Commands, _scheduler, Executor, _writes, _reads, Quota, _clock);
         _storeState = options.StoreState;
         Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
         Tick();
@@ -87,6 +88,9 @@ internal sealed partial class Replica
 
     /// <summary>The commands that are waiting for the loop.</summary>
     public CommandQueue Commands { get; }
+
+    /// <summary>The node's quota, with its latest measurement of the disk.</summary>
+    public DiskQuota Quota { get; }
 
     /// <summary>The sweeper of expired keys, which the owner of the loop calls periodically.</summary>
     public ExpirationSweeper Expiration { get; }
@@ -230,7 +234,7 @@ internal sealed partial class Replica
         // With a slow disk it is full after every fsync, and the target would never catch up.
         var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !_raft.IsDiskSlow;
         var shouldPropose = batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain);
-        if (shouldPropose)
+        if (shouldPropose && !_raft.IsAwaitingHeadroom)
         {
             _proposer.ProposePending();
         }
@@ -247,7 +251,7 @@ internal sealed partial class Replica
 
         var untilApply = ApplyIfDue();
         var untilStatus = PublishStatusIfDue();
-        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending))
+        if (!_posted.IsEmpty || (shouldPropose && _proposer.HasPending && !_raft.IsAwaitingHeadroom))
         {
             return TimeSpan.Zero;
         }
@@ -297,6 +301,7 @@ internal sealed partial class Replica
     {
         _raft.Tick(Now, _time.GetUtcNow().ToUnixTimeMilliseconds());
         _clock.Offset = _raft.ClockOffset;
+        Quota.MeasureIfDue(Now);
     }
 
     private void Flush()

@@ -62,6 +62,10 @@ internal sealed partial class ReplicationLoop : IDisposable
         metrics.ObserveAvailability(
             () => Status.HasLeader, () => Status.GetFollowerHealth(), () => Status.GetQuorums());
         metrics.ObserveAlarms(Alarms);
+        DirectorySize = new DirectorySize(options.DataDirectory, time);
+        Volume = new Volume(options.DataDirectory);
+        metrics.ObserveDisk(DirectorySize, Volume);
+        metrics.ObserveQuota(() => (Quota.UsedBytes, Quota.LimitBytes), () => QuotaRejections);
         metrics.ObserveCache(() => CacheUsage);
         metrics.CreateExecutionCounters(() => WriteExecutions, () => WriteReexecutions);
         metrics.ObserveRebuilds(() => supervisor.RebuildCount);
@@ -122,6 +126,18 @@ internal sealed partial class ReplicationLoop : IDisposable
 
     /// <inheritdoc cref="NodeStore.CacheUsage"/>
     public CacheUsage CacheUsage => _store.CacheUsage;
+
+    /// <summary>The size of the data directory.</summary>
+    public DirectorySize DirectorySize { get; }
+
+    /// <summary>The volume of the data directory.</summary>
+    public Volume Volume { get; }
+
+    /// <inheritdoc cref="DiskQuota.Status"/>
+    public QuotaStatus Quota => _replica.Quota.Status;
+
+    /// <inheritdoc cref="DiskQuota.RejectionCount"/>
+    public long QuotaRejections => _replica.Quota.RejectionCount;
 
     /// <inheritdoc cref="NodeStore.OnVisible"/>
     public Action<Entry?> OnVisible { set => _store.OnVisible = value; }

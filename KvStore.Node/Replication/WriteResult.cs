@@ -45,6 +45,9 @@ internal abstract record WriteResult
         /// <summary>Whether the cause is that this node is losing its leadership.</summary>
         public bool IsLeadershipInDoubt { get; init; }
 
+        /// <summary>Whether the write would exceed the quota, so that only deletes or more space help.</summary>
+        public bool IsOutOfSpace { get; init; }
+
         /// <summary>Whether the command ran, but what it read could not be confirmed.</summary>
         public bool IsUnconfirmed { get; init; }
     }

@@ -100,6 +100,30 @@ internal sealed class NodeMetrics(IMeterFactory factory)
             alarms.IsActive(kind) ? 1 : 0, new KeyValuePair<string, object?>("kvstore.kind", Alarms.GetName(kind)))),
         description: "1 while the node has raised the alarm of kvstore.kind, otherwise 0.");
 
+    /// <summary>Creates the gauges of the data directory and its volume.</summary>
+    public void ObserveDisk(DirectorySize directory, Volume volume)
+    {
+        _meter.CreateObservableGauge("kvstore.disk.used", directory.GetBytes, "By", "Size of the data directory.");
+        _meter.CreateObservableGauge(
+            "kvstore.disk.available", () => volume.Measure().AvailableBytes, "By", "Free space on the data volume.");
+        _meter.CreateObservableGauge(
+            "kvstore.disk.capacity", () => volume.Measure().CapacityBytes, "By", "Size of the data volume.");
+    }
+
+    /// <summary>Creates the instruments that report on the quota.</summary>
+    public void ObserveQuota(Func<(long UsedBytes, long LimitBytes)> getQuota, Func<long> getRejections)
+    {
+        _meter.CreateObservableGauge(
+            "kvstore.quota.used", () => getQuota().UsedBytes, "By", "Size of the data, without the log and the WAL.");
+        _meter.CreateObservableGauge(
+            "kvstore.quota.limit",
+            () => getQuota().LimitBytes,
+            "By",
+            "Size to which the data can grow, given QUOTA_MB and the free space.");
+        _meter.CreateObservableCounter(
+            "kvstore.quota.rejections", getRejections, "{write}", "Writes that were refused for lack of space.");
+    }
+
     /// <summary>Creates the instruments that report on the node's cache.</summary>
     public void ObserveCache(Func<CacheUsage> getUsage)
     {

@@ -31,12 +31,24 @@ internal sealed partial class Transaction
     private WriteSet<KeyWrite>? _keyWrites;
     private List<ByteString>? _droppedCollectionIds;
     private bool _deletesAll;
+    private long _replacedBytes;
 
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
     public int WriteCount { get; private set; }
 
     /// <summary>The result of <see cref="CreateEntry"/>: null before it is called, or if nothing was written.</summary>
     public Entry? Entry { get; private set; }
+
+    /// <summary>Whether the writes that are made now add data, like those of <c>SET</c> but not <c>LPOP</c>.</summary>
+    public bool IsAddingData { get; set; }
+
+    /// <summary>Whether anything was written while <see cref="IsAddingData"/> was set.</summary>
+    public bool HasAddedData { get; set; }
+
+    /// <summary>
+    /// Whether the quota applies to the transaction (Rule 19): it has added data, and has not deleted all of it again.
+    /// </summary>
+    public bool GrowsData => HasAddedData && !EndsWithDeletionsOnly();
 
     private ReadOnlySpan<KeyWrite> KeyWrites => _keyWrites is null ? default : _keyWrites.Items;
 
@@ -224,6 +236,7 @@ internal sealed partial class Transaction
     public bool TryChargeWrite(int bytes)
     {
         WriteCount++;
+        HasAddedData |= IsAddingData;
         ChargeWrittenBytes(bytes);
         return !IsTooLarge;
     }
@@ -274,6 +287,7 @@ internal sealed partial class Transaction
             Entry?.NewCollections = FindNewCollections();
         }
 
+        Entry?.ReplacedBytes = _replacedBytes;
         if (_deletesAll && _flushedDatabase is { } database)
         {
             Entry!.FlushedDatabase = database;
@@ -304,6 +318,20 @@ internal sealed partial class Transaction
         }
 
         return ByteString.CopyFrom(replaced.WrittenSpan);
+    }
+
+    // Elements need no check, because a change to a collection that survives always writes its key.
+    private bool EndsWithDeletionsOnly()
+    {
+        foreach (ref readonly var write in KeyWrites)
+        {
+            if (!write.Row.IsDeleted)
+            {
+                return false;
+            }
+        }
+
+        return _deletesAll || !KeyWrites.IsEmpty;
     }
 
     private void ChargeWrittenBytes(int bytes)
@@ -430,15 +458,23 @@ internal sealed partial class Transaction
         }
 
         _keyWrites ??= new WriteSet<KeyWrite>(capacity: 1);
-        var replaced = _keyWrites.TryFind(row.Key.Span, out var earlier)
-            ? earlier.Replaced
-            : KeySummary.Of(ReadFromSource(row.Key.Span));
+        var replaced = _keyWrites.TryFind(row.Key.Span, out var earlier) ? earlier.Replaced : Replace(row.Key.Span);
         _keyWrites.Set(new KeyWrite(row, replaced));
         _keyspace?.OnWrite(row.Key, KeySummary.Of(row));
     }
 
+    private KeySummary Replace(ReadOnlySpan<byte> storedKey)
+    {
+        var stored = ReadFromSource(storedKey);
+        _replacedBytes += stored.Value is { } value ? storedKey.Length + value.Length : 0;
+        return KeySummary.Of(stored);
+    }
+
     private void DiscardWrites()
     {
+        IsAddingData = false;
+        HasAddedData = false;
+        _replacedBytes = 0;
         _keyWrites = null;
         _droppedCollectionIds = null;
         _deletesAll = false;

@@ -36,6 +36,8 @@ public sealed class TestNode : IAsyncDisposable
         ["ALLOW_FLUSH"] = "",
         ["NOTIFY_KEYSPACE_EVENTS"] = "",
         ["CACHE_SIZE_MB"] = "",
+        ["QUOTA_MB"] = "",
+        ["MIN_FREE_DISK_MB"] = "",
         ["SCRUB_INTERVAL_SECONDS"] = "",
         ["SCRUB_RATE_MB"] = "",
         ["SOCKETS"] = "",

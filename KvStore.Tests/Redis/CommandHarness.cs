@@ -51,6 +51,9 @@ internal sealed class CommandHarness : IDisposable
     /// <summary>The log entry of the last command, or null if it wrote nothing.</summary>
     public Entry? LastEntry { get; private set; }
 
+    /// <summary>Whether the quota applies to the last command.</summary>
+    public bool GrowsData { get; private set; }
+
     /// <summary>The encoded size of <see cref="LastEntry"/>, or 0 if there is none.</summary>
     public int EntryBytes => LastEntry?.CalculateSize() ?? 0;
 
@@ -236,6 +239,7 @@ internal sealed class CommandHarness : IDisposable
 
         Database = reply.Kind == ReplyKind.Error ? Database : txn.Database;
         Steps = txn.Steps;
+        GrowsData = txn.GrowsData;
         RowsRead = txn.RowsRead;
         RemainingReadBytes = txn.RemainingReadBytes;
         RowsLoaded = CacheUsage.RowsLoaded - rowsLoadedBefore;

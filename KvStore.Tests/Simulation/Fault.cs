@@ -79,4 +79,7 @@ internal enum Fault
 
     /// <summary>The backup target is down or slow, fails requests, or garbles objects.</summary>
     BackupTarget,
+
+    /// <summary>Other programs leave some disks little more than their reserve, so that the quota applies.</summary>
+    LowDiskSpace,
 }

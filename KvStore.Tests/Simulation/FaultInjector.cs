@@ -26,6 +26,7 @@ internal sealed class FaultInjector(World world)
         new(Fault.LeaderChange, Weight: 2, OperatorActions.ChangePreferredLeader),
         new(Fault.SilentDivergence, Weight: 1, Divergences.Inject),
         new(Fault.BackupTarget, Weight: 3, BackupWorkload.DisturbStorage),
+        new(Fault.LowDiskSpace, Weight: 2, SpaceFaults.ReduceFreeSpace),
         new(Fault.MessageLoss, FaultKind.Continuous, NetworkFaults.LoseMessages),
         new(Fault.MessageDuplication, FaultKind.Continuous, NetworkFaults.DuplicateMessages),
         new(Fault.InterruptedSnapshots, FaultKind.Continuous, MachineFaults.InterruptSnapshotTransfers),

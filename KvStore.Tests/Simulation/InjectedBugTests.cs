@@ -11,7 +11,7 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
 {
     private const string GuaranteePattern = "^(Election Safety|Log Matching|Leader Completeness|Durability|Write Quorum"
         + "|Accurate Outcomes|Linearizability|Isolation|Convergence|Expiration Accuracy|Availability"
-        + "|Recoverability|Watch Consistency|Blocking):";
+        + "|Recoverability|Bounded Resources|Watch Consistency|Blocking):";
 
     private const string LeaderIsolated = "leader | follower1 follower2 follower3 follower4 follower5";
     private const string LeaderWithOneFollower = "leader follower1 | follower2 follower3 follower4 follower5";
@@ -63,6 +63,8 @@ public sealed class InjectedBugTests(ITestOutputHelper output)
         [InjectedBug.PlaceholderAcceptsEntries] = RebuildTests.WriteWhileAnUnopenableStoreMustBeKept,
         [InjectedBug.RebuildingStoreServesReads] = cluster => RebuildTests.DamageStore(cluster, "follower1"),
         [InjectedBug.IgnoresFullDisk] = RebuildTests.WriteWhileAFollowersDiskIsFull,
+        [InjectedBug.RefusedWriteIsLogged] = QuotaScenarioTests.WriteToFullCluster,
+        [InjectedBug.QuotaIgnoresFollowers] = QuotaScenarioTests.SendBurstToSmallFollowers,
     };
 
     public static TheoryData<InjectedBug> Bugs =>

@@ -58,6 +58,9 @@ internal sealed class MemoryEngine(MemoryDisk disk) : IStorageEngine
     }
 
     /// <inheritdoc />
+    public DiskUsage? MeasureDisk(ColumnFamily state) => disk.Volume?.Measure(disk, state);
+
+    /// <inheritdoc />
     public IStorageBatch CreateBatch() => new Batch();
 
     /// <inheritdoc />

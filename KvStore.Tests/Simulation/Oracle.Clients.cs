@@ -176,6 +176,15 @@ internal sealed partial class Oracle
 
                 CheckNeverLogged(command);
                 break;
+            case WriteResult.Rejected { IsOutOfSpace: true }:
+                world.Count("write refused by quota");
+                if (!command.AddsData)
+                {
+                    Fail($"Availability: the quota refused command {command.Id}, which adds no data.");
+                }
+
+                CheckNeverLogged(command);
+                break;
             case WriteResult.Rejected or WriteResult.NotLeader:
             case WriteResult.IdempotencyConflict or WriteResult.SessionLost:
                 CheckNeverLogged(command);

@@ -45,6 +45,9 @@ internal sealed record SimulatedCommand(
 
     public bool DeletesAll => Operations is [(_, KeyOperation.DeleteAll)];
 
+    /// <summary>Whether the quota may refuse the command.</summary>
+    public bool AddsData => Operations.Any(operation => IsAddition(operation.Operation));
+
     /// <summary>Creates the same write without the recorded results.</summary>
     public SimulatedCommand CreateRetry() => this with { Reads = null };
 
@@ -62,6 +65,10 @@ internal sealed record SimulatedCommand(
             RequiresCommit = RequiresCommit,
             AllowsLeaseRead = RequiresCommit, // Like a Redis command.
         };
+
+    private static bool IsAddition(KeyOperation operation) => operation
+        is KeyOperation.Put or KeyOperation.PutIfExists or KeyOperation.PutIfAbsent or KeyOperation.Increment
+        or KeyOperation.Push or KeyOperation.SetField or KeyOperation.ChangeScores;
 
     private static string GetMoveTarget(string source)
     {
@@ -102,6 +109,7 @@ internal sealed record SimulatedCommand(
     private void ExecuteOperation(Transaction txn, string key, KeyOperation operation)
     {
         var keyBytes = KeyName.Select(txn, key);
+        txn.IsAddingData = IsAddition(operation);
         string? current = null;
         if (operation is not
             (KeyOperation.Put or KeyOperation.DeleteAll or KeyOperation.SwapDatabase or KeyOperation.FlushDatabase))

@@ -28,6 +28,7 @@ public sealed class SimulationTests(ITestOutputHelper output)
         "lease read waits for commit",
         "lease read waits for round",
         "success without commit",
+        "write refused by quota",
         "expired key read",
         "expired key deleted",
         "elements read",

@@ -27,7 +27,8 @@ internal class DataCommand : ExecutableCommand
     /// <summary>Declares a command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
         string name, int arity, CommandFlags flags, AclCategories categories, KeySpec keys, DataHandler handler)
-        : base(name, arity, flags, categories, keys) => Handler = WithFlushAndErrorReplies(handler);
+        : base(name, arity, flags, categories, keys) =>
+        Handler = WithFlushAndErrorReplies(handler, Has(CommandFlags.DenyOom));
 
     /// <summary>Declares a container command. See <see cref="Command"/> for the parameters.</summary>
     public DataCommand(
@@ -38,7 +39,8 @@ internal class DataCommand : ExecutableCommand
         KeySpec keys,
         Subcommand<DataHandler>[] subcommands)
         : base(name, arity, flags, categories, keys, subcommands) =>
-        Handler = WithFlushAndErrorReplies((txn, request) => SelectHandler<DataHandler>(request)(txn, request));
+        Handler = WithFlushAndErrorReplies(
+            (txn, request) => SelectHandler<DataHandler>(request)(txn, request), Has(CommandFlags.DenyOom));
 
     /// <summary>The declared handler, wrapped by <see cref="WithFlushAndErrorReplies"/>.</summary>
     public DataHandler Handler { get; }
@@ -49,10 +51,12 @@ internal class DataCommand : ExecutableCommand
     /// modified; without it, those changes would be incomplete. After a failure, it turns the exception into an error
     /// reply, so that the other commands of a <c>MULTI</c> still take effect.
     /// </summary>
-    public static DataHandler WithFlushAndErrorReplies(DataHandler handler) => (txn, request) =>
+    /// <param name="addsData">The <see cref="Transaction.IsAddingData"/> with which the handler starts.</param>
+    public static DataHandler WithFlushAndErrorReplies(DataHandler handler, bool addsData = false) => (txn, request) =>
     {
         try
         {
+            txn.IsAddingData = addsData;
             var reply = handler(txn, request);
             txn.FlushCollections();
             return reply;

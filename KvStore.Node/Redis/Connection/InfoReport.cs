@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using KvStore.Node.Listeners;
 using KvStore.Node.Redis.Monitoring;
 using KvStore.Node.Redis.PubSub;
+using KvStore.Node.Telemetry;
 using KvStore.Resp;
 using KvStore.Storage;
 using KvStore.Storage.Transactions;
@@ -24,6 +25,7 @@ internal sealed class InfoReport(RedisListener listener)
         AppendSection("Clients", GetClientsSection);
         AppendSection("Memory", GetMemorySection);
         AppendSection("Cache", GetCacheSection);
+        AppendSection("Disk", GetDiskSection);
         AppendSection("Persistence", GetPersistenceSection);
         AppendSection("Stats", GetStatsSection);
         AppendSection("Replication", () => ReplicationView.GetInfoSection(connection));
@@ -156,6 +158,23 @@ internal sealed class InfoReport(RedisListener listener)
             $"cache_hits:{cache.Hits}",
             $"cache_misses:{cache.Misses}",
             $"cache_evictions:{cache.Evictions}",
+        ];
+    }
+
+    // Redis has no such section. Its maxmemory stays 0, because tools compare that with used_memory.
+    private IEnumerable<string> GetDiskSection()
+    {
+        var quota = listener.Loop.Quota;
+        var volume = listener.Loop.Volume.Measure();
+        return
+        [
+            .. FormatSize("quota_used", quota.UsedBytes),
+            .. FormatSize("quota_limit", quota.LimitBytes),
+            .. FormatSize("disk_used", listener.Loop.DirectorySize.GetBytes()),
+            .. FormatSize("disk_capacity", volume.CapacityBytes),
+            .. FormatSize("disk_available", volume.AvailableBytes),
+            $"quota_exceeded:{(listener.Loop.Alarms.IsActive(AlarmKind.Quota) ? 1 : 0)}",
+            $"quota_rejections:{listener.Loop.QuotaRejections}",
         ];
     }
 

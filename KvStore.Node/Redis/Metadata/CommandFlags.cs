@@ -15,7 +15,10 @@ internal enum CommandFlags
     /// <summary>The command reads keys and modifies nothing.</summary>
     ReadOnly = 1 << 1,
 
-    /// <summary>Redis rejects the command when it is out of memory. KvStore only reports the flag.</summary>
+    /// <summary>
+    /// The command adds data, so the quota applies to it. A handler can exempt a case that adds none by clearing
+    /// <c>Transaction.IsAddingData</c>.
+    /// </summary>
     DenyOom = 1 << 2,
 
     /// <summary>The command is administrative. Implies @admin, @dangerous and <see cref="SkipMonitor"/>.</summary>

@@ -137,6 +137,9 @@ internal static class ListPopCommands
             return Reply.Null;
         }
 
+        // Unlike in Redis, a move works above the quota, so that the workers of a reliable queue can drain it.
+        txn.IsAddingData = false;
+
         // A rotation must use one RedisList for both ends, because each instance has its own copy of the metadata.
         var isRotation = request[1].Span.SequenceEqual(request[2].Span);
         var destination = isRotation ? source : RedisList.FindOrCreate(txn, request[2]);

@@ -28,7 +28,7 @@ internal static class StringCommands
         new("msetnx", arity: -3, Write | DenyOom, AclCategories.String,
             KeySpec.Range(1, -1, KeyAccess.Write) with { Step = 2 }, MSetNx),
         new("getset", arity: 3, Write | DenyOom | Fast, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), GetSet),
-        new("getdel", arity: 2, Write | DenyOom | Fast, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), GetDel),
+        new("getdel", arity: 2, Write | Fast, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), GetDel),
         new("getex", arity: -2, Write | Fast, AclCategories.String, KeySpec.One(KeyAccess.ReadWrite), GetEx),
         new("append", arity: 3, Write | DenyOom | Fast, AclCategories.String, KeySpec.One(KeyAccess.Write), Append),
         new("setrange", arity: 4, Write | DenyOom, AclCategories.String, KeySpec.One(KeyAccess.Write), SetRange),

@@ -1,0 +1,156 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Node.Replication;
+
+/// <summary>
+/// The quota (Rule 19 in docs/replication.md). On every node, it turns measurements of the disk into the headroom that
+/// Raft reports to the leader. On the leader, it decides whether a write may grow the data. Used only on the
+/// replication loop, except where documented.
+/// </summary>
+internal sealed class DiskQuota(ReplicaOptions options, NodeStore store, RaftNode raft, Alarms alarms)
+{
+    /// <summary>The most free space that is reserved unless <c>MIN_FREE_DISK_MB</c> is set.</summary>
+    public const long MaxReserveBytes = 1024 * BytesPerMb;
+
+    private const long BytesPerMb = 1 << 20;
+
+    // An entry is stored twice: in the log and in the state machine.
+    private const int DiskBytesPerEntryByte = 2;
+
+    // The default reserve has space for the WAL files and the log, and for a compaction, which can rewrite all data.
+    private const long BaseReserveBytes = 128 * BytesPerMb;
+
+    private const string Remedy = "Reads and deletes still work.";
+
+    private static readonly TimeSpan MeasurementInterval = TimeSpan.FromMilliseconds(250);
+
+    private readonly LogTrimmer _logTrimmer = new(raft);
+    private TimeSpan _nextMeasurementAt;
+    private long _remeasureBelowBytes;
+    private string? _shortage; // Why this node is full; null if it is not.
+    private long _rejectionCount;
+    private volatile QuotaStatus _status = new(UsedBytes: 0, LimitBytes: 0);
+
+    /// <summary>The latest measurement; zeros while the node has no usable store. Thread-safe.</summary>
+    public QuotaStatus Status => _status;
+
+    /// <summary>The number of writes that this node has refused for lack of space. Thread-safe.</summary>
+    public long RejectionCount => Volatile.Read(ref _rejectionCount);
+
+    /// <inheritdoc cref="LogTrimmer.IsTrimming"/>
+    public bool IsTrimmingLog => _logTrimmer.IsTrimming;
+
+    /// <summary>
+    /// Measures the disk at intervals, and whenever a sixteenth of the headroom has been used. Other nodes can share
+    /// the volume, and fill it with the same writes.
+    /// </summary>
+    public void MeasureIfDue(TimeSpan now)
+    {
+        if (now < _nextMeasurementAt && !(raft.HeadroomBytes < _remeasureBelowBytes))
+        {
+            return;
+        }
+
+        _nextMeasurementAt = now + MeasurementInterval;
+        if (store.MeasureDisk() is { } usage)
+        {
+            UpdateHeadroom(usage);
+            _logTrimmer.Update(usage, options.QuotaBytes, now);
+        }
+
+        UpdateAlarm();
+    }
+
+    /// <summary>On the leader, returns the size of the further entries that it and a quorum have space for.</summary>
+    public long GetHeadroomBytes()
+    {
+        var ownBytes = raft.HeadroomBytes ?? long.MaxValue;
+        return BugInjection.IsActive(InjectedBug.QuotaIgnoresFollowers)
+            ? ownBytes
+            : Math.Min(ownBytes, raft.GetQuorumHeadroomBytes());
+    }
+
+    /// <summary>Counts a write that does not fit into <see cref="GetHeadroomBytes"/>, and returns its result.</summary>
+    public WriteResult.Rejected Refuse()
+    {
+        Volatile.Write(ref _rejectionCount, _rejectionCount + 1);
+        var reason = _shortage ?? DescribeQuorumShortage()
+            ?? $"The write is larger than the space that is left. {Remedy} Delete data, or add space.";
+        return new WriteResult.Rejected(reason) { IsOutOfSpace = true };
+    }
+
+    private void UpdateHeadroom(DiskUsage usage)
+    {
+        var usedBytes = usage.StateBytes + store.UnappliedBytes;
+        var baseReserveBytes = Math.Min(usage.CapacityBytes / 4, BaseReserveBytes);
+        var reserveBytes = options.MinFreeDiskBytes
+            ?? Math.Min(usage.CapacityBytes / 4, Math.Min(BaseReserveBytes + usedBytes, MaxReserveBytes));
+        var spareBytes = usage.AvailableBytes - reserveBytes - store.UnappliedBytes;
+        var disk = new Limit(spareBytes / DiskBytesPerEntryByte, MarginBytes: baseReserveBytes / 32);
+        var quota = options.QuotaBytes is { } quotaBytes
+            ? new Limit(quotaBytes - usedBytes, Math.Max(quotaBytes / 100, Math.Min(quotaBytes / 16, 2 * BytesPerMb)))
+            : disk;
+
+        // A node is full one margin before its limit, and stays so until it has two, so that it does not alternate.
+        var margins = _shortage is null ? 1 : 2;
+        if (disk.IsWithin(margins))
+        {
+            _shortage = $"The disk of {options.NodeId} is nearly full: {usage.AvailableBytes / BytesPerMb} MiB are "
+                + $"free, and {reserveBytes / BytesPerMb} MiB must stay free (MIN_FREE_DISK_MB). {Remedy} "
+                + "Delete data, or enlarge the volume.";
+        }
+        else if (quota.IsWithin(margins))
+        {
+            _shortage = $"The data on {options.NodeId} has reached the quota of {options.QuotaBytes / BytesPerMb} MiB. "
+                + $"{Remedy} Delete data, or raise QUOTA_MB.";
+        }
+        else
+        {
+            _shortage = null;
+        }
+
+        var headroomBytes = _shortage is null ? Math.Min(disk.HeadroomBytes, quota.HeadroomBytes) : 0;
+        var ampleBytes = Math.Clamp(usedBytes / 4, 1, MaxReserveBytes) + quota.MarginBytes;
+        raft.SetHeadroom(headroomBytes, ampleBytes);
+        raft.IsDiskLow = disk.IsWithin(margins: 3);
+        store.SetShortOfSpace(raft.IsDiskLow || quota.IsWithin(margins: 3));
+        _remeasureBelowBytes = headroomBytes - (headroomBytes / 16);
+
+        var diskLimitBytes = usedBytes + Math.Clamp(spareBytes, 0, long.MaxValue - usedBytes);
+        _status = new QuotaStatus(usedBytes, Math.Min(diskLimitBytes, options.QuotaBytes ?? long.MaxValue));
+    }
+
+    private void UpdateAlarm()
+    {
+        if ((_shortage ?? DescribeQuorumShortage()) is { } message)
+        {
+            alarms.Raise(AlarmKind.Quota, message);
+        }
+        else if (alarms.IsActive(AlarmKind.Quota))
+        {
+            alarms.Clear(AlarmKind.Quota);
+        }
+    }
+
+    private string? DescribeQuorumShortage()
+    {
+        if (raft.GetQuorumHeadroomBytes() > 0)
+        {
+            return null;
+        }
+
+        var full = raft.Followers!.Where(static follower => follower.IsFull).Select(follower => follower.Peer.Id);
+        return string.Join(", ", full) is { Length: > 0 } names
+            ? $"Too few followers have space for more data: {names} reached the quota or the end of the disk. "
+                + $"{Remedy} Delete data, or add space."
+            : null;
+    }
+
+    /// <param name="HeadroomBytes">The size of the entries that still fit below the limit.</param>
+    private readonly record struct Limit(long HeadroomBytes, long MarginBytes)
+    {
+        public bool IsWithin(int margins) => HeadroomBytes <= margins * MarginBytes;
+    }
+}

@@ -1,0 +1,20 @@
+namespace KvStore.Storage;
+
+/// <summary>A measurement of a store and of the volume that holds it.</summary>
+/// <param name="CapacityBytes">The size of the volume.</param>
+/// <param name="AvailableBytes">How much more this process can write to the volume.</param>
+/// <param name="StateBytes">
+/// The size of the state machine as it is stored: compressed, and with the deleted rows that still await compaction.
+/// </param>
+internal readonly record struct DiskUsage(long CapacityBytes, long AvailableBytes, long StateBytes)
+{
+    private const long MaxBudgetBytes = 4L << 30;
+
+    /// <summary>
+    /// Returns the size to which buffers, files and the log are scaled, so that they leave most of a small volume or
+    /// quota to the data. From 4 GiB on, they have their full sizes.
+    /// </summary>
+    /// <param name="quotaBytes">The limit on <see cref="StateBytes"/>; null for none.</param>
+    public static long GetBudgetBytes(long capacityBytes, long? quotaBytes) =>
+        Math.Min(Math.Min(capacityBytes, MaxBudgetBytes), 2 * quotaBytes ?? long.MaxValue);
+}

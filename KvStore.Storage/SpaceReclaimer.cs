@@ -1,0 +1,270 @@
+namespace KvStore.Storage;
+
+/// <summary>
+/// Returns the space of deleted and overwritten rows to the file system, on a thread of its own. RocksDB compacts only
+/// under the pressure of new writes, so after a large delete a quiet node would otherwise keep that space forever.
+/// </summary>
+/// <remarks>
+/// The garbage is estimated without reading rows: from the sizes that log entries report for replaced keys, from the
+/// number of tombstones, and from the size of the files under range tombstones. <see cref="CompactionPolicy"/> decides
+/// whether it is worth a compaction.
+/// </remarks>
+internal sealed class SpaceReclaimer : IDisposable
+{
+    // A deleted range of this size is compacted on its own, however large the rest of the database is.
+    private const long LargeRangeBytes = 64 << 20;
+
+    // The sizes of the ranges that an earlier process deleted are unknown. A family up to this size is compacted then.
+    private const long MaxBytesCompactedAtStart = 1 << 30;
+
+    // While writes continue, compactions take at most 5 % of the time.
+    private const int RestFactor = 20;
+
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(2);
+
+    private readonly RocksDbEngine _engine;
+    private readonly long _budgetBytes;
+    private readonly Garbage[] _families;
+    private readonly ManualResetEventSlim _stopping = new();
+    private readonly Thread _thread;
+    private long _restEndsAtMs;
+    private bool _hasLargeWalFiles;
+    private volatile bool _isShortOfSpace;
+
+    /// <param name="budgetBytes">See <see cref="DiskUsage.GetBudgetBytes"/>.</param>
+    public SpaceReclaimer(RocksDbEngine engine, long budgetBytes)
+    {
+        _engine = engine;
+        _budgetBytes = budgetBytes;
+        var minGarbageBytes = Math.Min(4 << 20, budgetBytes / 100);
+        _families = [new(ColumnFamily.StateA, minGarbageBytes), new(ColumnFamily.StateB, minGarbageBytes)];
+        _thread = new Thread(Run) { Name = "Space reclaimer", IsBackground = true };
+        _thread.UnsafeStart();
+    }
+
+    /// <summary>Whether space is so short that a small gain justifies a compaction. Thread-safe.</summary>
+    public bool IsShortOfSpace
+    {
+        get => _isShortOfSpace;
+        set => _isShortOfSpace = value;
+    }
+
+    /// <inheritdoc cref="IStorageEngine.OnApplied"/>
+    public void OnApplied(ColumnFamily state, long writtenBytes, long replacedBytes)
+    {
+        var garbage = _families[state - ColumnFamily.StateA];
+        Interlocked.Add(ref garbage.NewWrittenBytes, writtenBytes);
+        Interlocked.Add(ref garbage.NewReplacedBytes, replacedBytes);
+    }
+
+    /// <summary>Records the range tombstones of a committed batch, if it has any. Thread-safe.</summary>
+    public void OnRangesDeleted(List<DeletedRange>? ranges)
+    {
+        for (var i = 0; i < ranges?.Count; i++)
+        {
+            if (ranges[i].Family is ColumnFamily.StateA or ColumnFamily.StateB)
+            {
+                _families[ranges[i].Family - ColumnFamily.StateA].Add(ranges[i]);
+            }
+        }
+    }
+
+    /// <summary>Interrupts a compaction in progress, and waits for the thread.</summary>
+    public void Dispose()
+    {
+        if (!_stopping.IsSet)
+        {
+            _stopping.Set();
+            _engine.CancelBackgroundWork();
+            _thread.Join();
+            _stopping.Dispose();
+        }
+    }
+
+    private void Run()
+    {
+        while (!_stopping.Wait(CheckInterval))
+        {
+            try
+            {
+                var writtenBytes = _families.Sum(static garbage => Volatile.Read(ref garbage.NewWrittenBytes));
+                var isBusy = writtenBytes >= CompactionPolicy.BusyBytes;
+                Array.ForEach(_families, garbage => Check(garbage, isBusy));
+                if (_hasLargeWalFiles && !isBusy)
+                {
+                    _hasLargeWalFiles = false;
+                    _engine.ShrinkWalFiles();
+                }
+            }
+            catch (StorageException)
+            {
+                // RocksDB keeps a background error and fails the next commit with it, which the node then handles.
+            }
+        }
+    }
+
+    private void Check(Garbage garbage, bool isBusy)
+    {
+        var family = garbage.Family;
+        var writtenBytes = Interlocked.Exchange(ref garbage.NewWrittenBytes, 0);
+        garbage.ReplacedBytes += Interlocked.Exchange(ref garbage.NewReplacedBytes, 0);
+        var hasNewRanges = MeasureRanges(garbage);
+        var isShortOfSpace = IsShortOfSpace;
+        if (isShortOfSpace && HasSpaceToRewrite(_engine.GetMemtableBytes(family)))
+        {
+            FlushIfWorthwhile(family, hasChanged: writtenBytes > 0 || hasNewRanges);
+        }
+
+        var fileBytes = _engine.GetFileBytes(family);
+        if (writtenBytes > 0 || hasNewRanges || garbage.TombstoneBytes is null)
+        {
+            MeasureTombstones(garbage, fileBytes);
+        }
+
+        // A deleted key counts in both of the first two estimates.
+        var garbageBytes = Math.Max(garbage.ReplacedBytes, garbage.TombstoneBytes ?? 0) + garbage.RangeBytes;
+        var isDue = garbage.Policy.Check(fileBytes, garbageBytes, writtenBytes, isShortOfSpace);
+        var isResting = isBusy && !isShortOfSpace && Environment.TickCount64 < _restEndsAtMs;
+        if ((isDue || garbage.LargeRanges.Count > 0) && !isResting && HasSpaceToRewrite(fileBytes - garbageBytes))
+        {
+            Compact(garbage, isWholeFamily: isDue);
+        }
+    }
+
+    // The quota counts a memtable at its full size, and a flush compresses it and drops its garbage.
+    private void FlushIfWorthwhile(ColumnFamily family, bool hasChanged)
+    {
+        if (hasChanged && _engine.GetMemtableBytes(family) >= _engine.GetFileBytes(family) / 100)
+        {
+            _engine.Flush();
+        }
+    }
+
+    // A compaction that fills the disk would stop the node. RocksDB splits a large one into steps of limited size.
+    private bool HasSpaceToRewrite(long liveBytes) =>
+        _engine.Volume.Measure().AvailableBytes > Math.Clamp(liveBytes, 0, _budgetBytes / 8) + (_budgetBytes / 200);
+
+    private bool MeasureRanges(Garbage garbage)
+    {
+        var (ranges, totalCount) = garbage.DequeueRanges();
+        var smallBytes = 0L;
+        foreach (var range in ranges)
+        {
+            var bytes = _engine.GetFileBytes(range);
+            if (bytes >= LargeRangeBytes)
+            {
+                garbage.LargeRanges.Add((range, bytes));
+                garbage.RangeBytes += bytes;
+            }
+            else
+            {
+                smallBytes += bytes;
+            }
+        }
+
+        garbage.RangeBytes += totalCount == 0 ? 0 : smallBytes / ranges.Count * totalCount;
+        return totalCount > 0;
+    }
+
+    // Each tombstone is taken to delete a value of average size.
+    private void MeasureTombstones(Garbage garbage, long fileBytes)
+    {
+        var (values, tombstones, rangeTombstones) = _engine.CountRows(garbage.Family);
+        if (garbage.TombstoneBytes is null && rangeTombstones > 0 && fileBytes <= MaxBytesCompactedAtStart)
+        {
+            garbage.RangeBytes = fileBytes;
+        }
+
+        garbage.IdleTombstones = Math.Min(garbage.IdleTombstones, tombstones);
+        var share = (double)(tombstones - garbage.IdleTombstones) / Math.Max(1, values);
+        garbage.TombstoneBytes = (long)(Math.Min(1, share) * fileBytes);
+    }
+
+    private void Compact(Garbage garbage, bool isWholeFamily)
+    {
+        var startedAtMs = Environment.TickCount64;
+        _engine.Flush();
+        if (isWholeFamily)
+        {
+            _engine.Compact(garbage.Family);
+            garbage.Policy.OnCompacted();
+            garbage.ReplacedBytes = 0;
+            garbage.TombstoneBytes = 0;
+            garbage.RangeBytes = 0;
+
+            // Tombstones of writes that arrived meanwhile are not idle, so their number must stay in the estimate.
+            var hasChanged = Volatile.Read(ref garbage.NewWrittenBytes) > 0;
+            garbage.IdleTombstones = hasChanged ? 0 : _engine.CountRows(garbage.Family).Tombstones;
+        }
+        else
+        {
+            foreach (var (range, bytes) in garbage.LargeRanges)
+            {
+                _engine.Compact(garbage.Family, range);
+                garbage.RangeBytes -= bytes;
+            }
+        }
+
+        garbage.LargeRanges.Clear();
+        _hasLargeWalFiles = true;
+        var endedAtMs = Environment.TickCount64;
+        _restEndsAtMs = endedAtMs + (RestFactor * (endedAtMs - startedAtMs));
+    }
+
+    /// <summary>What is known about the garbage in one column family since its last compaction.</summary>
+    private sealed class Garbage(ColumnFamily family, long minGarbageBytes)
+    {
+        // The replication loop adds to these two, and each check takes their values.
+        public long NewWrittenBytes;
+        public long NewReplacedBytes;
+
+        // Of further ranges, only the number is kept.
+        private const int MaxQueuedRanges = 10_000;
+
+        private readonly Lock _lock = new();
+        private List<DeletedRange> _ranges = [];
+        private long _rangeCount;
+
+        public ColumnFamily Family => family;
+
+        public CompactionPolicy Policy { get; } = new(minGarbageBytes);
+
+        /// <summary>The size of the deleted and overwritten keys, before compression.</summary>
+        public long ReplacedBytes { get; set; }
+
+        /// <summary>The size of the rows under tombstones; null before the first check.</summary>
+        public long? TombstoneBytes { get; set; }
+
+        /// <summary>The tombstones that the last compaction left in place, which delete nothing.</summary>
+        public long IdleTombstones { get; set; }
+
+        /// <summary>The size of the rows under range tombstones, including <see cref="LargeRanges"/>.</summary>
+        public long RangeBytes { get; set; }
+
+        public List<(DeletedRange Range, long Bytes)> LargeRanges { get; } = [];
+
+        /// <summary>Queues a range for the next check. Thread-safe.</summary>
+        public void Add(DeletedRange range)
+        {
+            lock (_lock)
+            {
+                if (++_rangeCount <= MaxQueuedRanges)
+                {
+                    _ranges.Add(range);
+                }
+            }
+        }
+
+        /// <summary>Returns the queued ranges, and how many were deleted in all.</summary>
+        public (List<DeletedRange> Ranges, long TotalCount) DequeueRanges()
+        {
+            lock (_lock)
+            {
+                var queued = (_ranges, _rangeCount);
+                _ranges = [];
+                _rangeCount = 0;
+                return queued;
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Storage;
+
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests Rule 19 on a simulated cluster of six nodes with a write quorum of 2.</summary>
+public sealed class QuotaScenarioTests
+{
+    private static readonly SimulatedVolume Full = SimulatedVolume.Large.Fill(spareBytes: 0);
+
+    private readonly Scenario _cluster = new();
+    private ulong _lastId = 1_000;
+
+    [Fact]
+    public void A_full_cluster_refuses_only_growth_and_resumes_by_itself()
+    {
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
+        SetVolumes(_cluster, Full);
+
+        AssertRefused(Run(KeyOperation.Put));
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Delete));
+        Assert.All(_cluster.World.Machines, machine => Assert.True(HasAlarm(machine)));
+        Assert.Equal("leader", _cluster.Leader);
+
+        SetVolumes(_cluster, SimulatedVolume.Large);
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
+        Assert.All(_cluster.World.Machines, machine => Assert.False(HasAlarm(machine)));
+    }
+
+    [Fact]
+    public void A_retry_of_a_stored_write_succeeds_in_a_full_cluster()
+    {
+        var command = CreateCommand(KeyOperation.Put) with { IsIdempotent = true };
+        Run(command);
+        SetVolumes(_cluster, Full);
+
+        Assert.True(Assert.IsType<WriteResult.Success>(Run(command.CreateRetry())).IsDuplicate);
+    }
+
+    [Fact]
+    public void Writes_continue_while_the_nodes_with_space_can_elect_a_leader()
+    {
+        SetVolumes(_cluster, Full, "follower1", "follower2");
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
+        Assert.False(HasAlarm(_cluster.World.Leader!));
+
+        SetVolumes(_cluster, Full, "follower3");
+        var reason = AssertRefused(Run(KeyOperation.Put)).Reason;
+        Assert.Contains("follower1, follower2, follower3", reason, StringComparison.Ordinal);
+        Assert.True(HasAlarm(_cluster.World.Leader!));
+    }
+
+    [Fact]
+    public void A_follower_that_is_down_does_not_count_as_having_space()
+    {
+        SetVolumes(_cluster, Full, "follower1");
+        _cluster.Crash("follower4", "follower5");
+        _cluster.Wait(1);
+
+        AssertRefused(Run(KeyOperation.Put));
+    }
+
+    [Fact]
+    public void A_full_leader_hands_over_until_it_has_space_again()
+    {
+        SetVolumes(_cluster, Full, "follower1");
+        SetVolumes(_cluster, Full, "leader");
+        _cluster.Wait(30);
+
+        Assert.Equal("follower2", _cluster.Leader);
+        Assert.Equal(1, _cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)));
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
+
+        SetVolumes(_cluster, SimulatedVolume.Large);
+        _cluster.Wait(10);
+        Assert.Equal("leader", _cluster.Leader);
+    }
+
+    [Fact]
+    public void A_new_leader_waits_for_reports_before_it_accepts_a_write()
+    {
+        SetVolumes(_cluster, Full);
+        SetVolumes(_cluster, SimulatedVolume.Large, "follower1");
+        _cluster.ForceCampaign("follower1");
+        while (!_cluster.World.GetMachine("follower1").IsLeader)
+        {
+            _cluster.Wait(0.000_01);
+        }
+
+        AssertRefused(Run(KeyOperation.Put));
+    }
+
+    [Fact]
+    public void A_node_needs_twice_its_margin_to_resume()
+    {
+        const int MarginBytes = 2 * (1 << 18) / 32;
+        var justAboveMargin = SimulatedVolume.Large.Fill(spareBytes: MarginBytes + 8_000);
+        SetVolumes(_cluster, justAboveMargin);
+        Assert.IsType<WriteResult.Success>(Run(KeyOperation.Put));
+
+        SetVolumes(_cluster, Full);
+        SetVolumes(_cluster, justAboveMargin);
+
+        AssertRefused(Run(KeyOperation.Put));
+    }
+
+    internal static void WriteToFullCluster(Scenario cluster)
+    {
+        SetVolumes(cluster, Full);
+        cluster.Write("leader");
+        SetVolumes(cluster, SimulatedVolume.Large);
+    }
+
+    // All writes arrive before any follower can report that it has filled up.
+    internal static void SendBurstToSmallFollowers(Scenario cluster)
+    {
+        const int KeyBytes = 9_000;
+        var volume = SimulatedVolume.Large.Fill(spareBytes: 25_000);
+        SetVolumes(cluster, volume);
+        SetVolumes(cluster, SimulatedVolume.Large, "leader");
+        for (var id = 1UL; id <= 3; id++)
+        {
+            cluster.Submit("leader", new SimulatedCommand(id, [($"{id}".PadRight(KeyBytes, 'k'), KeyOperation.Put)]));
+        }
+
+        cluster.Wait(2);
+        var usage = volume.Measure(cluster.World.GetMachine("follower1").Disk, ColumnFamily.StateA);
+        Assert.True(usage.StateBytes > KeyBytes, "No write was accepted.");
+        if (usage.AvailableBytes < volume.CapacityBytes / 4)
+        {
+            cluster.World.Oracle.Fail($"Bounded Resources: a burst of writes left follower1 with {usage}.");
+        }
+
+        SetVolumes(cluster, SimulatedVolume.Large);
+    }
+
+    // Without names, the volumes of all nodes. Waits until the leader knows.
+    private static void SetVolumes(Scenario cluster, SimulatedVolume volume, params string[] names)
+    {
+        var machines = names.Length == 0 ? cluster.World.Machines : names.Select(cluster.World.GetMachine).ToList();
+        machines.ForEach(machine => machine.Disk.Volume = volume);
+        cluster.Wait(3);
+    }
+
+    private static bool HasAlarm(Machine machine) => machine.Replica!.Alarms.IsActive(AlarmKind.Quota);
+
+    private static WriteResult.Rejected AssertRefused(WriteResult? result)
+    {
+        var rejected = Assert.IsType<WriteResult.Rejected>(result);
+        Assert.True(rejected.IsOutOfSpace, rejected.Reason);
+        return rejected;
+    }
+
+    private SimulatedCommand CreateCommand(KeyOperation operation) => new(++_lastId, [("key", operation)]);
+
+    private WriteResult? Run(KeyOperation operation) => Run(CreateCommand(operation));
+
+    private WriteResult? Run(SimulatedCommand command)
+    {
+        WriteResult? result = null;
+        _cluster.Submit(_cluster.Leader, command, completed => result = completed);
+        _cluster.Wait(1);
+        return result;
+    }
+}

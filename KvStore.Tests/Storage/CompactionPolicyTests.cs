@@ -1,0 +1,40 @@
+using KvStore.Storage;
+
+namespace KvStore.Tests.Storage;
+
+public sealed class CompactionPolicyTests
+{
+    private const long Mb = 1 << 20;
+
+    private readonly CompactionPolicy _policy = new(minGarbageBytes: 4 * Mb);
+
+    public CompactionPolicyTests() => _policy.OnCompacted();
+
+    [Fact]
+    public void A_large_delete_is_compacted_once_it_has_ended()
+    {
+        Assert.False(_policy.Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: Mb, isShortOfSpace: false));
+        Assert.True(_policy.Check(500 * Mb, garbageBytes: 200 * Mb, writtenBytes: 0, isShortOfSpace: false));
+    }
+
+    [Theory]
+    [InlineData(100_000, 500, false)]
+    [InlineData(100_000, 500, true)]
+    [InlineData(3, 3, false)]
+    public void A_small_delete_is_not_worth_a_compaction(long fileMb, long garbageMb, bool isShortOfSpace) =>
+        Assert.DoesNotContain(true, Repeat(_ => _policy.Check(fileMb * Mb, garbageMb * Mb, 0, isShortOfSpace)));
+
+    [Fact]
+    public void Steady_overwrites_are_left_to_RocksDb() =>
+        Assert.DoesNotContain(true, Repeat(i => _policy.Check(100 * Mb, i * 20 * Mb, 20 * Mb, isShortOfSpace: false)));
+
+    [Fact]
+    public void A_large_delete_among_steady_overwrites_is_compacted() => Assert.Contains(
+        true, Repeat(i => _policy.Check(500 * Mb, (300 + (i * 20)) * Mb, 20 * Mb, isShortOfSpace: false)));
+
+    [Fact]
+    public void A_hundredth_is_enough_when_space_is_short() =>
+        Assert.True(_policy.Check(500 * Mb, garbageBytes: 5 * Mb, writtenBytes: 0, isShortOfSpace: true));
+
+    private static List<bool> Repeat(Func<int, bool> check) => [.. Enumerable.Range(1, 30).Select(check)];
+}

@@ -90,7 +90,7 @@ internal sealed class BackupAgent(BackupOptions options, Replica replica, TimePr
     private async Task LeadAsync(BackupContext context, long term, CancellationToken cancellationToken)
     {
         using var termEnded = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var archiver = new LogArchiver(context);
+        using var archiver = new LogArchiver(context);
         var scheduler = new SnapshotScheduler(context, archiver, _requests);
         _archiver = archiver;
         _scheduler = scheduler;

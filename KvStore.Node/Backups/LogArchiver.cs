@@ -10,7 +10,7 @@ namespace KvStore.Node.Backups;
 /// Segments are written one at a time, and each is read back before the next begins. Whatever precedes a segment has
 /// therefore been checked, so a new leader checks only the last one. The properties are thread-safe.
 /// </remarks>
-internal sealed class LogArchiver(BackupContext context)
+internal sealed class LogArchiver(BackupContext context) : IDisposable
 {
     private const long Unknown = -1;
     private const long MsPerHour = 3_600_000;
@@ -101,6 +101,8 @@ internal sealed class LogArchiver(BackupContext context)
             context.OnFailure(e); // The next leader archives these entries.
         }
     }
+
+    public void Dispose() => _entries.Dispose();
 
     /// <summary>Writes the next segment, if there are new entries.</summary>
     /// <returns>Whether more entries are waiting.</returns>

@@ -1,4 +1,5 @@
 using KvStore.Cli.Infrastructure;
+using KvStore.ServiceDefaults.Cluster;
 
 namespace KvStore.Cli.Cluster;
 
@@ -7,6 +8,7 @@ namespace KvStore.Cli.Cluster;
 /// <param name="Leader">The leader's node ID, or null if there is no leader.</param>
 /// <param name="Term">The highest term that a node reported.</param>
 /// <param name="ClusterId">Null until the cluster is bootstrapped.</param>
+/// <param name="Backup">Null if backups are not configured, or the leader did not respond.</param>
 /// <param name="Nodes">All members: the leader first, and the rest ordered by ID.</param>
 internal sealed record ClusterStatus(
     bool Healthy,
@@ -15,6 +17,7 @@ internal sealed record ClusterStatus(
     long Term,
     int? WriteQuorum,
     string? ClusterId,
+    BackupAgeInfo? Backup,
     IReadOnlyList<NodeStatus> Nodes)
 {
     /// <exception cref="CliException">There is no leader, or it did not respond.</exception>

@@ -61,6 +61,7 @@ internal sealed class ClusterStatusBuilder
             Term: _responses.Max(response => response.Info.Term),
             settingsSource.WriteQuorum,
             ClusterId,
+            leader?.Info.Backup,
             nodes);
     }
 
@@ -115,7 +116,8 @@ internal sealed class ClusterStatusBuilder
             LagEntries: null,
             LagSeconds: null,
             problem,
-            alarms);
+            alarms,
+            info.Disk);
     }
 
     /// <param name="progress">The leader's view of the node, or null if the leader did not respond.</param>

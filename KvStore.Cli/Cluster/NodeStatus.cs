@@ -13,6 +13,7 @@ namespace KvStore.Cli.Cluster;
 /// <param name="LagSeconds">The age of the oldest such entry.</param>
 /// <param name="Problem">What is wrong with the node, or null if nothing is.</param>
 /// <param name="Alarms">The alarms that the node has raised; null if it did not respond.</param>
+/// <param name="Disk">The node's use of its disk.</param>
 internal sealed record NodeStatus(
     string Id,
     string Address,
@@ -25,7 +26,8 @@ internal sealed record NodeStatus(
     long? LagEntries,
     double? LagSeconds,
     string? Problem,
-    IReadOnlyList<AlarmInfo>? Alarms = null)
+    IReadOnlyList<AlarmInfo>? Alarms = null,
+    DiskInfo? Disk = null)
 {
     public const string LeaderRole = "leader";
 

@@ -55,11 +55,17 @@ internal sealed class StatusCommand : CliCommand
 
     private static void WriteText(TextWriter output, ClusterStatus status)
     {
-        string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "PROBLEM"];
+        string[] header = ["NODE", "ADDRESS", "ROLE", "STATE", "TERM", "INDEX", "LAG", "DISK", "FREE", "PROBLEM"];
         TextTable.Write(output, [header, .. status.Nodes.Select(FormatRow)]);
         output.WriteLine();
         WriteAlarms(output, status);
         output.WriteLine(Summarize(status));
+        if (status.Backup is { } backup)
+        {
+            output.WriteLine(
+                $"Backups: the archive is {FormatAge(backup.ArchiveAgeSeconds)} behind, "
+                + $"and the latest snapshot is {FormatAge(backup.SnapshotAgeSeconds)} old.");
+        }
 
         var reportedByPeers = status.Nodes.Where(node => !node.Responded && node.Role is not null).ToList();
         if (reportedByPeers.Count > 0)
@@ -99,6 +105,8 @@ internal sealed class StatusCommand : CliCommand
         node.Term?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
         node.LastIndex?.ToString(CultureInfo.InvariantCulture) ?? NoValue,
         FormatLag(node),
+        node.Disk is null ? NoValue : ByteSize.Format(node.Disk.UsedBytes),
+        node.Disk is null ? NoValue : ByteSize.Format(node.Disk.AvailableBytes),
         node.Problem ?? NoValue,
     ];
 
@@ -107,6 +115,13 @@ internal sealed class StatusCommand : CliCommand
         null => NoValue,
         0 => "0",
         _ => string.Create(CultureInfo.InvariantCulture, $"{node.LagEntries} ({node.LagSeconds:0.0} s)"),
+    };
+
+    private static string FormatAge(double seconds) => seconds switch
+    {
+        < 120 => $"{seconds:0} s",
+        < 7200 => $"{seconds / 60:0} min",
+        _ => $"{seconds / 3600:0} h",
     };
 
     private static string Summarize(ClusterStatus status)

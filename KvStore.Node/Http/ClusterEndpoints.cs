@@ -1,3 +1,4 @@
+using KvStore.Node.Backups;
 using KvStore.Node.Configuration;
 using KvStore.Node.Replication;
 
@@ -79,7 +80,7 @@ internal static class ClusterEndpoints
         return preferredLeader != status.NodeId && status.ClusterId is not null;
     }
 
-    private static async Task<IResult> GetReplicationInfoAsync(ReplicationLoop loop)
+    private static async Task<IResult> GetReplicationInfoAsync(ReplicationLoop loop, BackupService backups)
     {
         // Measuring a follower's lag may read the log from disk, so the replication loop only prepares the readers.
         var (status, lagReaders) = await loop.QueryAsync(static replica =>
@@ -117,8 +118,15 @@ internal static class ClusterEndpoints
             status.Problem,
             followers,
             otherNodes,
-            loop.Alarms.Active));
+            loop.Alarms.Active,
+            Disk: null,
+            DescribeBackups(backups.Agent)));
     }
+
+    private static BackupAgeInfo? DescribeBackups(BackupAgent? agent) =>
+        agent is { SnapshotAge: { } snapshotAge, ArchiveLag: { } archiveAge }
+            ? new BackupAgeInfo(Math.Round(snapshotAge.TotalSeconds, 3), Math.Round(archiveAge.TotalSeconds, 3))
+            : null;
 
     private static FollowerInfo DescribeFollower(PeerStatus follower, TimeSpan lag, long term, ReplicationLoop loop) =>
         new(

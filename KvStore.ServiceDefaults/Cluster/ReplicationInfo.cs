@@ -11,6 +11,8 @@ namespace KvStore.ServiceDefaults.Cluster;
 /// <param name="Followers">The progress of each follower. Only the leader reports this.</param>
 /// <param name="Nodes">The state of the connection to each peer. Only followers and candidates report this.</param>
 /// <param name="Alarms">The alarms that this node has raised; null from a release without alarms.</param>
+/// <param name="Disk">The node's use of its disk; null from a release that does not report it.</param>
+/// <param name="Backup">How recent the backups are. Only the leader of a cluster with backups reports this.</param>
 public sealed record ReplicationInfo(
     string Role,
     string Id,
@@ -28,7 +30,9 @@ public sealed record ReplicationInfo(
     string? Problem,
     IReadOnlyList<FollowerInfo>? Followers,
     IReadOnlyList<OtherNodeInfo>? Nodes,
-    IReadOnlyList<AlarmInfo>? Alarms = null);
+    IReadOnlyList<AlarmInfo>? Alarms = null,
+    DiskInfo? Disk = null,
+    BackupAgeInfo? Backup = null);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
 /// <param name="Term">The term of the leader that it follows, or null while the follower is unreachable.</param>

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using KvStore.Tests.Api;
+using KvStore.Tests.Storage;
 
 namespace KvStore.Tests.Cli;
 
@@ -18,23 +19,37 @@ public sealed class StatusCommandTests
         var table = (await WaitUntilHealthyAsync(["status", "--node", follower.Url])).Output;
         var status = (await WaitUntilHealthyAsync(["status", "--node", follower.Url, "--json"])).Json;
 
-        Assert.Matches(@"^NODE +ADDRESS +ROLE +STATE +TERM +INDEX +LAG +PROBLEM\r?\nleader ", table);
+        Assert.Matches(@"^NODE +ADDRESS +ROLE +STATE +TERM +INDEX +LAG +DISK +FREE +PROBLEM\r?\nleader ", table);
         Assert.Matches($@"\nfollower2 +{Regex.Escape(follower.Url)} +follower +healthy +\d+ +\d+ +\d", table);
         Assert.Contains("The cluster is healthy. Leader: leader.", table, StringComparison.Ordinal);
 
         Assert.Equal(
-            ["healthy", "leader", "preferred_leader", "term", "write_quorum", "cluster_id", "nodes"],
+            ["healthy", "leader", "preferred_leader", "term", "write_quorum", "cluster_id", "backup", "nodes"],
             status.EnumerateObject().Select(property => property.Name));
         Assert.Equal(
             [
                 "id", "address", "responded", "role", "state", "term", "last_index", "commit_index", "lag_entries",
-                "lag_seconds", "problem", "alarms",
+                "lag_seconds", "problem", "alarms", "disk",
             ],
             GetNodes(status)[0].EnumerateObject().Select(property => property.Name));
         Assert.Equal(
             cluster.Nodes.Select(node => node.Url), GetNodes(status).Select(node => node.GetString("address")));
+        Assert.All(GetNodes(status), node => Assert.True(node.GetProperty("disk").GetInt64("used_bytes") > 0));
         Assert.All(GetNodes(status), node => Assert.True(node.GetProperty("responded").GetBoolean()));
         Assert.All(GetNodes(status), node => Assert.Equal(status.GetInt64("term"), node.GetInt64("term")));
+    }
+
+    [Fact]
+    public async Task A_cluster_with_backups_shows_their_age()
+    {
+        using var backups = new TemporaryFolder();
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = { ["BACKUP_URL"] = new Uri(backups.Path).AbsoluteUri } });
+
+        await WaitForAsync(
+            ["status", "--node", cluster.Followers[0].Url],
+            environment: [],
+            result => result.Output.Contains("Backups: the archive is 0 s behind", StringComparison.Ordinal));
     }
 
     [Fact]

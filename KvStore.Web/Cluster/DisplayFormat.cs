@@ -13,8 +13,13 @@ internal static class DisplayFormat
         < 0.01 => $"{seconds * 1000:0.0} ms",
         < 1 => $"{seconds * 1000:0} ms",
         < 60 => $"{seconds:0.0#} s",
-        _ => $"{Math.Floor(seconds / 60):N0} min {seconds % 60:0} s",
+        < 7200 => $"{Math.Floor(seconds / 60):N0} min {Math.Floor(seconds % 60)} s",
+        _ => $"{seconds / 3600:N0} h",
     };
+
+    /// <summary>Formats a size on disk: <c>41 MiB</c>, <c>1.2 GiB</c>.</summary>
+    public static string Size(long bytes) =>
+        bytes < 1 << 30 ? $"{bytes / (double)(1 << 20):N0} MiB" : $"{bytes / (double)(1 << 30):N1} GiB";
 
     /// <summary>Formats a number with thousands separators: <c>1,204</c>, <c>3.2</c>.</summary>
     public static string Number(double number) => $"{number:#,0.#}";

@@ -458,6 +458,26 @@ tests:
               summary: a1 of a has not completed a scrub for 3 days.
               runbook_url: docs/operations.md#kvstorescruboverdue
 
+  - name: The last comparison was 4 days ago, as opposed to one node that missed it
+    interval: 1m
+    input_series:
+      - series: kvstore_comparison_age_seconds{kvstore_cluster="a", instance="a1"}
+        values: 345600+60x70
+      - series: kvstore_comparison_age_seconds{kvstore_cluster="a", instance="a2"}
+        values: 0x70
+      - series: kvstore_comparison_age_seconds{kvstore_cluster="b", instance="b1"}
+        values: 86400+60x70
+      - series: kvstore_comparison_age_seconds{kvstore_cluster="b", instance="b2"}
+        values: 345600+60x70
+    alert_rule_test:
+      - eval_time: 61m
+        alertname: KvStoreComparisonOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: a}
+            exp_annotations:
+              summary: The nodes of a have not compared their data for 3 days.
+              runbook_url: docs/operations.md#kvstorecomparisonoverdue
+
   - name: 5 in 100 fsyncs are slow, as opposed to 5 in 1000, or none at all
     interval: 1m
     input_series:

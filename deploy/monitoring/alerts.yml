@@ -194,6 +194,15 @@ groups:
           summary: "{{ $labels.instance }} of {{ $labels.kvstore_cluster }} has not completed a scrub for 3 days."
           runbook_url: docs/operations.md#kvstorescruboverdue
 
+      # A node reports 0 until it has learned when the last comparison began.
+      - alert: KvStoreComparisonOverdue
+        expr: min by (kvstore_cluster) (kvstore_comparison_age_seconds > 0) > 3 * 24 * 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The nodes of {{ $labels.kvstore_cluster }} have not compared their data for 3 days."
+          runbook_url: docs/operations.md#kvstorecomparisonoverdue
+
       - alert: KvStoreSlowFsync
         expr: |
           histogram_quantile(

@@ -107,8 +107,14 @@ internal sealed class StatusCommand : CliCommand
         FormatLag(node),
         node.Disk is null ? NoValue : ByteSize.Format(node.Disk.UsedBytes),
         node.Disk is null ? NoValue : ByteSize.Format(node.Disk.AvailableBytes),
-        node.Problem ?? NoValue,
+        FormatProblem(node),
     ];
+
+    // The table of alarms has their messages, which are long.
+    private static string FormatProblem(NodeStatus node) =>
+        node.Alarms?.FirstOrDefault(alarm => alarm.Message == node.Problem) is { } cause
+            ? $"Alarm: {cause.Kind}"
+            : node.Problem ?? NoValue;
 
     private static string FormatLag(NodeStatus node) => node.LagEntries switch
     {

@@ -154,7 +154,11 @@ internal sealed partial class Replica
         var writeQuorum = _raft.Settings!.WriteQuorum;
         if (connected >= writeQuorum)
         {
-            return null;
+            var usable = connected - CountFollowersWithoutStore();
+            return usable >= writeQuorum
+                ? null
+                : $"{usable} of {_raft.Peers.Count} followers are reachable and can open their data; {writeQuorum} "
+                    + "are needed to confirm a write. Start the nodes that are down, or lower the write quorum.";
         }
 
         return $"{connected} of {_raft.Peers.Count} followers are reachable; {writeQuorum} are needed to confirm a "
@@ -191,6 +195,18 @@ internal sealed partial class Replica
 
     private string ListDisconnectedPeers() =>
         string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected).Select(peer => peer.Id));
+
+    // A node that cannot open its store stays connected, but accepts no entries until it may rebuild.
+    private int CountFollowersWithoutStore()
+    {
+        var count = 0;
+        foreach (var follower in _raft.Followers!)
+        {
+            count += follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } ? 1 : 0;
+        }
+
+        return count;
+    }
 
     private int CountConnectedPeers()
     {

@@ -119,7 +119,7 @@ internal static class ClusterEndpoints
             followers,
             otherNodes,
             loop.Alarms.Active,
-            Disk: null,
+            new DiskInfo(loop.DirectorySize.GetBytes(), loop.Volume.Measure().AvailableBytes),
             DescribeBackups(backups.Agent)));
     }
 

@@ -17,9 +17,9 @@ internal static class DisplayFormat
         _ => $"{seconds / 3600:N0} h",
     };
 
-    /// <summary>Formats a size on disk: <c>41 MiB</c>, <c>1.2 GiB</c>.</summary>
+    /// <summary>Formats a size on disk: <c>41.0 MiB</c>, <c>1.2 GiB</c>.</summary>
     public static string Size(long bytes) =>
-        bytes < 1 << 30 ? $"{bytes / (double)(1 << 20):N0} MiB" : $"{bytes / (double)(1 << 30):N1} GiB";
+        bytes < 1 << 30 ? $"{bytes / (double)(1 << 20):N1} MiB" : $"{bytes / (double)(1 << 30):N1} GiB";
 
     /// <summary>Formats a number with thousands separators: <c>1,204</c>, <c>3.2</c>.</summary>
     public static string Number(double number) => $"{number:#,0.#}";

@@ -81,9 +81,9 @@ internal sealed class BackupRestoreCommand : BackupCommand
         }
         else
         {
+            var keys = keyCount == 1 ? "1 key" : $"{keyCount:N0} keys";
             Context.Output.WriteLine(
-                $"Restored {keyCount:N0} keys of cluster {result.ClusterId} at index {result.Index} ({time}) "
-                + $"to {directory}.");
+                $"Restored {keys} of cluster {result.ClusterId} at index {result.Index} ({time}) to {directory}.");
             Context.Output.WriteLine(RestoreDirectory.NextStep);
         }
 

@@ -212,7 +212,7 @@ internal sealed partial class NodeStore
         }
 
         var indexRows = new List<Row>();
-        var rows = new List<StateRow>(entries.Length);
+        var rows = new List<StateRow>(entries.Sum(static entry => entry.Entry.RowCount));
         foreach (var entry in entries)
         {
             if (entry.ChangesKeyspace)

@@ -39,6 +39,11 @@ internal readonly struct SpaceCounts
     /// </summary>
     public byte[] Encode()
     {
+        if (_items is [] or [(0, _)])
+        {
+            return this[0].Encode();
+        }
+
         var bytes = new ArrayBufferWriter<byte>();
         bytes.Write(this[0].Encode());
         foreach (var space in Spaces.Where(space => space != 0))

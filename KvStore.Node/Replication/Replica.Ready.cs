@@ -101,7 +101,7 @@ internal sealed partial class Replica
     private void AppendReceivedEntries(EntriesMessage message, long firstNewIndex)
     {
         var payload = (EntriesPayload)message.Payload!;
-        var entries = EntryBatch.Parser.ParseFrom(payload.Batch).Entries;
+        var entries = EntryBatch.Parser.ParseFrom(payload.Batch.Span).Entries;
         for (var i = (int)(firstNewIndex - message.FirstIndex); i < entries.Count; i++)
         {
             _store.Add(entries[i]);

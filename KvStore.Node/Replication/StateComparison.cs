@@ -138,7 +138,12 @@ internal sealed partial class StateComparison
             return; // The disk is too slow for this round, or its data is no evidence.
         }
 
-        var request = _request;
+        StartHashing(_request);
+    }
+
+    // Separate from HashIfDue, which would otherwise allocate this closure in every iteration of the loop.
+    private void StartHashing(HashRequest request)
+    {
         var compute = _store.PrepareHash(request.StartKey, request.RangeBytes);
         StateHash? hash = null;
         _isHashing = true;

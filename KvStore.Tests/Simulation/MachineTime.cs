@@ -35,10 +35,11 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
     /// <inheritdoc />
     public override long TimestampFrequency => time.TimestampFrequency;
 
-    private TimeSpan CurrentGain => Drift == 0 ? TimeSpan.Zero : (time.Now - _driftChangedAt) * Drift;
+    private TimeSpan CurrentGain => new((long)((time.Now.Ticks - _driftChangedAt.Ticks) * Drift));
 
     /// <inheritdoc />
-    public override long GetTimestamp() => time.GetTimestamp() + (_earlierGain + CurrentGain + SyncDelay).Ticks;
+    public override long GetTimestamp() =>
+        time.GetTimestamp() + _earlierGain.Ticks + CurrentGain.Ticks + SyncDelay.Ticks;
 
     /// <inheritdoc />
     public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew;

@@ -275,7 +275,7 @@ internal sealed partial class Oracle
         var logged = durable.Writes.ToDictionary(
             write => durable.State.Resolve(write.Key) ?? $"abandoned {write.Key}",
             write => write.Value.IsDelete ? null : write.Value.Value.ToStringUtf8());
-        if (!logged.ToHashSet().SetEquals(command.Changes))
+        if (logged.Count != command.Changes.Count || !command.Changes.All(logged.Contains))
         {
             Fail($"Isolation: {command} wrote {string.Join(", ", command.Changes)}, but its entry is {durable.Entry}.");
         }

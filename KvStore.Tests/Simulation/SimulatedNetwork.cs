@@ -1,3 +1,5 @@
+using KvStore.Node.Replication;
+
 namespace KvStore.Tests.Simulation;
 
 /// <summary>
@@ -7,6 +9,7 @@ namespace KvStore.Tests.Simulation;
 internal sealed class SimulatedNetwork(World world)
 {
     private readonly TimeSpan[] _uplinkFreeAt = new TimeSpan[world.MachineCount];
+    private readonly Stack<Delivery> _idleDeliveries = [];
     private readonly Link[,] _links = new Link[world.MachineCount, world.MachineCount];
 
     /// <summary>The probability that a message is lost.</summary>
@@ -138,7 +141,7 @@ internal sealed class SimulatedNetwork(World world)
         }
 
         var delay = link.LastArrivalAt - world.Time.Now; // A message never overtakes an earlier one.
-        world.Time.Schedule(delay, () => Deliver(sender, receiver, message, isDuplicate: false));
+        world.Time.Schedule(delay, PrepareDelivery(sender, receiver, message, isDuplicate: false));
         if (world.Random.NextDouble() < DuplicationRate)
         {
             // The cluster clock assumes that no message is delayed this long, which holds for real connections. The
@@ -149,7 +152,7 @@ internal sealed class SimulatedNetwork(World world)
                 : message;
             world.Time.Schedule(
                 delay + TimeSpan.FromMilliseconds(extraDelayMs),
-                () => Deliver(sender, receiver, duplicate, isDuplicate: true));
+                PrepareDelivery(sender, receiver, duplicate, isDuplicate: true));
         }
     }
 
@@ -181,16 +184,41 @@ internal sealed class SimulatedNetwork(World world)
         return _uplinkFreeAt[sender.Index] - world.Time.Now;
     }
 
-    private void Deliver(Machine sender, Machine receiver, Message message, bool isDuplicate)
+    // Returns the action that delivers the message.
+    private Action PrepareDelivery(Machine sender, Machine receiver, Message message, bool isDuplicate)
     {
+        var delivery = _idleDeliveries.TryPop(out var idle) ? idle : new Delivery(this);
+        delivery.Envelope = new Envelope(sender, receiver, message, isDuplicate);
+        return delivery.Arrive;
+    }
+
+    private void Deliver(Delivery delivery)
+    {
+        var (sender, receiver, _, isDuplicate) = delivery.Envelope;
         var link = _links[sender.Index, receiver.Index];
         if (!link.IsBlocked && (isDuplicate || link.IsConnected))
         {
             world.Count(isDuplicate ? "late duplicate" : "message");
-            receiver.Post(replica => replica.Receive(sender.Name, message));
+            receiver.Post(delivery.Receive);
         }
     }
 
     /// <summary>One direction between two machines.</summary>
     private record struct Link(bool IsBlocked, bool IsConnected, TimeSpan LastArrivalAt);
+
+    private readonly record struct Envelope(Machine Sender, Machine Receiver, Message Message, bool IsDuplicate);
+
+    /// <summary>A message in transit. It is reused once received, which saves two closures for each message.</summary>
+    private sealed class Delivery(SimulatedNetwork network)
+    {
+        public Envelope Envelope { get; set; }
+
+        public Action Arrive => field ??= () => network.Deliver(this);
+
+        public Action<Replica> Receive => field ??= replica =>
+        {
+            replica.Receive(Envelope.Sender.Name, Envelope.Message);
+            network._idleDeliveries.Push(this);
+        };
+    }
 }

@@ -12,6 +12,9 @@ internal sealed class LeadershipTransfer(RaftState state)
     // Applies first to the target catching up, and then again to its election. Writes wait during both phases.
     private static readonly TimeSpan PhaseTimeout = TimeSpan.FromSeconds(1);
 
+    // A leader with a slow disk may have to sync again while the target catches up, for example to apply entries.
+    private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
+
     private Progress? _target;
     private List<Progress>? _failedShutdownTargets; // Null unless this node is shutting down.
     private TimeSpan _deadline = TimeSpan.MaxValue;
@@ -131,7 +134,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         _target = target;
         _startedAt = state.Now;
         _hasSentTimeoutNow = false;
-        _deadline = state.Now + PhaseTimeout;
+        _deadline = state.Now + (state.IsDiskSlow ? SlowDiskCatchUpTimeout : PhaseTimeout);
         state.Emit(new RaftEvent.LeadershipTransferStarted(target.Peer.Id, state.Term));
     }
 

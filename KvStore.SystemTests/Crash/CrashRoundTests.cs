@@ -167,7 +167,7 @@ public sealed class CrashRoundTests(CrashClusterFixture fixture, ITestOutputHelp
             case Fault.FullDisk:
                 // Healing restarts only the nodes that the test has stopped, so the others must resume by themselves.
                 await Cluster.HealAsync(); // A paused node would not notice the full disk.
-                Cluster.FillDisk();
+                await Cluster.FillDiskAsync();
                 break;
             default:
                 // There are no targets if every node was down.

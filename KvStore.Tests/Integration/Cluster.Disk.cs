@@ -7,30 +7,27 @@ public sealed partial class Cluster
 {
     private const string SmallDiskSize = "3g";
 
+    private static readonly TimeSpan RefillInterval = TimeSpan.FromMilliseconds(20);
+
     private readonly List<Process> _tracers = [];
+    private Task _filling = Task.CompletedTask;
+    private volatile bool _isFilling;
     private bool _isDiskMounted;
 
     private string FillerPath => Path.Combine(_dataPath, "filler");
 
-    /// <summary>Fills the file system that all nodes share, until <see cref="HealAsync"/>.</summary>
-    public void FillDisk()
+    /// <summary>
+    /// Keeps the file system that all nodes share full until <see cref="HealAsync"/>. Returns once a write has failed
+    /// on some node.
+    /// </summary>
+    public async Task FillDiskAsync()
     {
         Assert.True(_isDiskMounted, "Only a cluster on its own small disk may fill it.");
-        using var filler = File.OpenHandle(FillerPath, FileMode.Create, FileAccess.Write);
-        var block = new byte[1 << 20].AsMemory();
-        var length = 0L;
-        while (!block.IsEmpty)
-        {
-            try
-            {
-                RandomAccess.Write(filler, block.Span, length);
-                length += block.Length;
-            }
-            catch (IOException)
-            {
-                block = block[..(block.Length / 2)]; // Fill the remaining space with smaller blocks.
-            }
-        }
+        _isFilling = true;
+        _filling = Task.Run(KeepDiskFullAsync);
+        await Eventually.IsTrueAsync("a node to report the full disk", async () =>
+            (await Task.WhenAll(Nodes.Select(GetReplicationAsync)))
+                .Any(report => report.Alarms?.Any(alarm => alarm.Kind == "disk_full") == true));
     }
 
     /// <summary>Delays every fsync of a node until <see cref="HealAsync"/>. This requires <c>strace</c>.</summary>
@@ -111,6 +108,31 @@ public sealed partial class Cluster
         _tracers.Clear();
     }
 
+    // Takes any space that the nodes free, which would otherwise last them for long.
+    private async Task KeepDiskFullAsync()
+    {
+        using var filler = File.OpenHandle(FillerPath, FileMode.Create, FileAccess.Write);
+        var block = new byte[1 << 20];
+        while (_isFilling)
+        {
+            try
+            {
+                RandomAccess.Write(filler, block, RandomAccess.GetLength(filler));
+            }
+            catch (IOException)
+            {
+                await Task.Delay(RefillInterval); // The part of the block that fitted has been written.
+            }
+        }
+    }
+
+    private async Task FreeDiskSpaceAsync()
+    {
+        _isFilling = false;
+        await _filling;
+        File.Delete(FillerPath);
+    }
+
     private async Task MountDiskAsync()
     {
         await RunAsync("mount", "-t", "tmpfs", "-o", $"size={SmallDiskSize}", "kvstore-tests", _dataPath);
@@ -121,6 +143,7 @@ public sealed partial class Cluster
     {
         if (_isDiskMounted)
         {
+            await FreeDiskSpaceAsync();
             await RunAsync("umount", "--lazy", _dataPath);
         }
     }

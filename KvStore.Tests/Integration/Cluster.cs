@@ -97,7 +97,7 @@ public sealed partial class Cluster : IAsyncDisposable
     public async Task HealAsync()
     {
         await DetachTracersAsync();
-        File.Delete(FillerPath);
+        await FreeDiskSpaceAsync();
 
         // Reset the clocks before starting nodes: after a full outage, cluster time resumes from most nodes' clocks.
         ResetClocks();

@@ -107,7 +107,7 @@ internal sealed record NodeOptions : ReplicaOptions
             ScrubInterval = TimeSpan.FromSeconds(GetInteger(
                 "SCRUB_INTERVAL_SECONDS", 0, int.MaxValue, 86_400, "the time between scrubs, or 0 for no schedule")),
             ScrubBytesPerSecond =
-                BytesPerMb * GetInteger("SCRUB_RATE_MB", 1, 1024, 8, "how many MiB a scrub reads per second"),
+                BytesPerMb * GetInteger("SCRUB_RATE_MB", 1, 1024, 4, "how many MiB a scrub reads per second"),
             ClusterSecret = settings.GetClusterSecret(),
             Certificates = Certificates.FromEnvironment(settings, TimeProvider.System),
             RedisPort = GetPort("REDIS_PORT", min: 0, "the port for Redis clients, or 0 for any free port"),

@@ -25,7 +25,7 @@ internal record ReplicaOptions : RaftOptions
     public TimeSpan ScrubInterval { get; init; }
 
     /// <summary><c>SCRUB_RATE_MB</c>, in bytes: how much each of those two may read per second.</summary>
-    public long ScrubBytesPerSecond { get; init; } = 8 << 20;
+    public long ScrubBytesPerSecond { get; init; } = 4 << 20;
 
     /// <summary>
     /// The maximum number of entries applied at once. In a larger batch more writes replace one another and never reach

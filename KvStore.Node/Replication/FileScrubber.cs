@@ -111,6 +111,7 @@ internal sealed partial class FileScrubber(
                 }
             }
 
+            cancellationToken.ThrowIfCancellationRequested();
             SetProgress(_progress with { VerifiedFileNumber = file.Number });
             if (_isRequested)
             {

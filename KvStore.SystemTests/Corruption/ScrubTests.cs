@@ -11,13 +11,12 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const string AlteredKey = "short";
 
-    // At this rate, the 12 MB of data are compared in three ranges.
-    private readonly ProcessCluster _cluster = new(size: 6, output) { Settings = { ["SCRUB_RATE_MB"] = "4" } };
+    private readonly ProcessCluster _cluster = new(size: 6, output);
 
     public async Task InitializeAsync()
     {
         await _cluster.StartAsync();
-        await _cluster.WriteAsync(keyCount: 120);
+        await _cluster.WriteAsync(keyCount: 120); // Enough for the comparison to need three ranges.
         await Eventually.IsTrueAsync("a write", () => _cluster.TryWriteAsync(AlteredKey, "original"));
         _cluster.Written[AlteredKey] = "original";
         await _cluster.WaitUntilHealthyAsync();

@@ -7,7 +7,7 @@ namespace KvStore.SystemTests.Corruption;
 
 /// <summary>The scrub of six node processes finds damage that no client meets.</summary>
 [Collection(ExclusiveTests.Name)]
-public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
+public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime, IAsyncDisposable
 {
     private const string AlteredKey = "short";
 
@@ -22,7 +22,9 @@ public sealed class ScrubTests(ITestOutputHelper output) : IAsyncLifetime
         await _cluster.WaitUntilHealthyAsync();
     }
 
-    public async Task DisposeAsync() => await _cluster.DisposeAsync();
+    public ValueTask DisposeAsync() => _cluster.DisposeAsync();
+
+    Task IAsyncLifetime.DisposeAsync() => DisposeAsync().AsTask();
 
     [Theory]
     [InlineData("the state machine")]

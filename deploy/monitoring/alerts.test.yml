@@ -240,7 +240,7 @@ tests:
               summary: f2 of a is not replicating normally.
               runbook_url: docs/operations.md#kvstorefollowerunhealthy
 
-  - name: Elections repeat, as opposed to a restart of the leader and a wiped node that catches up
+  - name: Elections repeat, as opposed to a restart of the leader, a wiped node that catches up, and a restore
     interval: 1m
     input_series:
       - series: kvstore_term{kvstore_cluster="a", instance="a1"}
@@ -249,6 +249,8 @@ tests:
         values: 40x15 41 42x30
       - series: kvstore_term{kvstore_cluster="b", instance="b2"}
         values: 0x15 42x30
+      - series: kvstore_term{kvstore_cluster="c", instance="c1"}
+        values: 3x15 1772357400000x30
     alert_rule_test:
       - eval_time: 21m
         alertname: KvStoreFrequentElections
@@ -366,7 +368,7 @@ tests:
               summary: a uses 90% of its quota.
               runbook_url: docs/operations.md#kvstorequotanearlyused
 
-  - name: The quota is exceeded, or was between two scrapes, as opposed to long ago
+  - name: The quota is exceeded, or was between two scrapes, as opposed to long ago or on one follower
     interval: 1m
     input_series:
       - series: kvstore_alarm{kvstore_cluster="a", instance="a1", kvstore_kind="quota"}
@@ -374,7 +376,7 @@ tests:
       - series: kvstore_alarm{kvstore_cluster="a", instance="a2", kvstore_kind="quota"}
         values: 1x10
       - series: kvstore_quota_rejections_total{kvstore_cluster="a", instance="a1"}
-        values: 0+5x10
+        values: 0x10
       - series: kvstore_alarm{kvstore_cluster="b", instance="b1", kvstore_kind="quota"}
         values: 0x10
       - series: kvstore_quota_rejections_total{kvstore_cluster="b", instance="b1"}
@@ -383,7 +385,22 @@ tests:
         values: 0x10
       - series: kvstore_quota_rejections_total{kvstore_cluster="c", instance="c1"}
         values: 0 0 3x8
+      - series: kvstore_leader{kvstore_cluster="a", instance="a1"}
+        values: 1x10
+      - series: kvstore_leader{kvstore_cluster="b", instance="b1"}
+        values: 1x10
+      - series: kvstore_leader{kvstore_cluster="b", instance="b2"}
+        values: 0x10
+      - series: kvstore_alarm{kvstore_cluster="b", instance="b2", kvstore_kind="quota"}
+        values: 1x10
     alert_rule_test:
+      - eval_time: 6m
+        alertname: KvStoreFollowerFull
+        exp_alerts:
+          - exp_labels: {severity: warning, kvstore_cluster: b, instance: b2, kvstore_kind: quota}
+            exp_annotations:
+              summary: b2 of b is full, but keeps receiving writes.
+              runbook_url: docs/operations.md#kvstorefollowerfull
       - eval_time: 3m
         alertname: KvStoreQuotaExceeded
         exp_alerts:

@@ -80,9 +80,11 @@ groups:
           summary: "{{ $labels.kvstore_follower }} of {{ $labels.kvstore_cluster }} is not replicating normally."
           runbook_url: docs/operations.md#kvstorefollowerunhealthy
 
-      # Restarting the preferred leader takes two elections: one when it stops, and one when it returns.
+      # Restarting the preferred leader takes two elections: one when it stops, and one when it returns. The upper
+      # bound excludes a restore, which starts its term at the time in milliseconds.
       - alert: KvStoreFrequentElections
-        expr: max by (kvstore_cluster) (kvstore_term) - max by (kvstore_cluster) (kvstore_term offset 15m) >= 5
+        expr: |
+          (max by (kvstore_cluster) (kvstore_term) - max by (kvstore_cluster) (kvstore_term offset 15m) >= 5) < 10000
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.kvstore_cluster }} has held {{ $value }} elections in 15 minutes."
@@ -153,10 +155,27 @@ groups:
           summary: "{{ $labels.kvstore_cluster }} uses {{ $value | humanizePercentage }} of its quota."
           runbook_url: docs/operations.md#kvstorequotanearlyused
 
+      # Only the leader's alarm means that writes are refused.
+      - record: cluster:kvstore_quota_alarm:current
+        expr: |
+          max by (kvstore_cluster) (
+            kvstore_alarm{kvstore_kind="quota"} and on (kvstore_cluster, instance) kvstore_leader == 1
+          )
+
+      - alert: KvStoreFollowerFull
+        expr: |
+          kvstore_alarm{kvstore_kind="quota"} == 1
+          unless on (kvstore_cluster) cluster:kvstore_quota_alarm:current == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.kvstore_cluster }} is full, but keeps receiving writes."
+          runbook_url: docs/operations.md#kvstorefollowerfull
+
       # A cluster that hovers around its quota can refuse writes between two scrapes.
       - alert: KvStoreQuotaExceeded
         expr: |
-          max by (kvstore_cluster) (kvstore_alarm{kvstore_kind="quota"}) == 1
+          cluster:kvstore_quota_alarm:current == 1
           or sum by (kvstore_cluster) (increase(kvstore_quota_rejections_total[5m])) > 0
         labels: {severity: critical}
         annotations:

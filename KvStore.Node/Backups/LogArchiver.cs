@@ -15,6 +15,9 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
     private const long Unknown = -1;
     private const long MsPerHour = 3_600_000;
 
+    // A new leader's cluster time can be slightly behind that of its predecessor's last entries.
+    private const long MaxClockErrorMs = 10_000;
+
     // A segment is small if it has less than this part of the full size.
     private const int SmallSegmentDivisor = 16;
 
@@ -186,6 +189,7 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             endIndex ??= await FindEndAsync(history.Segments, cancellationToken);
             if (!await CanContinueAfterAsync(endIndex) && history.Snapshots is [.., var snapshot])
             {
+                await ThrowIfNotInLogAsync(snapshot);
                 endIndex = Math.Max(endIndex ?? 0, snapshot.Index);
             }
         }
@@ -243,8 +247,6 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
         return null;
     }
 
-    // If all data directories are restored from copies, the cluster keeps its ID but reuses indexes. Continuing would
-    // join two histories that do not belong together.
     private async Task ThrowIfNotInLogAsync(Entry archived)
     {
         var (reader, term) = await context.QueryAsync(replica =>
@@ -255,13 +257,28 @@ internal sealed class LogArchiver(BackupContext context) : IDisposable
             var timeMs = reader is null ? archived.TimeMs : reader.CopyTo(new MemoryStream(), maxBytes: 1)?.TimeMs;
             if (term != archived.Term || timeMs != archived.TimeMs)
             {
-                throw new BackupException(
-                    $"{Target.Location} has entry {archived.Term}-{archived.Index} of cluster "
-                    + $"{context.Location.ClusterId}, which this leader has not committed. If the data directories "
-                    + "were restored from copies, choose a new BACKUP_URL.");
+                throw CreateOtherHistoryException($"entry {archived.Term}-{archived.Index}");
             }
         }
     }
+
+    // A snapshot is taken after its last entry was written. Of a compacted entry, nothing is left to compare.
+    private async Task ThrowIfNotInLogAsync(BackupSnapshot snapshot)
+    {
+        var index = snapshot.Index;
+        using var reader = await context.QueryAsync(replica => replica.OpenCommittedLog(index, index));
+        if (reader is not null
+            && !(reader.CopyTo(new MemoryStream(), maxBytes: 1)?.TimeMs <= snapshot.TimeMs + MaxClockErrorMs))
+        {
+            throw CreateOtherHistoryException($"a snapshot at index {index}");
+        }
+    }
+
+    // If all data directories are restored from copies, the cluster keeps its ID but reuses indexes. Continuing would
+    // join two histories that do not belong together.
+    private BackupException CreateOtherHistoryException(string found) => new(
+        $"{Target.Location} has {found} of cluster {context.Location.ClusterId}, which this leader has not committed. "
+        + "If the data directories were restored from copies, choose a new BACKUP_URL.");
 
     private async Task<bool> CanContinueAfterAsync(long? index) =>
         index + 1 >= await context.QueryAsync(static replica => replica.Raft.FirstIndex);

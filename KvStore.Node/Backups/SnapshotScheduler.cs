@@ -19,6 +19,7 @@ internal sealed class SnapshotScheduler(
     private readonly long _startedAtMs = context.NowMs;
     private long? _nextListingAtMs;
     private long _listedRestartIndex;
+    private BackupHistory? _unpruned; // The last listing, until the retention has been applied to it.
     private volatile BackupSnapshot? _latest;
     private volatile string? _failure;
     private volatile string? _damage;
@@ -39,30 +40,44 @@ internal sealed class SnapshotScheduler(
     {
         for (var failureCount = 0; ;)
         {
-            try
+            // Neither step depends on the other's success: a full target needs the deletions, and one that refuses
+            // deletions still needs snapshots.
+            var snapshotFailure = await AttemptAsync(TakeDueSnapshotAsync, cancellationToken);
+            if (snapshotFailure is not null)
             {
-                await RunDueWorkAsync(cancellationToken);
-                failureCount = 0;
-                _failure = null;
-            }
-            catch (Exception e) when (e is IOException or StorageException)
-            {
-                context.OnFailure(e);
-                if (failureCount++ == 0)
-                {
-                    context.Log.BackupMaintenanceFailed(e.Message);
-                }
-
-                _failure = $"A snapshot or the deletion of old backups failed. {e.Message}";
-                _nextListingAtMs = null;
-                FailRequests(e.Message);
+                FailRequests(snapshotFailure);
             }
 
+            var deletionFailure = await AttemptAsync(DeleteUnneededAsync, cancellationToken);
+            var failure = snapshotFailure ?? deletionFailure;
+            failureCount = failure is null ? 0 : failureCount + 1;
+            if (failureCount == 1)
+            {
+                context.Log.BackupMaintenanceFailed(failure!);
+            }
+
+            _failure = failure is null ? null : $"A snapshot or the deletion of old backups failed. {failure}";
             await context.DelayAsync(context.GetRetryDelay(failureCount + 1), cancellationToken);
         }
     }
 
-    private async Task RunDueWorkAsync(CancellationToken cancellationToken)
+    /// <summary>Runs a step, and returns why it failed; null if it succeeded.</summary>
+    private async Task<string?> AttemptAsync(Func<CancellationToken, Task> step, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await step(cancellationToken);
+            return null;
+        }
+        catch (Exception e) when (e is IOException or StorageException)
+        {
+            context.OnFailure(e);
+            _nextListingAtMs = null;
+            return e.Message;
+        }
+    }
+
+    private async Task TakeDueSnapshotAsync(CancellationToken cancellationToken)
     {
         // The archiver goes first. It checks that the target belongs to this log, and the log that follows a snapshot
         // must be archived while the snapshot is being written.
@@ -76,23 +91,39 @@ internal sealed class SnapshotScheduler(
             return;
         }
 
+        if (!(context.NowMs < _nextListingAtMs) || archiver.RestartIndex != _listedRestartIndex)
+        {
+            _unpruned = await InspectTargetAsync(cancellationToken);
+        }
+
+        if (_latest is null || _hasGap || Age >= context.Options.SnapshotInterval || !requests.IsEmpty)
+        {
+            await TakeSnapshotAsync(cancellationToken);
+            _unpruned = await InspectTargetAsync(cancellationToken);
+        }
+    }
+
+    private async Task DeleteUnneededAsync(CancellationToken cancellationToken)
+    {
+        var history = _unpruned;
+        _unpruned = null;
+
+        // These get one attempt, so that they cannot pile up. Retention deletes those that remain.
+        var mergedSegments = new List<string>();
+        while (archiver.MergedSegments.TryDequeue(out var name))
+        {
+            mergedSegments.Add(name);
+        }
+
         while (_abandonedParts.TryPeek(out var name))
         {
             await Target.DeleteAsync(name, cancellationToken);
             _abandonedParts.Dequeue();
         }
 
-        while (archiver.MergedSegments.TryDequeue(out var name))
+        foreach (var name in mergedSegments)
         {
-            await Target.DeleteAsync(name, cancellationToken); // If this fails, retention deletes the segment.
-        }
-
-        var isListingDue = !(context.NowMs < _nextListingAtMs) || archiver.RestartIndex != _listedRestartIndex;
-        var history = isListingDue ? await InspectTargetAsync(cancellationToken) : null;
-        if (_latest is null || _hasGap || Age >= context.Options.SnapshotInterval || !requests.IsEmpty)
-        {
-            await TakeSnapshotAsync(cancellationToken);
-            history = await InspectTargetAsync(cancellationToken);
+            await Target.DeleteAsync(name, cancellationToken);
         }
 
         if (history is not null)

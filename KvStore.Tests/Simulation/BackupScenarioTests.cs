@@ -178,6 +178,57 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
+    public void Archiving_stops_if_the_target_has_only_a_snapshot_that_is_ahead_of_the_cluster()
+    {
+        StartBackups();
+        var location = new BackupLocation(Target, _cluster.World.ClusterId, new Random(1));
+        var snapshot = BackupSnapshot.Create(location, LastIndex + 5, _cluster.World.Time.NowMs);
+        var part = Complete(snapshot.WritePartAsync(location, new SnapshotChunk(), default));
+        Backups.Storage.Unreliable.Add(Complete(snapshot.WriteManifestAsync(location, [part], default)).Manifest!);
+
+        _cluster.Crash("leader");
+        _cluster.Wait(15);
+        _cluster.Write(_cluster.Leader, count: 10);
+        _cluster.Wait(20);
+
+        Assert.Empty(Backups.History.Segments);
+        var alarm = Assert.Single(_cluster.World.Leader!.Replica!.Alarms.Active);
+        Assert.Contains("choose a new BACKUP_URL", alarm.Message);
+    }
+
+    [Fact]
+    public void Snapshots_continue_while_the_target_refuses_deletions()
+    {
+        StartBackups(options => options with { MaxSmallSegments = 4, SnapshotInterval = TimeSpan.FromSeconds(20) });
+        Backups.Storage.Fault = BackupStorageFault.Undeletable;
+
+        WriteEverySecond(70);
+
+        Assert.InRange(Backups.History.Snapshots.Count, 3, 5);
+        Assert.True(Backups.GetAgent("leader").FailureCount > 0);
+    }
+
+    [Fact]
+    public void Retention_frees_space_while_the_target_is_too_full_for_a_snapshot()
+    {
+        StartBackups(options => options with
+        {
+            SnapshotInterval = TimeSpan.FromSeconds(10),
+            Retention = TimeSpan.FromSeconds(30),
+        });
+        WriteEverySecond(25);
+        var snapshots = Backups.History.Snapshots;
+        Assert.True(snapshots.Count > 1);
+        Backups.Storage.Fault = BackupStorageFault.Full;
+
+        _cluster.Wait(90);
+
+        Assert.True(IsAlarmRaised);
+        Assert.Equal(snapshots[^1].Folder, Assert.Single(Backups.History.Snapshots).Folder);
+        Assert.Equal(LastIndex, Backups.Restore(new RestorePoint()).Index);
+    }
+
+    [Fact]
     public void A_restore_falls_back_to_an_older_snapshot_and_verify_names_the_damage()
     {
         StartBackups();

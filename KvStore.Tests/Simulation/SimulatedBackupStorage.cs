@@ -19,6 +19,12 @@ internal enum BackupStorageFault
 
     /// <summary>Some uploads are stored with wrong bytes, and some downloads return wrong bytes.</summary>
     Garbling,
+
+    /// <summary>Uploads fail.</summary>
+    Full,
+
+    /// <summary>Deletions fail.</summary>
+    Undeletable,
 }
 
 /// <summary>The storage that all nodes write their backups to, with latency and faults.</summary>
@@ -76,6 +82,14 @@ internal sealed class SimulatedBackupStorage(World world)
         return isGarbled ? [.. content!, .. BitConverter.GetBytes(_random.NextInt64())] : content;
     }
 
+    private bool IsRefused(string request) => Fault switch
+    {
+        BackupStorageFault.Down => true,
+        BackupStorageFault.Full => request.StartsWith("put ", StringComparison.Ordinal),
+        BackupStorageFault.Undeletable => request.StartsWith("delete ", StringComparison.Ordinal),
+        _ => false,
+    };
+
     // A request takes effect even if its sender has given up or crashed.
     private Task<T> Request<T>(string description, Func<T> operation, Action onResponse, CancellationToken cancellation)
     {
@@ -88,7 +102,7 @@ internal sealed class SimulatedBackupStorage(World world)
         {
             registration.Dispose();
             var isFlaky = Fault == BackupStorageFault.Flaky && _random.OneIn(3);
-            var hasEffect = Fault != BackupStorageFault.Down && (!isFlaky || _random.OneIn(2));
+            var hasEffect = !IsRefused(description) && (!isFlaky || _random.OneIn(2));
             var result = hasEffect ? operation() : default;
             world.Trace($"Backup target: {description}{(hasEffect ? "" : " fails")}");
             onResponse();

@@ -106,6 +106,7 @@ internal static class CliApplication
                   NODES                Node addresses to use when --node is not given.
                   CLUSTER_SECRET       For transfer-leader, backup create and snapshot save.
                   CLUSTER_SECRET_FILE  A file that contains the secret.
+                  REDIS_PASSWORD       Takes the secret's place if the cluster has none.
                   TLS_CA_CERT_FILE     Certificate authorities to trust (PEM).
                   BACKUP_URL, AWS_*    Where the backups are, as on the nodes.
 

@@ -1,4 +1,3 @@
-using System.Net.Http.Headers;
 using KvStore.Web.Cluster;
 using KvStore.Web.Components;
 using Microsoft.AspNetCore.DataProtection;
@@ -75,14 +74,10 @@ internal static partial class WebApp
 
     private static void AddNodeClient(IServiceCollection services, WebOptions options)
     {
-        var authorization = options.ClusterSecret is { } secret
-            ? new AuthenticationHeaderValue("Bearer", secret)
-            : null;
-
         // There are no retries, so that the page reports a failure as soon as it happens.
         services.AddSingleton<NodeClient>();
         services.AddHttpClient(NodeClient.HttpClientName)
-            .ConfigureHttpClient(client => client.DefaultRequestHeaders.Authorization = authorization)
+            .ConfigureHttpClient(client => client.DefaultRequestHeaders.Authorization = options.Credentials)
             .WithoutResilience()
             .RemoveAllLoggers()
             .ConfigurePrimaryHttpMessageHandler(() => new SocketsHttpHandler

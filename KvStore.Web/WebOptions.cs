@@ -1,3 +1,4 @@
+using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using KvStore.ServiceDefaults.Configuration;
 using KvStore.Web.Cluster;
@@ -6,14 +7,14 @@ namespace KvStore.Web;
 
 /// <summary>The cluster page's settings, read and validated once at startup.</summary>
 /// <param name="Nodes">The nodes listed in <c>NODES</c>, in their state before the first poll.</param>
-/// <param name="ClusterSecret">The credential for admin requests, or null if the cluster has none.</param>
+/// <param name="Credentials">The credentials for admin requests, or null if the cluster has none.</param>
 /// <param name="Certificates">The TLS certificates for connecting to nodes, or null if none are configured.</param>
 /// <param name="Token">The token with which a browser logs in.</param>
 /// <param name="IsTokenConfigured">False if the token was generated, in which case the login link is logged.</param>
 /// <param name="AspireDashboard">The browser-facing URL of the Aspire dashboard, or null to omit links to it.</param>
 internal sealed record WebOptions(
     IReadOnlyList<NodeView> Nodes,
-    string? ClusterSecret,
+    AuthenticationHeaderValue? Credentials,
     Certificates? Certificates,
     string Token,
     bool IsTokenConfigured,
@@ -37,7 +38,7 @@ internal sealed record WebOptions(
 
         var options = new WebOptions(
             [.. nodes],
-            settings.GetClusterSecret(),
+            settings.GetAdminCredentials(),
             Certificates.FromEnvironment(settings, TimeProvider.System),
             token ?? RandomNumberGenerator.GetHexString(GeneratedTokenLength),
             IsTokenConfigured: token is not null,

@@ -17,6 +17,7 @@ internal sealed class ClusterClient : IDisposable
         Set CLUSTER_SECRET or CLUSTER_SECRET_FILE to the value that the nodes use. To find it:
           Aspire AppHost: dotnet user-secrets list --project KvStore.AppHost (Parameters:cluster-secret)
           Docker Compose: docker compose exec -T leader cat /secret/cluster-secret
+        If the nodes have a password but no secret, set REDIS_PASSWORD instead.
         """;
 
     // Well above the leader's own limits: the write timeout for the configuration entry, plus 15 s for the transfer.
@@ -95,7 +96,7 @@ internal sealed class ClusterClient : IDisposable
 
     /// <summary>Makes a node the preferred leader, and returns when it has become the leader.</summary>
     public async Task TransferLeadershipAsync(
-        Uri leader, string targetId, string? secret, CancellationToken cancellationToken)
+        Uri leader, string targetId, AuthenticationHeaderValue? credentials, CancellationToken cancellationToken)
     {
         const string Advice = "The transfer may still complete. Run 'kvstore status' to check.";
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
@@ -103,7 +104,7 @@ internal sealed class ClusterClient : IDisposable
         try
         {
             var url = new Uri(leader, $"/admin/handover/{Uri.EscapeDataString(targetId)}");
-            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, secret, deadline.Token);
+            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, credentials, deadline.Token);
         }
         catch (HttpRequestException e)
         {
@@ -117,12 +118,12 @@ internal sealed class ClusterClient : IDisposable
 
     /// <summary>Streams a snapshot from a node. There is no timeout, because the size is unbounded.</summary>
     public async Task DownloadSnapshotAsync(
-        Uri node, string? secret, Stream destination, CancellationToken cancellationToken)
+        Uri node, AuthenticationHeaderValue? credentials, Stream destination, CancellationToken cancellationToken)
     {
         try
         {
             var url = new Uri(node, "/admin/snapshot");
-            using var response = await SendAdminRequestAsync(HttpMethod.Get, url, secret, cancellationToken);
+            using var response = await SendAdminRequestAsync(HttpMethod.Get, url, credentials, cancellationToken);
             await response.Content.CopyToAsync(destination, cancellationToken);
         }
         catch (HttpRequestException e)
@@ -132,12 +133,13 @@ internal sealed class ClusterClient : IDisposable
     }
 
     /// <summary>Has the leader add a snapshot to its backups. There is no timeout: the size is unbounded.</summary>
-    public async Task<CreatedBackup> CreateBackupAsync(Uri leader, string? secret, CancellationToken cancellationToken)
+    public async Task<CreatedBackup> CreateBackupAsync(
+        Uri leader, AuthenticationHeaderValue? credentials, CancellationToken cancellationToken)
     {
         try
         {
             var url = new Uri(leader, "/admin/backup");
-            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, secret, cancellationToken);
+            using var response = await SendAdminRequestAsync(HttpMethod.Post, url, credentials, cancellationToken);
             return (await response.Content.ReadFromJsonAsync<CreatedBackup>(JsonOptions, cancellationToken))!;
         }
         catch (HttpRequestException e)
@@ -181,16 +183,12 @@ internal sealed class ClusterClient : IDisposable
         }
     }
 
-    /// <summary>Sends a request with the cluster secret, and returns the response only if it is a success.</summary>
+    /// <summary>Sends a request with credentials, and returns the response only if it is a success.</summary>
     private async Task<HttpResponseMessage> SendAdminRequestAsync(
-        HttpMethod method, Uri url, string? secret, CancellationToken cancellationToken)
+        HttpMethod method, Uri url, AuthenticationHeaderValue? credentials, CancellationToken cancellationToken)
     {
         using var request = new HttpRequestMessage(method, url);
-        if (secret is not null)
-        {
-            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", secret);
-        }
-
+        request.Headers.Authorization = credentials;
         var response = await _http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, cancellationToken);
         if (response.IsSuccessStatusCode)
         {
@@ -201,7 +199,12 @@ internal sealed class ClusterClient : IDisposable
         {
             if (response.StatusCode == HttpStatusCode.Unauthorized)
             {
-                var reason = secret is null ? "The cluster secret is required." : "The cluster secret is wrong.";
+                var reason = credentials?.Scheme switch
+                {
+                    null => "The cluster secret is required.",
+                    "Basic" => "REDIS_PASSWORD is wrong, or the cluster secret is required.",
+                    _ => "The cluster secret is wrong.",
+                };
                 throw new CliException($"{reason}{Environment.NewLine}{SecretHint}");
             }
 

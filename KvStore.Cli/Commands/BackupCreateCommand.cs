@@ -37,11 +37,11 @@ internal sealed class BackupCreateCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var secret = _context.GetClusterSecret();
+        var credentials = _context.GetAdminCredentials();
         using var client = _connection.CreateClient(parseResult, _context);
         var leader = (await client.GetStatusAsync(cancellationToken)).GetReachableLeader();
         _context.Error.WriteLine($"Waiting for {leader.Id} to write a snapshot.");
-        var snapshot = await client.CreateBackupAsync(new Uri(leader.Address), secret, cancellationToken);
+        var snapshot = await client.CreateBackupAsync(new Uri(leader.Address), credentials, cancellationToken);
 
         var time = BackupRange.Format(snapshot.Time);
         if (parseResult.GetValue(_json))

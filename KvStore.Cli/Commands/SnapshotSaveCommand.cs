@@ -116,10 +116,10 @@ internal sealed class SnapshotSaveCommand : CliCommand
     /// <returns>The ID of the node that sent the snapshot.</returns>
     private async Task<string> DownloadAsync(ParseResult parseResult, Stream file, CancellationToken cancellationToken)
     {
-        var secret = _context.GetClusterSecret();
+        var credentials = _context.GetAdminCredentials();
         using var client = _connection.CreateClient(parseResult, _context);
         var node = await client.FindNodeAsync(cancellationToken);
-        await client.DownloadSnapshotAsync(node.Address, secret, file, cancellationToken);
+        await client.DownloadSnapshotAsync(node.Address, credentials, file, cancellationToken);
         return node.Info.Id;
     }
 

@@ -43,14 +43,14 @@ internal sealed class TransferLeaderCommand : CliCommand
 
     private async Task<ExitCode> ExecuteAsync(ParseResult parseResult, CancellationToken cancellationToken)
     {
-        var secret = _context.GetClusterSecret();
+        var credentials = _context.GetAdminCredentials();
         using var client = _connection.CreateClient(parseResult, _context);
         var status = await client.GetStatusAsync(cancellationToken);
         var leader = status.GetReachableLeader();
         var target = parseResult.GetValue(_target) is { } id ? FindTarget(status, id) : ChooseTarget(status);
 
         // The request is sent even if the target already leads, because it also sets the preferred leader.
-        await client.TransferLeadershipAsync(new Uri(leader.Address), target.Id, secret, cancellationToken);
+        await client.TransferLeadershipAsync(new Uri(leader.Address), target.Id, credentials, cancellationToken);
 
         if (parseResult.GetValue(_json))
         {

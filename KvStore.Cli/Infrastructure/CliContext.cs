@@ -1,3 +1,4 @@
+using System.Net.Http.Headers;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using KvStore.Backup.Targets;
@@ -47,9 +48,9 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
     public Certificates? GetCertificates() =>
         Read(settings => Certificates.FromEnvironment(settings, TimeProvider.System));
 
-    /// <summary>Reads <c>CLUSTER_SECRET</c> or <c>CLUSTER_SECRET_FILE</c>. Returns null if neither is set.</summary>
+    /// <inheritdoc cref="SettingsReaderExtensions.GetAdminCredentials"/>
     /// <exception cref="OptionsValidationException">The secret is invalid, or its file is unreadable.</exception>
-    public string? GetClusterSecret() => Read(settings =>
+    public AuthenticationHeaderValue? GetAdminCredentials() => Read(settings =>
     {
         // A node generates the file if it is missing. A client must not, because no node would know that secret.
         var path = settings.GetString("CLUSTER_SECRET_FILE");
@@ -59,7 +60,7 @@ internal sealed class CliContext(IConfiguration environment, TextWriter output, 
             return null;
         }
 
-        return settings.GetClusterSecret();
+        return settings.GetAdminCredentials();
     });
 
     /// <summary>Creates the target at a URL or, if that is null, at <c>BACKUP_URL</c>.</summary>

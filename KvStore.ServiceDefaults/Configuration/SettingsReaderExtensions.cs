@@ -1,3 +1,5 @@
+using System.Net.Http.Headers;
+
 namespace KvStore.ServiceDefaults.Configuration;
 
 /// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
@@ -57,6 +59,22 @@ public static class SettingsReaderExtensions
         }
 
         return secret;
+    }
+
+    /// <summary>
+    /// Returns the credentials for administration requests: the cluster secret or, for a cluster without one,
+    /// <c>REDIS_PASSWORD</c>. Returns null if neither is set.
+    /// </summary>
+    public static AuthenticationHeaderValue? GetAdminCredentials(this SettingsReader settings)
+    {
+        if (settings.GetClusterSecret() is { } secret)
+        {
+            return new AuthenticationHeaderValue("Bearer", secret);
+        }
+
+        return settings.GetString("REDIS_PASSWORD") is { } password
+            ? new("Basic", Convert.ToBase64String(Encoding.UTF8.GetBytes($"default:{password}")))
+            : null;
     }
 
     private static NodeAddress? ParseNode(string entry)

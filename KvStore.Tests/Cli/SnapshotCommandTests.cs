@@ -56,6 +56,18 @@ public sealed class SnapshotCommandTests : IDisposable
     }
 
     [Fact]
+    public async Task Saving_takes_the_password_of_a_cluster_without_a_secret()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = { ["REDIS_PASSWORD"] = "pä:ss" } });
+        string[] save = ["snapshot", "save", "--node", cluster.Leader.Url, SnapshotPath];
+
+        (await KvStoreCli.RunAsync(save)).AssertError(1, "set REDIS_PASSWORD");
+        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "guess" })).AssertError(1, "PASSWORD is wrong");
+        (await KvStoreCli.RunAsync(save, new() { ["REDIS_PASSWORD"] = "pä:ss" })).AssertSuccess();
+    }
+
+    [Fact]
     public async Task Saving_needs_the_cluster_secret_and_a_truncated_snapshot_is_not_restored()
     {
         await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 2, Secret = "s3cret" });

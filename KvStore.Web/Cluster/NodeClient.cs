@@ -108,7 +108,8 @@ internal sealed class NodeClient(IHttpClientFactory clientFactory)
             var error = (await response.Content.ReadFromJsonAsync<ErrorResponse>(Json, deadline.Token))!;
             var message = response.StatusCode == HttpStatusCode.Unauthorized
                 ? "The node rejected the cluster secret. "
-                    + "Start this page with the nodes' CLUSTER_SECRET or CLUSTER_SECRET_FILE."
+                    + "Start this page with the nodes' CLUSTER_SECRET or CLUSTER_SECRET_FILE or, if they have "
+                    + "neither, their REDIS_PASSWORD."
                 : error.Detail ?? $"The node returned {response.StatusCode}.";
             throw new NodeException(message, response.StatusCode);
         }

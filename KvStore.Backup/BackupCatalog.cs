@@ -69,7 +69,7 @@ internal sealed record BackupCatalog(string Location, IReadOnlyList<BackupHistor
         if (matches.Count > 1 && !point.IsLatest)
         {
             throw new BackupException(
-                $"The backups of several clusters contain {point}. Choose one by its ID.{Describe(matches)}");
+                $"The backups of several clusters contain {point}. Choose one with --cluster.{Describe(matches)}");
         }
 
         if (matches is [.., var match])

@@ -103,6 +103,24 @@ public sealed class DamagedStoreTests
         }
     }
 
+    [Fact]
+    public async Task A_leader_is_unhealthy_while_a_follower_without_a_store_leaves_it_below_the_write_quorum()
+    {
+        // Unlike NodeHost, a TestNode does not replace its store, so the follower stays without one.
+        await using var cluster =
+            await TestCluster.StartAsync(new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "2" } });
+        await cluster.StopNodeAsync("follower1");
+        BitRot.FlipInFile(cluster.GetDataDirectory("follower1"), "CURRENT");
+
+        await cluster.StartNodeAsync("follower1");
+
+        await cluster.WaitForFollowerAsync(
+            "follower1", follower => follower.GetString("state") == "damaged", "the leader to learn of the damage");
+        var health = (await cluster.Client.FetchAsync("/health")).AssertJson(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal("unhealthy", health.GetString("status"));
+        Assert.StartsWith("1 of 2 followers are reachable and can open their data", health.GetString("detail"));
+    }
+
     private static async Task<TestCluster> StartWithKeysAsync(int size)
     {
         var cluster = await TestCluster.StartAsync(new TestCluster { Size = size });

@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json;
 using KvStore.Storage;
 using KvStore.Tests.Api;
+using KvStore.Tests.Redis;
 using KvStore.Tests.Storage;
 using Xunit.Abstractions;
 
@@ -111,7 +112,9 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
     {
         foreach (var (key, value) in cluster.Written)
         {
-            var reply = await node.ExecuteAsync($"GET {key}");
+            // A compaction can meet the damage first, and the listeners close while the node reopens its store.
+            var reply = await Eventually.WaitForAsync(
+                () => node.ExecuteAsync($"GET {key}"), reply => reply != RedisClient.Closed, reply => reply, "a reply");
             if (reply.Contains("is damaged", StringComparison.Ordinal)
                 || reply.StartsWith("-LOADING", StringComparison.Ordinal))
             {
@@ -121,7 +124,7 @@ public sealed class FlippedBitTests(ITestOutputHelper output)
             Assert.True(reply.EndsWith(value, StringComparison.Ordinal) || reply[0] == '-', $"{key}: {reply}");
         }
 
-        Assert.Fail($"No read on {node.Id} has met the flipped bit.");
+        Assert.True(Directory.Exists(GetSetAsidePath(node)), $"{node.Id} has not met the flipped bit.");
     }
 
     private static async Task AssertRebuiltAsync(ProcessCluster cluster, ProcessNode node, string oldStoreId)

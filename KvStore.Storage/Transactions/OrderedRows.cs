@@ -168,9 +168,19 @@ internal sealed class OrderedRows
     private void Write(in Row row)
     {
         _txn.RequireFormatForValue(row.Value.Length);
-        if (_id.IsCollection && !_txn.TryChargeWrite(ElementRow.PrefixBytes + row.Key.Length + row.Value.Length))
+        if (_id.IsCollection)
         {
-            return;
+            var bytes = ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+            if (!_txn.TryChargeWrite(bytes))
+            {
+                return;
+            }
+
+            // Reserved rows are left out: the first EVAL of a script stores its source, even above the quota.
+            if (!_id.IsReserved)
+            {
+                _txn.CountElementWrite(bytes, row.IsDeleted);
+            }
         }
 
         _writes ??= new WriteSet<Row>(capacity: 3);

@@ -32,6 +32,8 @@ internal sealed partial class Transaction
     private List<ByteString>? _droppedCollectionIds;
     private bool _deletesAll;
     private long _replacedBytes;
+    private long _elementGrowthBytes; // An upper bound, because the values of deleted elements are not read.
+    private bool _hasDeletedElements;
 
     /// <summary>The number of writes to keys and elements, including those that later ones replaced.</summary>
     public int WriteCount { get; private set; }
@@ -46,9 +48,9 @@ internal sealed partial class Transaction
     public bool HasAddedData { get; set; }
 
     /// <summary>
-    /// Whether the quota applies to the transaction (Rule 19): it has added data, and has not deleted all of it again.
+    /// Whether the quota applies to the transaction (Rule 19): it has added data, and has not deleted more than that.
     /// </summary>
-    public bool GrowsData => HasAddedData && !EndsWithDeletionsOnly();
+    public bool GrowsData => HasAddedData && !EndsWithDeletionsOnly() && !DeletesMoreThanItAdds();
 
     private ReadOnlySpan<KeyWrite> KeyWrites => _keyWrites is null ? default : _keyWrites.Items;
 
@@ -241,6 +243,17 @@ internal sealed partial class Transaction
         return !IsTooLarge;
     }
 
+    /// <summary>Counts a write to an element toward <see cref="GrowsData"/>.</summary>
+    public void CountElementWrite(int bytes, bool isDeletion)
+    {
+        _elementGrowthBytes += isDeletion ? -bytes : bytes;
+        _hasDeletedElements |= isDeletion && !IsAddingData;
+    }
+
+    /// <summary>Declares that a write replaces an element, so that only the difference counts as growth.</summary>
+    public void CountReplacedElement(in Row row) =>
+        _elementGrowthBytes -= ElementRow.PrefixBytes + row.Key.Length + row.Value.Length;
+
     /// <summary>Declares the length of a member or a field name that is about to be written.</summary>
     public void CheckMemberLength(int length)
     {
@@ -332,6 +345,20 @@ internal sealed partial class Transaction
         }
 
         return _deletesAll || !KeyWrites.IsEmpty;
+    }
+
+    // A transaction that only overwrites does not qualify: its garbage could fill a disk before a compaction.
+    private bool DeletesMoreThanItAdds()
+    {
+        var hasDeleted = _hasDeletedElements;
+        var growthBytes = _elementGrowthBytes - _replacedBytes;
+        foreach (ref readonly var write in KeyWrites)
+        {
+            hasDeleted |= write.Row.IsDeleted;
+            growthBytes += write.Row.IsDeleted ? 0 : write.Key.Length + write.Row.Value.Length;
+        }
+
+        return hasDeleted && growthBytes < 0;
     }
 
     private void ChargeWrittenBytes(int bytes)
@@ -475,6 +502,8 @@ internal sealed partial class Transaction
         IsAddingData = false;
         HasAddedData = false;
         _replacedBytes = 0;
+        _elementGrowthBytes = 0;
+        _hasDeletedElements = false;
         _keyWrites = null;
         _droppedCollectionIds = null;
         _deletesAll = false;

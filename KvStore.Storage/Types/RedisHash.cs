@@ -186,7 +186,11 @@ internal sealed class RedisHash(Transaction txn, StoredCollection collection)
             value = InsertionOrder.Encode(before: default, sequence, after: value.Span);
         }
 
-        if (previous is null)
+        if (previous is { } replaced)
+        {
+            txn.CountReplacedElement(replaced);
+        }
+        else
         {
             Metadata.Count++;
         }

@@ -35,10 +35,12 @@ public sealed class QuotaTests
         await WaitForInfoAsync(redis, "quota_exceeded:1");
         var lastIndex = await cluster.GetLastIndexAsync();
         AssertOutOfSpace(await redis.ExecuteAsync("SET new 1"));
-        AssertOutOfSpace(await redis.ExecuteAsync("EVAL \"redis.call('DEL', 'queue') redis.call('SET', 'a', 1)\" 0"));
-        AssertOutOfSpace(await ExecuteTransactionAsync(redis, "DEL queue", "SET new 1"));
+        var more = new string('x', 1_000);
+        AssertOutOfSpace(
+            await redis.ExecuteAsync($"EVAL \"redis.call('DEL', 'queue') redis.call('SET', 'a', '{more}')\" 0"));
+        AssertOutOfSpace(await ExecuteTransactionAsync(redis, "DEL queue", $"SET new {more}"));
         AssertOutOfSpace(await proxy.Client.PutKeyAsync("new", "value"));
-        object[] writes = [new { key = "stored", delete = true }, new { key = "new", value = "1" }];
+        object[] writes = [new { key = "stored", delete = true }, new { key = "new", value = more }];
         AssertOutOfSpace(await proxy.Client.PostAsync("/batch", new { writes }));
         (await proxy.Client.PutKeyAsync("stored", "value", idempotencyKey: "first")).AssertOk();
         Assert.Equal(lastIndex, await cluster.GetLastIndexAsync());

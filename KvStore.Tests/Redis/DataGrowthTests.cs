@@ -14,7 +14,7 @@ public sealed class DataGrowthTests : IDisposable
     [
         "SET k token", "HSET h a 1 b 2", "HSET lock me 1", "RPUSH l a b c", "SADD s a b", "ZADD z 1 a 2 b",
         "XADD x 1-1 a 1", "XADD x IDMP me first * a 1", "XGROUP CREATE x g 0",
-        "XREADGROUP GROUP g c COUNT 1 STREAMS x >",
+        "XREADGROUP GROUP g c COUNT 1 STREAMS x >", "SET count 9",
     ];
 
     private readonly CommandHarness _store = new();
@@ -43,7 +43,10 @@ public sealed class DataGrowthTests : IDisposable
     [InlineData("SORT l ALPHA STORE l2")]
     [InlineData("SUNIONSTORE s2 s")]
     [InlineData("FCALL limited 0")]
-    [InlineData("EVAL \"redis.call('DEL', 'k') redis.pcall('SET', 'new', 1)\" 0")]
+    [InlineData("EVAL \"redis.call('DEL', 'k') redis.pcall('SET', 'new', 'tokens')\" 0")]
+    [InlineData("EVAL \"redis.call('DEL', 'k') redis.call('SET', 'k', 1)\" 0")]
+    [InlineData("EVAL \"redis.call('LPOP', 'l') redis.call('RPUSH', 'l', 'longer')\" 0")]
+    [InlineData("SET h short")]
     public void A_write_that_adds_data_is_subject_to_the_quota(string command)
     {
         Run(command);
@@ -82,6 +85,10 @@ public sealed class DataGrowthTests : IDisposable
     [InlineData("EVAL \"if redis.call('GET', 'k') == 'token' then redis.call('DEL', 'k') end\" 0")]
     [InlineData("EVAL \"if redis.call('HINCRBY', 'lock', 'me', -1) == 0 then redis.call('DEL', 'lock') end\" 0")]
     [InlineData("EVAL \"redis.call('SETNX', 'k', 'v') redis.call('LPOP', 'l')\" 0")]
+    [InlineData("EVAL \"redis.call('DEL', 'k') redis.call('DECR', 'count')\" 0")]
+    [InlineData("EVAL \"redis.call('DEL', 'k') redis.call('HINCRBY', 'h', 'a', -1)\" 0")]
+    [InlineData("EVAL \"redis.call('LPOP', 'l') redis.call('INCR', 'count')\" 0")]
+    [InlineData("EVAL \"redis.call('ZREM', 'z', 'a') redis.call('LPUSH', 'l', 'a')\" 0")]
     public void A_write_that_adds_no_data_is_exempt(string command)
     {
         Run(command);

@@ -47,7 +47,8 @@ internal sealed class BackupVerifyCommand : BackupCommand
             results.ForEach(Write);
             Context.Output.WriteLine(isIntact
                 ? "The backups are intact."
-                : "The backups have problems. To start again from a new snapshot, run 'kvstore backup create'.");
+                : "The backups have problems. If the latest writes cannot be restored, run 'kvstore backup create'. "
+                    + "Earlier gaps and damage are reported until the retention removes them.");
         }
 
         return isIntact ? ExitCode.Success : ExitCode.ProblemsFound;

@@ -15,7 +15,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
     private readonly List<(PendingCommand Command, Action<WriteResult> OnResult)> _pendingWrites = [];
     private readonly MachineTime _time = new(world.Time);
     private TimeSpan _busyUntil; // The loop is blocked by an fsync or a process pause until this time.
-    private TimeSpan _iterationSyncTime;
+    private TimeSpan _iterationSyncTime; // The duration of each fsync of the current iteration; zero outside one.
     private TimeSpan _syncEndsAt;
     private long _syncCountBeforeIteration;
     private long _staleUntilIndex; // A rolled-back store is not intact until it has committed this index.
@@ -78,8 +78,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
     private VirtualTime.Timer WakeTimer => field ??= world.Time.CreateTimer(RunIteration);
 
-    // The time that the current iteration has spent in its fsync so far.
-    private TimeSpan ElapsedSyncTime => Disk.SyncCount > _syncCountBeforeIteration ? _iterationSyncTime : TimeSpan.Zero;
+    // The time that the current iteration has spent in fsyncs so far.
+    private TimeSpan ElapsedSyncTime => (Disk.SyncCount - _syncCountBeforeIteration) * _iterationSyncTime;
 
     /// <summary>Starts the process unless it is already running.</summary>
     public void Start()
@@ -95,7 +95,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         _syncEndsAt = world.Time.Now;
         Disk.OnBatchDurable = batch =>
         {
-            _time.SyncDelay = _iterationSyncTime;
+            _time.SyncDelay = ElapsedSyncTime;
             world.Oracle.OnBatchDurable(this, batch);
         };
         try
@@ -130,7 +130,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
         Replica = null;
         _supervisor = null;
-        _time.SyncDelay = TimeSpan.Zero;
+        EndIteration();
         _pendingWrites.Clear();
         Disk.Crash(world.Random);
         world.Network.Disconnect(this);
@@ -369,6 +369,12 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
 
     private void WakeAt(TimeSpan time) => WakeTimer.FireBy(time > _busyUntil ? time : _busyUntil);
 
+    private void EndIteration()
+    {
+        _iterationSyncTime = TimeSpan.Zero;
+        _time.SyncDelay = TimeSpan.Zero;
+    }
+
     private void RunIteration()
     {
         if (Replica is not { } replica)
@@ -387,7 +393,8 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         try
         {
             var delay = replica.RunIteration();
-            _time.SyncDelay = TimeSpan.Zero;
+            _syncEndsAt = world.Time.Now + ElapsedSyncTime;
+            EndIteration();
             world.Count("step");
             world.Oracle.CheckAfterStep(this);
             var raft = replica.Raft;
@@ -397,7 +404,6 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
                 IsAwaitingPromotion = false;
             }
 
-            _syncEndsAt = world.Time.Now + ElapsedSyncTime;
             _busyUntil = _syncEndsAt;
             WakeAt(world.Time.Now + (delay / (1 + ClockDrift)));
             Supervise(replica);
@@ -408,7 +414,7 @@ internal sealed partial class Machine(World world, string name, int index) : IRe
         }
         catch (Exception e) when (IsInjectedFault(e))
         {
-            _time.SyncDelay = TimeSpan.Zero;
+            EndIteration();
             world.Count("crash during fsync");
             world.Oracle.CheckAfterStep(this); // Checks the responses that were sent before the crash.
             Crash();

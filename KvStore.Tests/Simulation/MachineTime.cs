@@ -24,8 +24,8 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
     public TimeSpan TotalDriftError => _earlierError + CurrentGain.Duration();
 
     /// <summary>
-    /// The time that the current iteration has spent in its fsync. An iteration is a single event in virtual time, so
-    /// this machine's monotonic clock runs ahead by that much until the iteration ends.
+    /// The time that the current iteration has spent in fsyncs. An iteration is a single event in virtual time, so
+    /// this machine's clocks run ahead by that much until the iteration ends.
     /// </summary>
     public TimeSpan SyncDelay { get; set; }
 
@@ -42,5 +42,5 @@ internal sealed class MachineTime(VirtualTime time) : TimeProvider
         time.GetTimestamp() + _earlierGain.Ticks + CurrentGain.Ticks + SyncDelay.Ticks;
 
     /// <inheritdoc />
-    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew;
+    public override DateTimeOffset GetUtcNow() => time.GetUtcNow() + WallClockSkew + SyncDelay;
 }

@@ -15,6 +15,7 @@ internal sealed class FailbackBackoff
     private string? _nodeId; // The target of the last attempt; null for none.
     private TimeSpan _lastAttemptAt;
     private TimeSpan _delay;
+    private long _lastElectionTerm;
 
     /// <summary>Returns the delay for a node. A newly preferred node does not inherit another node's delay.</summary>
     public TimeSpan GetDelay(string nodeId) => nodeId == _nodeId ? _delay : MinDelay;
@@ -22,7 +23,17 @@ internal sealed class FailbackBackoff
     /// <summary>Resets the delay to its minimum.</summary>
     public void Reset() => _nodeId = null;
 
-    /// <summary>Records that the preferred leader was elected, or that a transfer to a node has failed.</summary>
+    /// <summary>Records that the preferred leader campaigns in a term or has won it. Each term counts once.</summary>
+    public void RecordElection(string nodeId, long term, TimeSpan now)
+    {
+        if (term != _lastElectionTerm)
+        {
+            _lastElectionTerm = term;
+            RecordAttempt(nodeId, now);
+        }
+    }
+
+    /// <summary>Records an attempt to make a node the leader, such as a transfer that has failed.</summary>
     public void RecordAttempt(string nodeId, TimeSpan now)
     {
         var isRepeated = nodeId == _nodeId && now - _lastAttemptAt < ResetInterval;

@@ -126,7 +126,7 @@ internal sealed class LeaderState(
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
         state.Emit(new RaftEvent.BecameLeader(state.Term));
-        state.OnLeaderElected(state.Options.NodeId);
+        state.OnLeadershipClaimed(state.Options.NodeId);
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {

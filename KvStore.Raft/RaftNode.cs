@@ -375,7 +375,7 @@ public sealed class RaftNode : RaftState
         if (Follower is null)
         {
             Follower = new FollowerState(this, leader, _election, _snapshots);
-            OnLeaderElected(leader.Id);
+            OnLeadershipClaimed(leader.Id);
             Emit(new RaftEvent.LeaderDiscovered(leader.Id, Term));
         }
 

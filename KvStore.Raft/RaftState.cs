@@ -310,12 +310,12 @@ public abstract class RaftState(
 
     internal void AddLogChange(LogChange change) => _logChanges.Add(change);
 
-    /// <summary>Records a failback if the current term's leader is the preferred leader.</summary>
-    internal void OnLeaderElected(string leaderId)
+    /// <summary>Records a failback if a candidate or the leader of the current term is the preferred leader.</summary>
+    internal void OnLeadershipClaimed(string nodeId)
     {
-        if (leaderId == LatestSettings?.PreferredLeader)
+        if (nodeId == LatestSettings?.PreferredLeader)
         {
-            FailbackBackoff.RecordAttempt(leaderId, Now);
+            FailbackBackoff.RecordElection(nodeId, Term, Now);
         }
     }
 

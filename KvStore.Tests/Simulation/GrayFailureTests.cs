@@ -38,6 +38,21 @@ public sealed class GrayFailureTests
         Assert.NotEqual("leader", cluster.Leader);
     }
 
+    [Fact]
+    public void Failbacks_become_rare_if_the_preferred_leader_keeps_losing_its_elections()
+    {
+        var cluster = new Scenario();
+        cluster.Crash("leader");
+        cluster.AssertWritesResume();
+
+        cluster.World.Network.Filter = (_, to, message) => to != "leader" || message is not VoteResponse;
+        cluster.Start("leader");
+        cluster.Wait(120);
+
+        // The delays are 2, 4, 8, 16, 32 and 64 s.
+        Assert.InRange(cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferStarted)), 2, 6);
+    }
+
     [Theory]
     [InlineData(5)] // The queue is full after every fsync.
     [InlineData(60)] // The target needs several round trips to catch up.

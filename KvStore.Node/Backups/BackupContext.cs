@@ -44,6 +44,19 @@ internal sealed class BackupContext(
         return result.Task;
     }
 
+    /// <summary>Returns the commit index, once a quorum has confirmed that no later leader exists (Rule 14).</summary>
+    /// <exception cref="BackupException">This node may have been replaced as the leader.</exception>
+    public async Task<long> ConfirmCommitIndexAsync()
+    {
+        var result = new TaskCompletionSource<long?>(TaskCreationOptions.RunContinuationsAsynchronously);
+        replica.Post(_ => replica.ConfirmLinearizableRead(
+            after: default,
+            read: replica.Raft.Terms.PositionAt(replica.Raft.LastIndex),
+            outcome => result.SetResult(outcome == ReadOutcome.Ready ? replica.Raft.CommitIndex : null)));
+        return await result.Task
+            ?? throw new BackupException("Too few followers confirmed that this node is still the leader.");
+    }
+
     /// <summary>Tells all nodes that their logs need not keep the entries up to an index for the archive.</summary>
     public void ReleaseLog(long index) => replica.Post(_ => replica.Raft.ArchivedIndex = index);
 

@@ -23,7 +23,8 @@ internal sealed class SnapshotUploader(BackupContext context)
     /// <param name="abandoned">After a failure, receives the names of the parts that were written.</param>
     public async Task<BackupSnapshot> WriteAsync(Queue<string> abandoned, CancellationToken cancellationToken)
     {
-        var commitIndex = await context.QueryAsync(static replica => replica.Raft.CommitIndex);
+        // A leader that has been replaced without noticing would store an old state under the current time.
+        var commitIndex = await context.ConfirmCommitIndexAsync();
         while (context.Status.AppliedIndex < commitIndex)
         {
             await context.DelayAsync(context.Options.ArchiveInterval / 10, cancellationToken);

@@ -41,6 +41,18 @@ public sealed class BackupScenarioTests
     }
 
     [Fact]
+    public void A_leader_that_may_have_been_replaced_takes_no_snapshot()
+    {
+        StartBackups();
+        _cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
+
+        var request = Backups.GetAgent("leader").TakeSnapshotAsync();
+        _cluster.Wait(8);
+
+        Assert.Contains("still the leader", Assert.Throws<BackupException>(() => Complete(request)).Message);
+    }
+
+    [Fact]
     public void A_restore_by_time_ends_before_the_first_later_write()
     {
         StartBackups();

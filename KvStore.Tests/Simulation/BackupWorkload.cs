@@ -137,8 +137,13 @@ internal sealed class BackupWorkload
 
     private void CheckPeriodically()
     {
-        var ranges = History.Ranges;
-        _restored.RemoveAll(point => point.Time.ToUnixTimeMilliseconds() <= _windowStartMs);
+        var history = History;
+        var ranges = history.Ranges;
+
+        // A leader that pauses just before it opens a snapshot gives it too late a time, which a later index reveals.
+        var indexAtWindowStart = history.Snapshots.LastOrDefault(snapshot => snapshot.TimeMs <= _windowStartMs)?.Index;
+        _restored.RemoveAll(
+            point => point.Time.ToUnixTimeMilliseconds() <= _windowStartMs || point.Index < indexAtWindowStart);
         if (_restored.Find(point => !ranges.Any(new RestorePoint(Index: point.Index).IsIn)) is { } lost)
         {
             _world.Oracle.Fail($"Recoverability: index {lost.Index} was deleted within the retention window.");

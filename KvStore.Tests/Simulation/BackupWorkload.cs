@@ -90,7 +90,7 @@ internal sealed class BackupWorkload
     {
         var disk = new MemoryDisk();
         RestoreResult result;
-        using (var store = NodeStore.Open(new MemoryEngine(disk), nodeId: null, _random))
+        using (var store = OpenStore(disk))
         {
             store.MinIngestRows = 3;
             var restore = BackupRestorer.RestoreAsync(Storage.Contents, point, store, progress: null, default);
@@ -98,7 +98,7 @@ internal sealed class BackupWorkload
             result = restore.GetAwaiter().GetResult();
         }
 
-        using var reopened = NodeStore.Open(new MemoryEngine(disk), nodeId: null, _random);
+        using var reopened = OpenStore(disk);
         _world.Oracle.CheckRestored(reopened, point.Index ?? result.Index);
         _world.Count("backup restored");
         return result;
@@ -134,6 +134,10 @@ internal sealed class BackupWorkload
         tasks.Schedule(TimeSpan.Zero, () => process.Run = agent.RunAsync(CancellationToken.None));
         return process;
     }
+
+    // Allocating the tables of a full-sized cache would take longer than the restore.
+    private NodeStore OpenStore(MemoryDisk disk) =>
+        NodeStore.Open(new MemoryEngine(disk), nodeId: null, _random, cacheBytes: _world.CacheBytes);
 
     private void CheckPeriodically()
     {

@@ -46,14 +46,14 @@ internal sealed class BackupContext(
 
     /// <summary>Returns the commit index, once a quorum has confirmed that no later leader exists (Rule 14).</summary>
     /// <exception cref="BackupException">This node may have been replaced as the leader.</exception>
-    public async Task<long> ConfirmCommitIndexAsync()
+    public async Task<long> ConfirmCommitIndexAsync(CancellationToken cancellationToken)
     {
         var result = new TaskCompletionSource<long?>(TaskCreationOptions.RunContinuationsAsynchronously);
         replica.Post(_ => replica.ConfirmLinearizableRead(
             after: default,
             read: replica.Raft.Terms.PositionAt(replica.Raft.LastIndex),
             outcome => result.SetResult(outcome == ReadOutcome.Ready ? replica.Raft.CommitIndex : null)));
-        return await result.Task
+        return await result.Task.WaitAsync(cancellationToken)
             ?? throw new BackupException("Too few followers confirmed that this node is still the leader.");
     }
 

@@ -24,7 +24,7 @@ internal sealed class SnapshotUploader(BackupContext context)
     public async Task<BackupSnapshot> WriteAsync(Queue<string> abandoned, CancellationToken cancellationToken)
     {
         // A leader that has been replaced without noticing would store an old state under the current time.
-        var commitIndex = await context.ConfirmCommitIndexAsync();
+        var commitIndex = await context.ConfirmCommitIndexAsync(cancellationToken);
         while (context.Status.AppliedIndex < commitIndex)
         {
             await context.DelayAsync(context.Options.ArchiveInterval / 10, cancellationToken);

@@ -47,7 +47,7 @@ public sealed class BackupScenarioTests
         _cluster.Partition("leader | follower1 follower2 follower3 follower4 follower5");
 
         var request = Backups.GetAgent("leader").TakeSnapshotAsync();
-        _cluster.Wait(8);
+        _cluster.Wait(_cluster.World.Options.WriteTimeout.TotalSeconds + 5);
 
         Assert.Contains("still the leader", Assert.Throws<BackupException>(() => Complete(request)).Message);
     }

@@ -9,6 +9,7 @@ namespace KvStore.SystemTests.Disk;
 public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int DiskMegabytes = 256;
+    private const string UnlimitedSet = "\"#!lua flags=allow-oom\nreturn redis.call('SET', KEYS[1], ARGV[1])\"";
 
     private ProcessCluster Cluster => field ??= new(size: 3, output);
 
@@ -102,12 +103,16 @@ public sealed class FullDiskTests(ITestOutputHelper output) : IAsyncLifetime
         Assert.Contains("kvstore_alarm", (await node.Http.FetchAsync("/metrics")).Text);
     }
 
-    // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. Overwriting a
-    // key does not grow the data, so the quota lets these writes through.
+    // RocksDB allocates its write-ahead log in advance, so a node notices only after some megabytes. The quota would
+    // refuse a plain SET before that.
     private Task FillUntilHaltedAsync(ProcessNode node) => Eventually.IsTrueAsync($"{node.Id} to halt", async () =>
     {
         Fill(node);
-        await Cluster.TryWriteAsync("key0001", Cluster.Written["key0001"]);
+        foreach (var candidate in Cluster.Nodes)
+        {
+            await candidate.ExecuteAsync($"EVAL {UnlimitedSet} 1 key0001 {Cluster.Written["key0001"]}");
+        }
+
         return (await node.Http.FetchAsync("/replication")).Text.Contains("disk_full", StringComparison.Ordinal);
     });
 }

@@ -49,7 +49,8 @@ public sealed class ReclaimTests(ITestOutputHelper output) : IAsyncLifetime
 
         await SendAsync(numbers.Select(number => Format(remove, number)).Distinct());
 
-        await WaitForSizesAsync("the space to return", size => size <= DataMegabytes / 10);
+        // PEXPIRE logs each value again, and the last of those entries can stay in the log.
+        await WaitForSizesAsync("the space to return", size => size <= DataMegabytes / 5);
     }
 
     private static string Format(string template, int number) =>

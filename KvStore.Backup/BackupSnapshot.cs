@@ -69,9 +69,25 @@ internal sealed record BackupSnapshot(string Folder, long Index, long TimeMs)
     public async Task<IReadOnlyList<string>> ReadPartNamesAsync(
         IBackupTarget target, CancellationToken cancellationToken)
     {
-        var content = await target.ReadVerifiedAsync(Manifest!, cancellationToken);
-        return [.. Encoding.ASCII.GetString(content).Split('\n').Select(name => Folder + name)];
+        // A repeated upload leaves several copies, and any intact one will do.
+        var stem = VerifiedObjects.GetStem(Manifest!);
+        foreach (var copy in Objects.Where(item => item.Name != Manifest && VerifiedObjects.GetStem(item.Name) == stem))
+        {
+            try
+            {
+                return ParseManifest(await target.ReadVerifiedAsync(copy.Name, cancellationToken));
+            }
+            catch (DamagedObjectException)
+            {
+                // This is why the upload was repeated.
+            }
+        }
+
+        return ParseManifest(await target.ReadVerifiedAsync(Manifest!, cancellationToken));
     }
+
+    private string[] ParseManifest(byte[] content) =>
+        [.. Encoding.ASCII.GetString(content).Split('\n').Select(name => Folder + name)];
 
     private static BackupSnapshot? Parse(string folder, List<BackupObject> objects)
     {

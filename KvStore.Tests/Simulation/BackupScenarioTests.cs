@@ -259,6 +259,18 @@ public sealed class BackupScenarioTests
         Assert.Single(Verify().Intact.Snapshots);
     }
 
+    [Theory]
+    [InlineData("00000000")]
+    [InlineData("ffffffff")]
+    public void A_damaged_copy_of_a_manifest_does_not_hide_the_intact_one(string nonce)
+    {
+        StartBackups();
+        var snapshot = Backups.History.Snapshots[0];
+        Target.Objects[$"{VerifiedObjects.GetStem(snapshot.Manifest!)}-{nonce}-{snapshot.Manifest![^64..]}"] = [1, 2];
+
+        Assert.Equal(snapshot.Index, Backups.Restore(new RestorePoint()).SnapshotIndex);
+    }
+
     [Fact]
     public void A_damaged_segment_ends_what_can_be_restored()
     {

@@ -46,8 +46,17 @@ internal sealed class BackupService : BackgroundService
         _options?.Target.Dispose();
     }
 
-    protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        Agent?.RunAsync(stoppingToken) ?? Task.CompletedTask;
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        try
+        {
+            await (Agent?.RunAsync(stoppingToken) ?? Task.CompletedTask);
+        }
+        catch (OperationCanceledException) when (stoppingToken.IsCancellationRequested)
+        {
+            // After a failed start, the host would log this as an error.
+        }
+    }
 
     private static IEnumerable<Measurement<double>> Measure(TimeSpan? age) =>
         age is { } value ? [new Measurement<double>(value.TotalSeconds)] : [];

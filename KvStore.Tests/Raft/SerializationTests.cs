@@ -104,6 +104,9 @@ public sealed class SerializationTests
         ["Rejected"] = (
             new Rejected("No.", IsStaleStore: true),
             JsonFrame(12, """ "Reason":"No.","IsOldCopy":true, """)),
+        ["RebuildGrant"] = (
+            new RebuildGrant(DamagedStoreId: "d"),
+            JsonFrame(13, """ "DamagedStoreId":"d", """)),
         ["AppendEntries as protobuf"] = (
             AppendEntries with { Terms = null, Configs = null },
             ProtobufFrame(38, "100918022202030428063001386442020102480B", EntriesPayloadHex)),

@@ -49,11 +49,14 @@ internal sealed class BackupContext(
     public async Task<long> ConfirmCommitIndexAsync(CancellationToken cancellationToken)
     {
         var result = new TaskCompletionSource<long?>(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        // Task.WaitAsync would continue on the thread pool, outside the simulation's control.
+        using var registration = cancellationToken.Register(() => result.TrySetCanceled(cancellationToken));
         replica.Post(_ => replica.ConfirmLinearizableRead(
             after: default,
             read: replica.Raft.Terms.PositionAt(replica.Raft.LastIndex),
-            outcome => result.SetResult(outcome == ReadOutcome.Ready ? replica.Raft.CommitIndex : null)));
-        return await result.Task.WaitAsync(cancellationToken)
+            outcome => result.TrySetResult(outcome == ReadOutcome.Ready ? replica.Raft.CommitIndex : null)));
+        return await result.Task
             ?? throw new BackupException("Too few followers confirmed that this node is still the leader.");
     }
 

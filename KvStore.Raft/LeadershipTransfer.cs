@@ -12,7 +12,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     // Applies first to the target catching up, and then again to its election. Writes wait during both phases.
     private static readonly TimeSpan PhaseTimeout = TimeSpan.FromSeconds(1);
 
-    // A leader with a slow disk may have to sync again while the target catches up, for example to apply entries.
+    // With a slow disk the target can be far behind, because no entries are sent during an fsync.
     private static readonly TimeSpan SlowDiskCatchUpTimeout = TimeSpan.FromSeconds(5);
 
     private Progress? _target;
@@ -85,6 +85,15 @@ internal sealed class LeadershipTransfer(RaftState state)
         if (IsInProgress && _startedAt == state.Now)
         {
             _deadline += syncTime;
+        }
+    }
+
+    /// <summary>Restarts the target's time to catch up if a slow disk has blocked this node until now.</summary>
+    public void OnProcessPause(TimeSpan now)
+    {
+        if (IsInProgress && !_hasSentTimeoutNow && state.IsDiskSlow)
+        {
+            _deadline = now + SlowDiskCatchUpTimeout;
         }
     }
 

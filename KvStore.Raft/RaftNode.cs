@@ -108,6 +108,7 @@ public sealed class RaftNode : RaftState
         if (WasProcessPaused)
         {
             _election.OnProcessPause(elapsed);
+            Leader?.Transfer.OnProcessPause(now);
         }
 
         Now = now;

@@ -24,7 +24,10 @@ internal sealed partial class Replica
     {
         var targetIndex = Math.Min(_store.GetApplyTarget(_raft.ApplicableIndex), Comparison.ApplyLimit);
         var backlog = targetIndex - _store.AppliedIndex;
-        if (backlog <= 0 || _isApplyingOnWorker)
+
+        // Applying bulk writes takes fsyncs, during which the target of a leadership transfer could not catch up.
+        var isLeavingSlowDisk = _raft.IsTransferringLeadership && _raft.IsDiskSlow;
+        if (backlog <= 0 || _isApplyingOnWorker || isLeavingSlowDisk)
         {
             return TimeSpan.MaxValue;
         }

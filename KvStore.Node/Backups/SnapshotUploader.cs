@@ -1,5 +1,6 @@
 using KvStore.Backup;
 using KvStore.Backup.Targets;
+using KvStore.Node.Replication;
 
 namespace KvStore.Node.Backups;
 
@@ -11,13 +12,11 @@ internal sealed class SnapshotUploader(BackupContext context)
     // The share of one processor's time that the work may take, depending on whether clients are writing much.
     private const double BusyDutyCycle = 0.03;
     private const double QuietDutyCycle = 0.3;
-    private const int BusyEntriesPerSecond = 100;
 
     // What one core needs to download and hash a byte, which cannot be timed apart from the wait for the network.
     private const double TransferSecondsPerByte = 1.0 / (500 << 20);
 
-    private long _sampledAt = context.Time.GetTimestamp();
-    private long _sampledIndex = context.Status.CommitIndex;
+    private readonly WriteLoad _load = new();
 
     /// <summary>Writes a snapshot that includes all entries that are committed now.</summary>
     /// <param name="abandoned">After a failure, receives the names of the parts that were written.</param>
@@ -99,12 +98,8 @@ internal sealed class SnapshotUploader(BackupContext context)
 
     private Task ThrottleAsync(TimeSpan workTime, long transferredBytes, CancellationToken cancellationToken)
     {
-        var commitIndex = context.Status.CommitIndex;
-        var seconds = Math.Max(0.1, context.Time.GetElapsedTime(_sampledAt).TotalSeconds);
-        var dutyCycle = commitIndex - _sampledIndex > BusyEntriesPerSecond * seconds ? BusyDutyCycle : QuietDutyCycle;
-        _sampledAt = context.Time.GetTimestamp();
-        _sampledIndex = commitIndex;
-
+        var isBusy = _load.IsBusy(context.Time.GetElapsedTime(0), context.Status.CommitIndex);
+        var dutyCycle = isBusy ? BusyDutyCycle : QuietDutyCycle;
         var cost = workTime + TimeSpan.FromSeconds(transferredBytes * TransferSecondsPerByte);
         return context.DelayAsync(cost * ((1 / dutyCycle) - 1), cancellationToken);
     }

@@ -109,6 +109,7 @@ internal sealed partial class FileScrubber(
         var buffer = FileVerifier.CreateBuffer();
         var bytes = 0L;
         var owedPause = TimeSpan.Zero;
+        var load = new WriteLoad();
         foreach (var file in files.OrderBy(file => file.Number))
         {
             var verifier = new FileVerifier(file);
@@ -118,7 +119,8 @@ internal sealed partial class FileScrubber(
                 owedPause += TimeSpan.FromSeconds((double)chunkBytes / options.ScrubBytesPerSecond);
                 if (owedPause >= MinPause)
                 {
-                    await Task.Delay(owedPause, time, cancellationToken);
+                    var isBusy = load.IsBusy(time.GetElapsedTime(0), loop.Status.CommitIndex);
+                    await Task.Delay(isBusy ? owedPause * WriteLoad.ScrubSlowdown : owedPause, time, cancellationToken);
                     owedPause = TimeSpan.Zero;
                 }
             }

@@ -13,6 +13,7 @@ internal sealed partial class StateComparison
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MaxDisputedInterval = TimeSpan.FromHours(1);
 
+    private readonly WriteLoad _load = new();
     private Round? _round;
     private long _roundCount;
     private TimeSpan _nextRoundAt;
@@ -91,7 +92,9 @@ internal sealed partial class StateComparison
         var request = new HashRequest(++_roundCount, _raft.LastIndex, _progress.NextKey ?? [], rangeBytes);
         Progress[] participants = [.. _raft.Followers!.Where(follower => _raft.IsActive(follower.Peer))];
         _round = new Round(request, _progress.StartedPassMs, _clock.Elapsed, participants);
-        _nextRoundAt = _clock.Elapsed + TimeSpan.FromSeconds((double)rangeBytes / _options.ScrubBytesPerSecond);
+        var pause = TimeSpan.FromSeconds((double)rangeBytes / _options.ScrubBytesPerSecond);
+        var isBusy = _load.IsBusy(_clock.Elapsed, _raft.CommitIndex);
+        _nextRoundAt = _clock.Elapsed + (isBusy ? pause * WriteLoad.ScrubSlowdown : pause);
         Broadcast(request);
         HashIfDue();
     }

@@ -1,0 +1,18 @@
+using KvStore.Node.Replication;
+
+namespace KvStore.Tests.Replication;
+
+/// <summary>The signal by which scrubs and snapshots yield to writers.</summary>
+public sealed class WriteLoadTests
+{
+    [Fact]
+    public void The_cluster_is_busy_only_while_it_commits_over_100_entries_per_second()
+    {
+        var load = new WriteLoad();
+
+        Assert.False(load.IsBusy(TimeSpan.FromSeconds(1), commitIndex: 1_000));
+        Assert.True(load.IsBusy(TimeSpan.FromSeconds(2), commitIndex: 1_101));
+        Assert.False(load.IsBusy(TimeSpan.FromSeconds(4), commitIndex: 1_300));
+        Assert.False(load.IsBusy(TimeSpan.FromSeconds(4.001), commitIndex: 1_305));
+    }
+}

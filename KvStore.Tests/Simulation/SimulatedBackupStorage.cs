@@ -31,7 +31,7 @@ internal enum BackupStorageFault
 internal sealed class SimulatedBackupStorage(World world)
 {
     private readonly Random _random = new(world.Random.Next());
-    private string _latestManifest = "";
+    private string _latestFolder = "";
 
     /// <summary>The stored objects, without latency or faults.</summary>
     public MemoryBackupTarget Contents { get; } = new();
@@ -60,11 +60,11 @@ internal sealed class SimulatedBackupStorage(World world)
             Unreliable.Add(name);
         }
 
-        if (name.Contains("/manifest-", StringComparison.Ordinal))
+        if (name.Split("/manifest-") is [var folder, _])
         {
-            if (string.CompareOrdinal(name, _latestManifest) > 0)
+            if (string.CompareOrdinal(folder, _latestFolder) >= 0)
             {
-                _latestManifest = name;
+                _latestFolder = folder;
             }
             else
             {

@@ -69,6 +69,27 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void Applying_bulk_writes_to_a_slow_disk_does_not_hold_up_the_leadership_transfer()
+    {
+        // The target needs many round trips to catch up, and each of them commits a write.
+        var limits = new RaftLimits { MaxPendingEntries = 60, MaxInflightBytes = 1, MaxMessageBytes = 1 };
+        var cluster = new Scenario(limits: limits);
+        cluster.World.Network.MaxDelayMs = 40;
+        cluster.World.GetMachine("leader").SyncTime = TimeSpan.FromSeconds(1.8); // Too fast for an election timeout.
+
+        for (var i = 1UL; i <= 600; i++)
+        {
+            // The rows of every third ID are packed, which makes three of them a bulk write.
+            cluster.Submit("leader", new SimulatedCommand(
+                3 * i, [("a", KeyOperation.Put), ("b", KeyOperation.Put), ("c", KeyOperation.Put)]));
+            cluster.Wait(0.1);
+        }
+
+        Assert.NotEqual("leader", cluster.Leader);
+        Assert.Equal(0, cluster.World.Counts.Get(nameof(RaftEvent.LeadershipTransferFailed)));
+    }
+
+    [Fact]
     public void Leadership_returns_to_a_node_whose_disk_was_slow_even_if_nothing_is_written()
     {
         var cluster = new Scenario();

@@ -130,6 +130,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         var deadline = world.Time.Now + Timeout;
         var lastProgressAt = world.Time.Now;
         var progressSince = world.Time.Now;
+        var outage = TimeSpan.Zero; // Since the last success.
         while (lastProgressAt - progressSince < RequiredProgress)
         {
             if (world.Time.Now >= deadline)
@@ -142,11 +143,23 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
 
             if (Poll(outside))
             {
-                progressSince = world.Time.Now - lastProgressAt > MaxOutage ? world.Time.Now : progressSince;
+                progressSince = outage >= MaxOutage ? world.Time.Now : progressSince;
                 lastProgressAt = world.Time.Now;
+                outage = TimeSpan.Zero;
+            }
+            else if (!IsCoreWaitingForSnapshot(outside))
+            {
+                outage += PollInterval;
             }
         }
     }
+
+    // Whenever a flapping node helps to commit, the log can move on by more than is retained for a follower that is
+    // receiving a snapshot (Rule 12). That follower then needs another one, and cannot replace the flapping node.
+    private bool IsCoreWaitingForSnapshot(List<Machine> outside) =>
+        world.Leader is { } leader
+        && !outside.Contains(leader)
+        && leader.Replica!.Raft.Peers.Any(peer => peer.SnapshotIndex > 0 && !outside.Exists(m => m.Name == peer.Id));
 
     // Runs for one interval, and returns whether a write succeeded in it.
     private bool Poll(List<Machine> outside)
@@ -161,7 +174,7 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
         var mayWaitForSlowDisk = world.Leader is { } leader
             && outside.Contains(leader)
             && outside.Exists(machine => machine != leader && machine.SyncTime is not null);
-        return mayWaitForSlowDisk
+        return mayWaitForSlowDisk || IsCoreWaitingForSnapshot(outside)
             ? world.Oracle.CommitIndex > commitIndex
             : world.Oracle.CommittedSuccessCount > successCount;
     }

@@ -60,8 +60,11 @@ internal sealed partial class Oracle
 
         world.Count("blocked client checked");
         _strandedSince.Remove(pop);
+
+        // Slewing moves the cluster time back in small steps, so a list that the pop saw expire can briefly return.
+        var nowMs = Math.Max(replica.NowMs, pop.ExecutedAtMs);
         if (!replica.Commands.Blocked.HasReadyKeys && _entries.TryGetValue(raft.Log.LastPosition, out var last)
-            && FindHead(last.State, pop.Keys, Math.Max(replica.NowMs, last.Entry.TimeMs)) is { } head)
+            && FindHead(last.State, pop.Keys, Math.Max(nowMs, last.Entry.TimeMs)) is { } head)
         {
             Fail($"Blocking: {pop} is blocked on {machine.Name}, and is not woken although {head.Key} has an element.");
         }

@@ -36,7 +36,9 @@ public sealed class BackupCommandTests(BackupCommandTests.Backups backups)
             "write \"a\", write \"b\", write \"c\" and 1 more",
         ];
 
-        Assert.Equal(expected, await GetChangesAsync("--limit", "9"));
+        // The leader deletes the keys of a flushed database in the background, unless FLUSHALL comes first.
+        var changes = await GetChangesAsync("--limit", "10");
+        Assert.Equal(expected, changes.Where(change => change != "delete \"other\"").Take(expected.Length));
         Assert.Equal(expected[1..3], await GetChangesAsync("--flushes"));
         string[] writesToA = [.. expected[1..3], expected[5], expected[8]];
         Assert.Equal(writesToA, await GetChangesAsync("--key", "a"));

@@ -243,7 +243,11 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// </summary>
     public void HandleRequestVote(Peer peer, RequestVote request)
     {
-        state.OnLeadershipClaimed(peer.Id); // A failback interrupts writes even if its election fails (Rule 13).
+        if (!state.HasActiveLeader)
+        {
+            state.OnLeadershipClaimed(peer.Id); // A failback interrupts writes even if its election fails (Rule 13).
+        }
+
         var hasVoted = state.VotedFor.Length > 0;
         var isGranted = (!hasVoted || state.VotedFor == peer.Id)
             && state.Leader is null

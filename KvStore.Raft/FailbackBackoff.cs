@@ -15,7 +15,7 @@ internal sealed class FailbackBackoff
     private string? _nodeId; // The target of the last attempt; null for none.
     private TimeSpan _lastAttemptAt;
     private TimeSpan _delay;
-    private long _lastElectionTerm;
+    private bool _isCampaignRecorded; // Since the last leader was elected.
 
     /// <summary>Returns the delay for a node. A newly preferred node does not inherit another node's delay.</summary>
     public TimeSpan GetDelay(string nodeId) => nodeId == _nodeId ? _delay : MinDelay;
@@ -23,15 +23,21 @@ internal sealed class FailbackBackoff
     /// <summary>Resets the delay to its minimum.</summary>
     public void Reset() => _nodeId = null;
 
-    /// <summary>Records that the preferred leader campaigns in a term or has won it. Each term counts once.</summary>
-    public void RecordElection(string nodeId, long term, TimeSpan now)
+    /// <summary>
+    /// Records that the preferred leader campaigns or has won. All its campaigns between two leaders count as one
+    /// attempt, because they are part of one outage.
+    /// </summary>
+    public void RecordCampaign(string nodeId, TimeSpan now)
     {
-        if (term != _lastElectionTerm)
+        if (!_isCampaignRecorded)
         {
-            _lastElectionTerm = term;
+            _isCampaignRecorded = true;
             RecordAttempt(nodeId, now);
         }
     }
+
+    /// <summary>Notes that some node has become the leader, so that the next campaign counts again.</summary>
+    public void OnLeaderElected() => _isCampaignRecorded = false;
 
     /// <summary>Records an attempt to make a node the leader, such as a transfer that has failed.</summary>
     public void RecordAttempt(string nodeId, TimeSpan now)

@@ -61,7 +61,9 @@ internal sealed class LeaderState(
             var count = 1;
             foreach (var follower in _followers)
             {
-                if ((follower.IsVoter || !follower.IsProbed) && IsPresumedActive(follower.Peer))
+                // A damaged leader sends no snapshots (Rule 20), so a follower that needs one needs another leader.
+                var isStuck = state.IsDamaged && follower.IsProbed && follower.NextIndex < state.FirstIndex;
+                if ((follower.IsVoter || !follower.IsProbed) && IsPresumedActive(follower.Peer) && !isStuck)
                 {
                     count++;
                 }
@@ -126,7 +128,7 @@ internal sealed class LeaderState(
         state.ExclusionReason = null;
         state.Visibility.CancelLags();
         state.Emit(new RaftEvent.BecameLeader(state.Term));
-        state.OnLeadershipClaimed(state.Options.NodeId);
+        state.OnLeaderElected(state.Options.NodeId);
         membership.AppendInitialConfig();
         foreach (var follower in _followers)
         {

@@ -376,7 +376,7 @@ public sealed class RaftNode : RaftState
         if (Follower is null)
         {
             Follower = new FollowerState(this, leader, _election, _snapshots);
-            OnLeadershipClaimed(leader.Id);
+            OnLeaderElected(leader.Id);
             Emit(new RaftEvent.LeaderDiscovered(leader.Id, Term));
         }
 

@@ -315,8 +315,15 @@ public abstract class RaftState(
     {
         if (nodeId == LatestSettings?.PreferredLeader)
         {
-            FailbackBackoff.RecordElection(nodeId, Term, Now);
+            FailbackBackoff.RecordCampaign(nodeId, Now);
         }
+    }
+
+    /// <summary>Notes the current term's leader for the failback delay.</summary>
+    internal void OnLeaderElected(string leaderId)
+    {
+        OnLeadershipClaimed(leaderId);
+        FailbackBackoff.OnLeaderElected();
     }
 
     /// <summary>Appends new entries of the current term.</summary>

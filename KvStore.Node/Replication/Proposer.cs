@@ -45,6 +45,11 @@ internal sealed partial class Proposer(
 
     private bool CanAcceptWrites => raft.Role == Role.Leader && !raft.HasLostQuorum && _stopResult is null;
 
+    /// <summary>Whether clients are blocked although this node can no longer accept the write they wait for.</summary>
+    public bool HasStrandedClients => commands.Blocked.Count > 0
+        && !CanAcceptWrites
+        && !BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsClientsBlocked);
+
     // Blocked clients keep waiting while the log is full, instead of being rejected because of other clients' writes.
     private bool CanRetryBlocked => commands.Blocked.HasReadyKeys && !IsLogFull;
 
@@ -58,8 +63,7 @@ internal sealed partial class Proposer(
     /// <summary>Processes pending commands until none are left or this iteration's time is used up.</summary>
     public void ProposePending()
     {
-        if (commands.Blocked.Count > 0 && !CanAcceptWrites
-            && !BugInjection.IsActive(InjectedBug.DeposedLeaderKeepsClientsBlocked))
+        if (HasStrandedClients)
         {
             commands.UnblockAll();
         }

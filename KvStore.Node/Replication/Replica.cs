@@ -233,7 +233,8 @@ internal sealed partial class Replica
         // During a leadership transfer, commands stay queued so that the target can catch up, unless the queue is full.
         // With a slow disk it is full after every fsync, and the target would never catch up.
         var mustDrain = Commands.QueuedCount >= _options.Limits.MaxPendingEntries && !_raft.IsDiskSlow;
-        var shouldPropose = batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain);
+        var shouldPropose = _proposer.HasStrandedClients
+            || (batchDelay == TimeSpan.Zero && (!_raft.IsTransferringLeadership || mustDrain));
         if (shouldPropose && !_raft.IsAwaitingHeadroom)
         {
             _proposer.ProposePending();

@@ -39,6 +39,50 @@ public sealed class GrayFailureTests
     }
 
     [Fact]
+    public void The_failed_campaigns_of_one_outage_delay_the_failback_only_once()
+    {
+        var cluster = new Scenario();
+        cluster.World.Network.Filter = (_, _, message) => message is not VoteResponse;
+        cluster.Crash("leader");
+        cluster.Start("leader");
+        cluster.Wait(90);
+
+        cluster.Crash("leader");
+        cluster.World.Network.Filter = (_, _, _) => true;
+        cluster.AssertWritesResume();
+        cluster.Start("leader");
+        cluster.Wait(20);
+
+        Assert.Equal("leader", cluster.Leader);
+    }
+
+    [Fact]
+    public void An_isolated_leader_releases_blocked_clients_during_a_transfer()
+    {
+        var cluster = new Scenario();
+        var leader = cluster.World.GetMachine("leader");
+        new SimulatedQueueClient(cluster.World, 1).Pop(leader, ["queue"]);
+        cluster.World.Network.Filter = (_, _, message) => message is not AppendEntries { Count: > 0 };
+        leader.SyncTime = TimeSpan.FromSeconds(2);
+        for (var i = 0; i < 20 && !leader.Replica!.Raft.IsTransferringLeadership; i++)
+        {
+            cluster.Write("leader");
+            cluster.Wait(2);
+        }
+
+        Assert.True(leader.Replica!.Raft.IsTransferringLeadership);
+        cluster.Crash("follower1", "follower2", "follower3", "follower4", "follower5");
+        while (!leader.Replica.Raft.HasLostQuorum)
+        {
+            cluster.Wait(0.1);
+        }
+
+        cluster.Wait(1.1);
+
+        Assert.Equal(0, leader.Replica.Commands.Blocked.Count);
+    }
+
+    [Fact]
     public void Failbacks_become_rare_if_the_preferred_leader_keeps_losing_its_elections()
     {
         var cluster = new Scenario();

@@ -24,6 +24,27 @@ public sealed class RebuildTests
     }
 
     [Fact]
+    public void A_damaged_leader_is_replaced_if_it_owes_its_majority_to_followers_that_need_a_snapshot()
+    {
+        var cluster = new Scenario(retainedLogBytes: 100);
+        cluster.Crash("follower1", "follower2");
+        cluster.Write("leader", count: 20);
+        cluster.Wait(10);
+        cluster.World.Network.Filter = (from, to, message) => from != "leader"
+            ? to != "leader" || from is not ("follower4" or "follower5")
+            : to is not ("follower4" or "follower5") && message is not (InstallSnapshot or TimeoutNow);
+        cluster.Start("follower1");
+        cluster.Start("follower2");
+        cluster.Wait(1);
+
+        var term = cluster.GetRaft("leader").Term;
+        DamageStore(cluster, "leader");
+        cluster.Wait(30);
+
+        Assert.True(cluster.GetRaft("follower1").Term > term);
+    }
+
+    [Fact]
     public void Two_of_six_stores_are_rebuilt_at_once()
     {
         DamageStore(_cluster, "leader", "follower1");

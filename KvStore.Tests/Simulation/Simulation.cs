@@ -73,8 +73,15 @@ internal static class Simulation
     public static void AssertConvergence(World world)
     {
         var deadline = world.Time.Now + ConvergenceTimeout;
+        var latestDeadline = deadline + ConvergenceTimeout;
         while (FindDivergence(world) is { } divergence)
         {
+            // With one row per chunk and a slow disk, a snapshot takes most of a minute.
+            if (deadline < latestDeadline && world.Leader?.Replica!.Raft.Peers.Any(p => p.SnapshotIndex > 0) == true)
+            {
+                deadline += ConvergencePollInterval;
+            }
+
             if (world.Time.Now >= deadline)
             {
                 world.Oracle.Fail(

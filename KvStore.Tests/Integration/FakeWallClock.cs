@@ -35,9 +35,9 @@ internal sealed class FakeWallClock(string path)
     /// <summary>Sets the clock's offset from the real time. A negative offset puts the clock behind.</summary>
     public void Set(TimeSpan offset)
     {
-        // The process may read the file at any moment, so it is replaced atomically.
-        File.WriteAllText($"{path}.new", $"{offset.TotalSeconds:+0;-0;+0}\n");
-        File.Move($"{path}.new", path, overwrite: true);
+        // The process may read the file at any moment, and the disk may be full. One fixed-length write suits both.
+        using var file = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
+        RandomAccess.Write(file, Encoding.ASCII.GetBytes($"{offset.TotalSeconds:+0000000000;-0000000000}\n"), 0);
     }
 
     private static string FindLibrary() =>

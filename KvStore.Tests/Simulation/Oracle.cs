@@ -22,6 +22,7 @@ internal sealed partial class Oracle(World world)
     private readonly List<long> _committedInTerms = [0]; // The term in which each entry was committed, by index.
     private readonly Dictionary<Machine, (int Incarnation, long CommitIndex)> _lastChecked = [];
     private readonly Dictionary<ReadOnlyMemory<byte>, EntryBatch> _decodedLogRows = new(KeyComparer.Instance);
+    private long _inheritedLagMs;
     private long _restoredIndex;
     private ExpectedState _initialState = ExpectedState.Empty; // At the restored index.
 
@@ -338,12 +339,22 @@ internal sealed partial class Oracle(World world)
         }
 
         var maxErrorMs = MaxClockErrorMs + world.Machines.Sum(other => other.TotalDriftError.TotalMilliseconds);
-        var isWrong = errorMs > maxErrorMs || (machine.IsLeader && errorMs < -maxErrorMs);
+        if (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs)
+        {
+            _inheritedLagMs = Math.Max(_inheritedLagMs, GetLagOfBestFollowerClockMs());
+        }
+
+        var isWrong = errorMs > maxErrorMs || (machine.IsLeader && errorMs < -maxErrorMs - _inheritedLagMs);
         if (isWrong && machine.Replica.Raft.Clock.IsSynchronized && _restoredIndex == 0)
         {
             Fail($"Expiration Accuracy: the cluster time on {machine.Name} is off by {errorMs} ms.");
         }
     }
+
+    // If every node that knows the cluster time has received it late, a new leader inherits that delay (Rule 15).
+    private long GetLagOfBestFollowerClockMs() => world.Machines
+        .Where(machine => machine is { IsLeader: false, Replica.Raft.Clock.IsSynchronized: true })
+        .Min(machine => (long?)(world.Time.NowMs - machine.Replica!.NowMs)) ?? 0;
 
     private ExpectedState GetState(LogPosition position) =>
         position.Index <= _restoredIndex ? _initialState : _entries[position].State;

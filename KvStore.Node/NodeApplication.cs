@@ -85,6 +85,7 @@ internal static class NodeApplication
         app.MapWriteReportEndpoints();
         app.MapConfigEndpoints();
         app.MapAdminEndpoints();
+        app.MapMemberEndpoints();
         app.MapScrubEndpoints();
         app.MapReplicateEndpoint();
         return app;

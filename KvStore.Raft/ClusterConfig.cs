@@ -1,29 +1,66 @@
+using System.Text.Json.Serialization;
+
 namespace KvStore.Raft;
 
 /// <summary>The content of a configuration entry.</summary>
 /// <remarks>The property names, including those of nested types, are part of the JSON disk and wire formats.</remarks>
-/// <param name="Voters">Every node, with the ID of the store (data directory) with which it is a voter.</param>
+/// <param name="Members">Every node of the cluster, in the order in which they were added.</param>
 /// <param name="Format">The data format version that later entries may use. Every node can read it (Rule 16).</param>
 public sealed record ClusterConfig(
-    string ClusterId, ClusterSettings Settings, IReadOnlyList<Voter> Voters, int Format = 0)
+    string ClusterId,
+    ClusterSettings Settings,
+    [property: JsonPropertyName("Voters")] IReadOnlyList<Member> Members,
+    int Format = 0)
 {
-    /// <summary>Returns the store ID with which a node votes, or an empty string if the node is unknown.</summary>
-    public string GetStoreId(string nodeId)
+    /// <summary>The largest number of members, including learners.</summary>
+    public const int MaxMembers = 9;
+
+    /// <summary>The first format in which members have roles and addresses, and can change (Rule 22).</summary>
+    public const int MinFormatForMemberChanges = 5;
+
+    /// <summary>Returns the member with a node ID, or null if there is none.</summary>
+    public Member? Find(string nodeId)
     {
-        for (var i = 0; i < Voters.Count; i++)
+        for (var i = 0; i < Members.Count; i++)
         {
-            if (Voters[i].NodeId == nodeId)
+            if (Members[i].NodeId == nodeId)
             {
-                return Voters[i].StoreId;
+                return Members[i];
             }
         }
 
-        return "";
+        return null;
+    }
+
+    /// <summary>Returns the ID of the store that is listed for a node, or an empty string if there is none.</summary>
+    public string GetStoreId(string nodeId) => Find(nodeId)?.StoreId ?? "";
+
+    /// <summary>Returns a copy in which <paramref name="member"/> replaces the member with its node ID.</summary>
+    internal ClusterConfig With(Member member) =>
+        this with { Members = [.. Members.Select(other => other.NodeId == member.NodeId ? member : other)] };
+
+    /// <summary>Returns a copy without a member.</summary>
+    internal ClusterConfig Without(string nodeId) =>
+        this with { Members = [.. Members.Where(member => member.NodeId != nodeId)] };
+
+    /// <summary>
+    /// Returns a copy whose settings suit the voters that remain after the current change: W is between 1 and their
+    /// number of followers, or 0 for a single node, and the preferred leader is one of them or none.
+    /// </summary>
+    internal ClusterConfig WithFittedSettings()
+    {
+        var followers = Members.Count(member => member.Role.IsInNewConfig) - 1;
+        var isPreferredStaying = Find(Settings.PreferredLeader) is { Role.IsInNewConfig: true };
+        return this with
+        {
+            Settings = Settings with
+            {
+                WriteQuorum = Math.Clamp(Settings.WriteQuorum, Math.Min(1, followers), followers),
+                PreferredLeader = isPreferredStaying ? Settings.PreferredLeader : "",
+            },
+        };
     }
 }
-
-/// <summary>A node and the store with which it votes and commits. With any other store the node is a learner.</summary>
-public sealed record Voter(string NodeId, string StoreId);
 
 /// <summary>A configuration and its index in the log.</summary>
 public sealed record ConfigEntry(long Index, ClusterConfig Config);

@@ -24,13 +24,24 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     private bool _isPreCandidate; // Whether enough granted pre-votes start a campaign.
 
     /// <summary>Whether enough nodes have recently responded to pre-votes to form an election quorum.</summary>
-    public bool HasActiveMajority => GetRecentPreVotes().Count() + 1 >= state.Quorums.Election;
+    public bool HasActiveMajority => state.Quorum.CanElect(GetRecentPreVotes().Select(preVote => preVote.Peer));
 
     /// <summary>The leases that this node and its voters had granted when they voted in the latest campaign.</summary>
     public IReadOnlyList<GrantedLease> PreviousLeases => _previousLeases;
 
     /// <summary>When <see cref="Tick"/> next has work to do.</summary>
-    public TimeSpan NextTimer => state.IsCandidate ? _campaignDeadline : _nextPreVoteAt ?? state.Now;
+    public TimeSpan NextTimer => state switch
+    {
+        { IsCandidate: false } => _nextPreVoteAt ?? state.Now,
+        { Quorum.IsSoleVoter: true } => state.Now,
+        _ => _campaignDeadline,
+    };
+
+    /// <summary>
+    /// Whether this node needs no other vote, and has persisted its own. Leading any earlier, it could send a learner
+    /// entries of a term that it forgets in a crash.
+    /// </summary>
+    public bool HasWonAlone => state is { IsCandidate: true, Quorum.IsSoleVoter: true, IsHardStateDirty: false };
 
     // Another fetch request would restart the snapshot, and a large snapshot would never complete.
     private bool IsFetchingSnapshot => state.Now - snapshots.LastFetchedChunkAt < 2 * PreVoteInterval;
@@ -38,7 +49,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     // Rule 11: only the first node in NODES may campaign with nothing but a bootstrap configuration in its log.
     // Otherwise another node could activate that cluster while the first, having lost its disk, bootstraps a second.
     private bool IsBootstrapNode =>
-        !state.BelongsToCluster && !ReplacesStore && state.Options.Nodes[0] == state.Options.NodeId;
+        !state.BelongsToCluster && !ReplacesStore && state.BootstrapNodeId == state.Options.NodeId;
 
     // Rule 20: however empty such a store is, the cluster of the damaged one exists.
     private bool ReplacesStore => state.StoreState != StoreState.Normal;
@@ -127,7 +138,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// </summary>
     public void OnProcessPause(TimeSpan duration)
     {
-        foreach (var peer in state.Peers)
+        foreach (var peer in state.Roster.All)
         {
             peer.LastContactAt += duration;
         }
@@ -144,6 +155,11 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// <summary>Shortens the timeout if the leader has disconnected, or sends a pre-vote to a new connection.</summary>
     public void OnConnectionChanged(Peer peer)
     {
+        if (!peer.IsMember)
+        {
+            _preVotes.Remove(peer);
+        }
+
         if (!peer.IsConnected && (state.Follower?.Leader.Id ?? state.VotedFor) == peer.Id)
         {
             _crashLoops.OnLeaderDisconnected(peer, state.Now);
@@ -154,7 +170,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         {
             OnLeaderLost();
         }
-        else if (_isPreCandidate)
+        else if (_isPreCandidate && peer.IsMember)
         {
             SendPreVote(peer);
         }
@@ -171,9 +187,12 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         if (_nextPreVoteAt is null)
         {
             ResetTimer(NoLeaderTimeout);
-            if (state.IsPreferredLeader)
+
+            // The preferred leader gets a head start. A single node with an empty store waits instead: it may have lost
+            // its disk after its cluster grew, and the other members then connect to it.
+            if (state.Quorum.IsSoleVoter ? state.BelongsToCluster : state.IsPreferredLeader)
             {
-                SchedulePreVoteNow(); // At startup the preferred leader gets a head start.
+                SchedulePreVoteNow();
             }
         }
 
@@ -183,12 +202,17 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         }
 
         _nextPreVoteAt = state.Now + PreVoteInterval;
-        if (IsBootstrapNode || (state.BelongsToCluster && state.IsVoter))
+        if (IsBootstrapNode || (state.BelongsToCluster && state.CanCampaign))
         {
             _isPreCandidate = !state.HasActiveLeader;
             foreach (var peer in state.Peers)
             {
                 SendPreVote(peer);
+            }
+
+            if (state.Quorum.IsSoleVoter)
+            {
+                OnPreVotesChanged();
             }
         }
     }
@@ -199,7 +223,10 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     /// </summary>
     public void HandlePreVote(Peer peer, PreVote request)
     {
-        var couldVote = !state.HasActiveLeader && state.IsVoter && !_crashLoops.IsCrashLooping(peer, state.Now);
+        var couldVote = !state.HasActiveLeader
+            && state.IsVoter
+            && !_crashLoops.IsCrashLooping(peer, state.Now)
+            && !membership.IsFormerMember(peer, request.LastPosition);
         var isUpToDate = IsUpToDate(request.LastPosition);
         state.Send(peer, new PreVoteResponse(
             IsGranted: couldVote && isUpToDate,
@@ -214,7 +241,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     public void HandlePreVoteResponse(Peer peer, PreVoteResponse response)
     {
         var sentAt = TimeSpan.FromMilliseconds(response.RequestId - _requestIdBase);
-        if (sentAt > state.Now || state.Now - sentAt > RaftState.ResponseTimeout)
+        if (!peer.IsMember || sentAt > state.Now || state.Now - sentAt > RaftState.ResponseTimeout)
         {
             // A node that has lost its disk must not bootstrap a cluster on responses that predate the loss.
             return;
@@ -222,19 +249,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
         _preVotes[peer] = new PreVoteResult(response, sentAt, ReceivedAt: state.Now);
         _highestPreVoteTerm = Math.Max(_highestPreVoteTerm, response.Term);
-        if (!_isPreCandidate || state.IsCandidate)
-        {
-            return;
-        }
-
-        if (IsBootstrapNode)
-        {
-            MaybeBootstrap();
-        }
-        else
-        {
-            MaybeCampaign();
-        }
+        OnPreVotesChanged();
     }
 
     /// <summary>
@@ -283,16 +298,17 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
             _previousLeases.Add(new GrantedLease(response.LeaseHolderId, expiresAt));
         }
 
-        var granted = 1 + _votes.Count(
-            vote => vote.Value is { IsGranted: true, IsLearner: false } && IsFromVoter(vote.Key, vote.Value));
-        if (granted >= state.Quorums.Election)
+        var granted = _votes
+            .Where(vote => vote.Value is { IsGranted: true, IsLearner: false } && IsFromVoter(vote.Key, vote.Value))
+            .Select(vote => vote.Key)
+            .ToList();
+        if (state.Quorum.CanElect(granted))
         {
-            state.IsCandidate = false;
             return true;
         }
 
-        var outstanding = state.Peers.Count - _votes.Count;
-        if (granted + outstanding < state.Quorums.Election)
+        var outstanding = state.Peers.Where(other => !_votes.ContainsKey(other));
+        if (!state.Quorum.CanElect(granted.Concat(outstanding)))
         {
             AbandonCampaign();
         }
@@ -319,14 +335,33 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         }
     }
 
-    // Rule 11. Every node must respond. Otherwise a first node that has lost its disk could bootstrap a second cluster
-    // next to the existing one.
+    private void OnPreVotesChanged()
+    {
+        if (!_isPreCandidate || state.IsCandidate)
+        {
+            return;
+        }
+
+        if (IsBootstrapNode)
+        {
+            MaybeBootstrap();
+        }
+        else if (state.CanCampaign)
+        {
+            MaybeCampaign();
+        }
+    }
+
+    // Rule 11. Every node must respond, and no other node may be connected. Otherwise a first node that has lost its
+    // disk could bootstrap a second cluster next to the existing one.
     private void MaybeBootstrap()
     {
         var preVotes = GetRecentPreVotes().ToList();
-        if (preVotes.Count == state.Peers.Count && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster))
+        if (preVotes.Count == state.Peers.Count
+            && preVotes.TrueForAll(preVote => !preVote.Response.BelongsToCluster)
+            && !state.Roster.All.Any(peer => peer is { IsMember: false, IsConnected: true }))
         {
-            membership.Bootstrap(preVotes.Select(preVote => new Voter(preVote.Peer.Id, preVote.Response.StoreId)));
+            membership.Bootstrap(peer => _preVotes[peer].Response.StoreId);
 
             // The cluster that a restored log comes from went on for an unknown number of terms, and clients still hold
             // its log positions as ETags and tokens. The time in milliseconds exceeds all those terms, even if that
@@ -339,8 +374,8 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
     private void MaybeCampaign()
     {
         var voters = GetRecentPreVotes().Where(preVote => IsFromVoter(preVote.Peer, preVote.Response)).ToList();
-        var granted = 1 + voters.Count(preVote => preVote.Response.IsGranted);
-        if (granted >= state.Quorums.Election)
+        var granted = voters.FindAll(preVote => preVote.Response.IsGranted).ConvertAll(preVote => preVote.Peer);
+        if (state.Quorum.CanElect(granted))
         {
             Campaign();
             return;
@@ -348,7 +383,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
         // Rule 5: a node that would win if its log were up-to-date fetches the missing entries first.
         var newerLogs = voters.FindAll(preVote => preVote.Response.HasNewerLog);
-        var wouldWin = granted + newerLogs.Count >= state.Quorums.Election;
+        var wouldWin = state.Quorum.CanElect(granted.Concat(newerLogs.Select(preVote => preVote.Peer)));
         if (wouldWin && !IsFetchingSnapshot && !BugInjection.IsActive(InjectedBug.NoLogFetch))
         {
             var (source, _) = newerLogs.MaxBy(
@@ -361,7 +396,7 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
 
     private IEnumerable<(Peer Peer, PreVoteResponse Response)> GetRecentPreVotes() =>
         from preVote in _preVotes
-        where state.Now - preVote.Value.SentAt < RaftState.ResponseTimeout
+        where preVote.Key.IsMember && state.Now - preVote.Value.SentAt < RaftState.ResponseTimeout
         select (preVote.Key, preVote.Value.Response);
 
     // Whether a log that ends at the given position is at least as up-to-date as the local log (Rule 3).
@@ -370,10 +405,10 @@ internal sealed class Election(RaftState state, Membership membership, SnapshotT
         : !lastPosition.IsOlderThan(state.Log.LastPosition);
 
     // Rule 11: a vote counts if the candidate's latest configuration, committed or not, lists the sender's store.
-    private bool IsFromVoter(Peer peer, Message response) =>
-        state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
-        || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
-        || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
+    private bool IsFromVoter(Peer peer, Message response) => peer.Role != MemberRole.Learner
+        && (state.Log.ConfigAt(state.LastIndex)?.GetStoreId(peer.Id) == response.StoreId
+            || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
+            || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts));
 
     private void SendPreVote(Peer peer)
     {

@@ -19,6 +19,10 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
     /// <summary>Whether the last <see cref="AppendEntries"/> started right after the end of the local log.</summary>
     public bool IsCaughtUp { get; private set; }
 
+    /// <summary>Whether this node has committed all that the leader has, including an entry of its term.</summary>
+    public bool HasCommittedAll =>
+        _isProbed && state.CommitIndex >= _leaderCommitIndex && state.CommitPosition.Term == state.Term;
+
     /// <summary>Counts the followers on which an entry is visible, according to the leader's last message.</summary>
     public int CountAcknowledgements(long index) => _followerVisibleIndexes.Count(upTo => upTo >= index);
 
@@ -28,6 +32,9 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
         _isProbed = false;
         _needsResponse = true;
     }
+
+    /// <summary>Reports this node's state to the leader at the end of this step.</summary>
+    public void RequestResponse() => _needsResponse = true;
 
     /// <summary>Finds the match index with the leader's log and truncates the local log after it (Rule 8).</summary>
     public void HandleProbe(Probe probe)
@@ -150,6 +157,7 @@ internal sealed class FollowerState(RaftState state, Peer leader, Election elect
             HasActiveMajority = state.IsPreferredLeader && election.HasActiveMajority,
             IsDiskSlow = state.IsDiskSlow,
             IsDamaged = state.IsDamaged,
+            IsStopping = state.IsStopping,
             LeaseRequestMs = _leaseRequestMs,
             HeadroomBytes = state.HeadroomBytes,
         });

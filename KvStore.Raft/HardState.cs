@@ -32,4 +32,8 @@ public sealed record HardState(
 
     /// <summary>The last configuration before the log's first entry, and every configuration change since.</summary>
     public IReadOnlyList<ConfigEntry> Configs { get; init; } = [];
+
+    /// <summary>A committed position at which this node is not a member; null if it knows of none (Rule 22).</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public LogPosition? RemovedAt { get; init; }
 }

@@ -142,4 +142,10 @@ public enum InjectedBug
 
     /// <summary>The leader accepts writes while it has space itself, whatever its followers report.</summary>
     QuotaIgnoresFollowers,
+
+    /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>
+    SkipsJointConfiguration,
+
+    /// <summary>Under a joint configuration, a commit quorum of the old half is enough.</summary>
+    CommitsInOldConfigOnly,
 }

@@ -5,10 +5,8 @@ namespace KvStore.Raft;
 /// can serve linearizable reads without asking its followers. It also makes the leader wait for the leases of its
 /// predecessors.
 /// </summary>
-/// <param name="termStartIndex">The index of the term's first entry.</param>
 /// <param name="previousLeases">The leases that this node and its voters had granted when they voted.</param>
-internal sealed class LeaderLease(
-    RaftState state, Progress[] followers, long termStartIndex, List<GrantedLease> previousLeases)
+internal sealed class LeaderLease(RaftState state, LeaderState leader, List<GrantedLease> previousLeases)
 {
     /// <summary>
     /// How long the leader uses a lease, from when it sent the request. It exceeds the heartbeat interval, so that an
@@ -45,7 +43,7 @@ internal sealed class LeaderLease(
     /// earlier leases are over.
     /// </remarks>
     public long RequestMs =>
-        state.CommitIndex >= termStartIndex && state.Log.ConfigAt(state.CommitIndex)!.Format >= MinFormat
+        leader.HasCommittedInTerm && state.Log.ConfigAt(state.CommitIndex)!.Format >= MinFormat
             ? (long)state.Now.TotalMilliseconds
             : 0;
 
@@ -54,21 +52,14 @@ internal sealed class LeaderLease(
     {
         get
         {
-            var quorum = state.Quorums.Commit;
-            if (quorum == 0)
+            var requestMs = state.Quorum.GetCommitQuorumValue(
+                leader.Followers, static follower => follower.LastResponse?.LeaseRequestMs ?? 0);
+            if (requestMs == long.MaxValue)
             {
                 // No other node can be elected without this node's vote.
-                return state.CommitIndex >= termStartIndex ? TimeSpan.MaxValue : TimeSpan.MinValue;
+                return leader.HasCommittedInTerm ? TimeSpan.MaxValue : TimeSpan.MinValue;
             }
 
-            Span<long> grantedMs = stackalloc long[followers.Length];
-            for (var i = 0; i < followers.Length; i++)
-            {
-                grantedMs[i] = followers[i] is { IsVoter: true, LastResponse: { } last } ? last.LeaseRequestMs : 0;
-            }
-
-            grantedMs.Sort();
-            var requestMs = grantedMs[^quorum];
             var duration = BugInjection.IsActive(InjectedBug.LeaseIgnoresClockDrift) ? GrantDuration : Duration;
             return requestMs > 0 ? TimeSpan.FromMilliseconds(requestMs) + duration : TimeSpan.MinValue;
         }
@@ -84,6 +75,9 @@ internal sealed class LeaderLease(
     }
 
     // A node gives up its lease before it responds in a later term. A leadership transfer therefore does not wait.
-    private bool IsGivenUp(GrantedLease lease) => Array.TrueForAll(
-        followers, follower => follower.HasResponded || (lease.HolderId is { } holder && holder != follower.Peer.Id));
+    // An unknown holder is among the voters, because this node has every entry that the holder committed.
+    private bool IsGivenUp(GrantedLease lease) => lease.HolderId is { } holder
+        ? holder == state.Options.NodeId || leader.FindFollower(holder) is { HasResponded: true }
+        : Array.TrueForAll(
+            leader.Followers, static follower => follower.HasResponded || follower.Peer.Role == MemberRole.Learner);
 }

@@ -31,23 +31,29 @@ internal sealed class LeaderState(
     private static readonly TimeSpan InitialHeartbeatInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan InitialHeartbeatPeriod = TimeSpan.FromSeconds(3);
 
-    private readonly Progress[] _followers = [.. state.Peers.Select(peer => new Progress(peer))];
     private readonly RebuildGrants _rebuildGrants = new(state);
     private readonly long _termStartIndex = state.LastIndex + 1;
     private readonly TimeSpan _electedAt = state.Now;
+    private Progress[] _followers = [.. state.Peers.Select(peer => new Progress(peer))];
     private TimeSpan _lastCommitQuorumAt = state.Now;
     private TimeSpan _nextHeartbeatAt = state.Now;
     private TimeSpan _nextBatchAt = TimeSpan.MaxValue;
     private long _lastProbeNumber;
     private long _readIndexRound;
 
-    public IReadOnlyList<Progress> Followers => _followers;
+    /// <summary>The progress of each peer, in their order. The array is replaced when the peers change.</summary>
+    public Progress[] Followers => _followers;
 
     public LeadershipTransfer Transfer { get; } = new(state);
 
-    public QuorumHeadroom Headroom => field ??= new(state, _followers, _electedAt);
+    public QuorumHeadroom Headroom => field ??= new(state, this, _electedAt);
 
-    public LeaderLease Lease => field ??= new(state, _followers, _termStartIndex, previousLeases);
+    public LeaderLease Lease => field ??= new(state, this, previousLeases);
+
+    public MemberChanges MemberChanges => field ??= new(state, this, _rebuildGrants);
+
+    /// <summary>Whether an entry of this term is committed, and with it all entries of earlier terms.</summary>
+    public bool HasCommittedInTerm => state.CommitIndex >= _termStartIndex;
 
     /// <summary>When the next heartbeat, batch of entries, transfer deadline or lease expiry is due.</summary>
     public TimeSpan NextTimer => TimeSpans.Min(
@@ -58,18 +64,18 @@ internal sealed class LeaderState(
     {
         get
         {
-            var count = 1;
+            var tally = state.Quorum.StartTally();
             foreach (var follower in _followers)
             {
                 // A damaged leader sends no snapshots (Rule 20), so a follower that needs one needs another leader.
                 var isStuck = state.IsDamaged && follower.IsProbed && follower.NextIndex < state.FirstIndex;
                 if ((follower.IsVoter || !follower.IsProbed) && IsPresumedActive(follower.Peer) && !isStuck)
                 {
-                    count++;
+                    tally.Add(follower.Peer.Role);
                 }
             }
 
-            return count >= state.Quorums.Election;
+            return tally.CanElect;
         }
     }
 
@@ -78,13 +84,16 @@ internal sealed class LeaderState(
     {
         get
         {
-            var count = 0;
+            var tally = state.Quorum.StartTally();
             foreach (var follower in _followers)
             {
-                count += follower.IsVoter && state.IsActive(follower.Peer) ? 1 : 0;
+                if (follower.IsVoter && state.IsActive(follower.Peer))
+                {
+                    tally.Add(follower.Peer.Role);
+                }
             }
 
-            return count >= state.Quorums.Commit;
+            return tally.CanCommit;
         }
     }
 
@@ -136,13 +145,38 @@ internal sealed class LeaderState(
         }
     }
 
-    /// <summary>Counts the followers on which an entry is persisted and visible.</summary>
+    /// <summary>Returns the progress of a peer; null for any other node.</summary>
+    public Progress? FindFollower(string id) =>
+        state.FindPeer(id) is { IsMember: true } peer ? GetProgress(peer) : null;
+
+    /// <summary>Follows a change of the latest or the committed configuration.</summary>
+    /// <param name="isChangeCommitted">Whether the next step of a membership change waits for this news.</param>
+    public void OnMembersChanged(bool isChangeCommitted)
+    {
+        var previous = _followers;
+        _followers = [.. state.Peers.Select(
+            peer => Array.Find(previous, follower => follower.Peer == peer) ?? new Progress(peer))];
+        membership.UpdateVoters(_followers);
+        foreach (var removed in previous.Except(_followers))
+        {
+            removed.Peer.SnapshotIndex = 0;
+        }
+
+        foreach (var added in _followers.Except(previous))
+        {
+            SendProbe(added.Peer);
+        }
+
+        _nextHeartbeatAt = isChangeCommitted ? state.Now : _nextHeartbeatAt;
+    }
+
+    /// <summary>Counts the followers on which an entry is persisted and visible. New members do not count.</summary>
     public int CountAcknowledgements(long index)
     {
         var count = 0;
         foreach (var follower in _followers)
         {
-            count += follower.Visible.Contains(index) ? 1 : 0;
+            count += follower.Peer.Role != MemberRole.Learner && follower.Visible.Contains(index) ? 1 : 0;
         }
 
         return count;
@@ -154,32 +188,30 @@ internal sealed class LeaderState(
         _readIndexRound++;
         foreach (var follower in _followers)
         {
-            if (follower.IsProbed)
-            {
-                SendHeartbeat(follower);
-            }
+            SendHeartbeat(follower);
         }
 
         return _readIndexRound;
     }
 
     /// <inheritdoc cref="RaftNode.IsTermConfirmed"/>
-    public bool IsTermConfirmed(long round)
-    {
-        var quorum = BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum) ? 1 : state.Quorums.Commit;
-        var count = 0;
-        foreach (var follower in _followers)
-        {
-            count += follower.IsVoter && follower.LastResponse?.Round >= round ? 1 : 0;
-        }
+    public bool IsTermConfirmed(long round) => round <= (BugInjection.IsActive(InjectedBug.ReadIndexWithoutQuorum)
+        ? _followers.Max(static follower => follower.IsVoter ? follower.LastResponse?.Round : 0)
+        : state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.LastResponse?.Round ?? 0));
 
-        return count >= quorum;
+    /// <summary>Sends a follower the commit index and the other followers' progress, if it is probed.</summary>
+    public void SendHeartbeat(Progress follower)
+    {
+        if (follower.IsProbed)
+        {
+            state.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
+        }
     }
 
     /// <inheritdoc cref="RaftNode.SetReplicationPaused"/>
     public void SetReplicationPaused(string followerId, bool isPaused)
     {
-        if (Array.Find(_followers, follower => follower.Peer.Id == followerId) is { } follower)
+        if (FindFollower(followerId) is { } follower)
         {
             follower.IsPaused = isPaused;
             follower.CatchUpIndex = state.LastIndex;
@@ -290,20 +322,13 @@ internal sealed class LeaderState(
             return;
         }
 
-        Span<long> matchIndexes = stackalloc long[_followers.Length];
-        for (var i = 0; i < _followers.Length; i++)
-        {
-            matchIndexes[i] = _followers[i].IsVoter ? _followers[i].MatchIndex : 0;
-        }
-
-        matchIndexes.Sort();
-        var quorum = state.Quorums.Commit; // 0 in a two-node cluster, where an election needs both nodes.
-        var index = quorum == 0 ? state.PersistedIndex : Math.Min(state.PersistedIndex, matchIndexes[^quorum]);
+        var quorumIndex = state.Quorum.GetCommitQuorumValue(_followers, static follower => follower.MatchIndex);
+        var index = Math.Min(state.PersistedIndex, quorumIndex);
         if (index > state.CommitIndex
             && (state.Terms.TermAt(index) == state.Term || BugInjection.IsActive(InjectedBug.CommitsOldTermByCounting)))
         {
             state.CommitTo(index);
-            membership.OnCommitted(_followers);
+            membership.OnCommitted();
         }
     }
 
@@ -316,14 +341,15 @@ internal sealed class LeaderState(
             _lastCommitQuorumAt = state.Now;
         }
 
-        if (state.Now >= _nextHeartbeatAt)
+        var isHeartbeatDue = state.Now >= _nextHeartbeatAt;
+        MemberChanges.Tick(isHeartbeatDue);
+        if (isHeartbeatDue)
         {
             var isNewTerm = state.Now - _electedAt < InitialHeartbeatPeriod;
             _nextHeartbeatAt = state.Now + (isNewTerm ? InitialHeartbeatInterval : HeartbeatInterval);
             state.Clock.SlewTowards(EstimateWallClocks(), state.Now);
-            membership.PromoteLearner(_followers, _termStartIndex);
             membership.UpgradeFormat();
-            if (state.CommitIndex >= _termStartIndex)
+            if (HasCommittedInTerm)
             {
                 _rebuildGrants.Send(_followers); // Only now is the leader certain to know the current voters.
             }
@@ -363,9 +389,6 @@ internal sealed class LeaderState(
 
     private Progress GetProgress(Peer peer) => _followers[state.Peers.IndexOf(peer)];
 
-    private void SendHeartbeat(Progress follower) =>
-        state.Send(follower.Peer, CreateAppendEntries(follower.NextIndex, count: 0, lagMs: null));
-
     private AppendEntries CreateAppendEntries(long firstIndex, int count, IReadOnlyList<int>? lagMs)
     {
         var lastIndex = firstIndex + count - 1;
@@ -376,7 +399,8 @@ internal sealed class LeaderState(
             Round = _readIndexRound,
             HasMajority = HasMajority,
             ClusterTimeMs = state.Clock.GetTimeMs(state.Now),
-            VisibleIndexes = Array.ConvertAll(_followers, static follower => follower.Visible.UpTo),
+            VisibleIndexes = Array.ConvertAll(
+                _followers, static follower => follower.Peer.Role == MemberRole.Learner ? 0 : follower.Visible.UpTo),
             LeaseRequestMs = Lease.RequestMs,
             ArchivedIndex = state.ArchivedIndex,
         };
@@ -438,13 +462,16 @@ internal sealed class LeaderState(
         }
 
         var settings = state.Settings!;
-        return settings.MaxDelayMs == 0 && aheadCount >= Math.Max(settings.WriteQuorum, state.Quorums.Commit);
+        return settings.MaxDelayMs == 0
+            && !state.Quorum.IsJoint
+            && aheadCount >= Math.Max(settings.WriteQuorum, state.Quorum.New.Commit);
     }
 
     private bool CanSendEntries(Progress follower) =>
         follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }
         && follower.NextIndex <= state.LastIndex
-        && (follower.IsVoter || !follower.IsDamaged || BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries))
+        && (follower is { IsStoreListed: true } or { IsDamaged: false }
+            || BugInjection.IsActive(InjectedBug.PlaceholderAcceptsEntries))
         && IsWithinFlowControlLimits(follower);
 
     // Rule 12: bounds the entries that a follower has not acknowledged, and those that are not yet visible on it.

@@ -2,8 +2,8 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// Transfers leadership (Rule 13; section 3.10 of Ongaro's thesis): to the preferred leader when that node is ready,
-/// and to the most up-to-date follower when this node is shutting down, its disk is slow or full, or its store is
-/// damaged.
+/// and to the most up-to-date follower when this node is shutting down, its disk is slow or full, its store is
+/// damaged, or it is being removed.
 /// </summary>
 internal sealed class LeadershipTransfer(RaftState state)
 {
@@ -19,13 +19,18 @@ internal sealed class LeadershipTransfer(RaftState state)
     private List<Progress>? _failedShutdownTargets; // Null unless this node is shutting down.
     private TimeSpan _deadline = TimeSpan.MaxValue;
     private TimeSpan _startedAt;
-    private long _lastIndexAtPreviousHeartbeat;
     private bool _hasSentTimeoutNow;
 
     public bool IsInProgress => _target is not null;
 
+    /// <summary>The leader's last index at the previous heartbeat. A follower that has it is keeping up.</summary>
+    public long LastIndexAtPreviousHeartbeat { get; private set; }
+
     /// <summary>When the current phase times out; <see cref="TimeSpan.MaxValue"/> if there is no transfer.</summary>
     public TimeSpan NextTimer => _deadline;
+
+    // Rule 22: the successor finds the removal committed, and completes it.
+    private bool IsLeaving => state.Quorum.OwnRole == MemberRole.Outgoing && !state.Roster.HasUncommittedChange;
 
     /// <summary>Starts a transfer before a shutdown. If the target does not take over, others are tried.</summary>
     public void StartForShutdown()
@@ -38,7 +43,7 @@ internal sealed class LeadershipTransfer(RaftState state)
     public void MaybeStart()
     {
         var preferredId = state.Settings?.PreferredLeader;
-        if (state.Followers!.FirstOrDefault(follower => follower.Peer.Id == preferredId) is { } preferred)
+        if (state.Leader!.FindFollower(preferredId ?? "") is { } preferred)
         {
             MaybeFailBack(preferred);
         }
@@ -47,13 +52,13 @@ internal sealed class LeadershipTransfer(RaftState state)
         {
             StartToMostUpToDateFollower();
         }
-        else if (state.IsDamaged || state.Leader!.Headroom.ShouldTransferLeadership())
+        else if (state.IsDamaged || IsLeaving || state.Leader.Headroom.ShouldTransferLeadership())
         {
             // A follower that needs a snapshot cannot catch up with this node, and each attempt would hold up writes.
-            StartToMostUpToDateFollower(minMatchIndex: _lastIndexAtPreviousHeartbeat);
+            StartToMostUpToDateFollower(minMatchIndex: LastIndexAtPreviousHeartbeat);
         }
 
-        _lastIndexAtPreviousHeartbeat = state.LastIndex;
+        LastIndexAtPreviousHeartbeat = state.LastIndex;
     }
 
     /// <summary>Sends <see cref="TimeoutNow"/> once the target has the whole log, or aborts at the deadline.</summary>
@@ -64,7 +69,11 @@ internal sealed class LeadershipTransfer(RaftState state)
             return;
         }
 
-        if (!_hasSentTimeoutNow && _target.IsProbed && _target.MatchIndex == state.LastIndex)
+        if (_target.LastResponse is { IsStopping: true })
+        {
+            Abort(_target);
+        }
+        else if (!_hasSentTimeoutNow && _target.IsProbed && _target.MatchIndex == state.LastIndex)
         {
             _hasSentTimeoutNow = true;
             _deadline = state.Now + PhaseTimeout;
@@ -102,7 +111,7 @@ internal sealed class LeadershipTransfer(RaftState state)
         var isReady = IsEligible(preferred)
             && !(preferred.IsFull && state.Leader!.Headroom.GetQuorumBytes() >= state.AmpleHeadroomBytes)
             && preferred.LastResponse?.HasActiveMajority == true
-            && preferred.MatchIndex >= _lastIndexAtPreviousHeartbeat;
+            && preferred.MatchIndex >= LastIndexAtPreviousHeartbeat;
         if (!isReady)
         {
             preferred.ReadyToLeadSince = null;
@@ -129,8 +138,8 @@ internal sealed class LeadershipTransfer(RaftState state)
     }
 
     private bool IsEligible(Progress follower) =>
-        follower is { IsProbed: true, IsVoter: true, IsPaused: false, LastResponse: not { IsDiskSlow: true } }
-        && !follower.IsDamaged
+        follower is { IsProbed: true, IsVoter: true, IsPaused: false, IsDamaged: false, Peer.Role.IsInNewConfig: true }
+        && follower.LastResponse is not ({ IsDiskSlow: true } or { IsStopping: true })
         && state.IsActive(follower.Peer);
 
     private void Start(Progress target)

@@ -1,31 +1,37 @@
 namespace KvStore.Raft;
 
 /// <summary>
-/// Determines which cluster this node belongs to and which stores are voters (Rule 11), and appends the configuration
-/// entries that the leader creates on its own initiative.
+/// Determines which cluster this node belongs to and which stores are voters (Rule 11), keeps non-members from
+/// interfering (Rule 22), and appends the configuration entries for a new term and a new format.
 /// </summary>
 internal sealed class Membership(RaftState state)
 {
+    private static readonly TimeSpan NoticeInterval = TimeSpan.FromSeconds(1);
+
     // The startup settings that this leader has appended; null if there are none, or once they are committed.
     private ClusterSettings? _uncommittedStartupSettings;
 
     // The latest format that all nodes can read. It is 0 while a node is disconnected, because that node may come back
     // with an older release.
     private int CommonFormat =>
-        state.Peers.Min(peer => peer.IsConnected ? Math.Min(peer.Format, state.Options.Format) : 0);
+        state.Peers.Select(peer => peer.IsConnected ? peer.Format : 0).Append(state.Options.Format).Min();
 
     /// <summary>Creates a cluster. Its bootstrap configuration precedes the log and takes effect immediately.</summary>
-    public void Bootstrap(IEnumerable<Voter> peers)
+    /// <param name="getStoreId">Returns the store with which a peer has responded.</param>
+    public void Bootstrap(Func<Peer, string> getStoreId)
     {
+        var options = state.Options;
+        var format = Math.Max(CommonFormat, state.Format);
+        var members = state.Peers
+            .Select(peer => new Member(peer.Id, getStoreId(peer), peer.Url))
+            .Prepend(new Member(options.NodeId, state.StoreId, options.Url))
+            .Select(member => format < ClusterConfig.MinFormatForMemberChanges ? member with { Url = null } : member);
+        var settings = options.Settings with { PreferredLeader = options.PreferredLeader ?? options.NodeId };
         state.ClusterId = CreateId();
         state.BootstrapIndex = state.LastIndex;
         state.IsHardStateDirty = true;
-        var config = new ClusterConfig(
-            state.ClusterId,
-            state.Options.Settings,
-            [new Voter(state.Options.NodeId, state.StoreId), .. peers],
-            Math.Max(CommonFormat, state.Format));
-        state.Log.ResetConfig(state.BootstrapIndex, config);
+        state.Log.ResetConfig(state.BootstrapIndex, new ClusterConfig(state.ClusterId, settings, [.. members], format));
+        state.Roster.Update();
         state.Emit(new RaftEvent.ClusterBootstrapped(state.BootstrapIndex));
     }
 
@@ -65,6 +71,11 @@ internal sealed class Membership(RaftState state)
     {
         if (message.ClusterId == state.ClusterId)
         {
+            return peer.IsMember || IsRelevantFromNonMember(peer, message);
+        }
+
+        if (message is NotMember && state.ClusterId.Length == 0)
+        {
             return true;
         }
 
@@ -98,6 +109,33 @@ internal sealed class Membership(RaftState state)
     }
 
     /// <summary>
+    /// Returns whether a node that no local configuration lists has been removed. Otherwise it may have been added by
+    /// entries that this node lacks, but then its log would be more up-to-date than the committed one.
+    /// </summary>
+    public bool IsFormerMember(Peer peer, LogPosition lastPosition) =>
+        state.Roster.IsUnlisted(peer) && lastPosition.IsOlderThan(state.CommitPosition);
+
+    /// <summary>Tells the connected nodes that are not members so, at intervals.</summary>
+    public void NotifyNonMembers()
+    {
+        if (state.Roster.All.Count == state.Peers.Count || !state.BelongsToCluster)
+        {
+            return;
+        }
+
+        foreach (var peer in state.Roster.All)
+        {
+            if (peer is { IsConnected: true, Format: >= ClusterConfig.MinFormatForMemberChanges }
+                && state.Now >= peer.NextNoticeAt
+                && state.Roster.IsUnlisted(peer))
+            {
+                peer.NextNoticeAt = state.Now + NoticeInterval;
+                state.Send(peer, new NotMember(state.CommitPosition));
+            }
+        }
+    }
+
+    /// <summary>
     /// Appends a new leader's first entry, a copy of the latest configuration. The preferred leader includes its
     /// startup settings if they have changed since it last led.
     /// </summary>
@@ -115,15 +153,15 @@ internal sealed class Membership(RaftState state)
             // The first time that a node leads, its startup settings are only recorded for later comparison.
             if (previous is not null)
             {
-                config = config with { Settings = current };
+                config = (config with { Settings = current }).WithFittedSettings();
             }
         }
 
-        AppendConfig(config);
+        state.AppendConfig(config);
     }
 
-    /// <summary>Applies any configuration entries that the leader has just committed.</summary>
-    public void OnCommitted(Progress[] followers)
+    /// <summary>Records the leader's startup settings once its first entry is committed.</summary>
+    public void OnCommitted()
     {
         if (_uncommittedStartupSettings is not null)
         {
@@ -131,15 +169,9 @@ internal sealed class Membership(RaftState state)
             state.IsHardStateDirty = true;
             _uncommittedStartupSettings = null;
         }
-
-        // Committing a configuration entry marks the hard state dirty, so most commits skip the update.
-        if (state.IsHardStateDirty)
-        {
-            UpdateVoters(followers);
-        }
     }
 
-    /// <summary>Marks as voters the followers whose stores the latest committed configuration lists.</summary>
+    /// <summary>Marks the followers whose stores the latest committed configuration lists.</summary>
     public void UpdateVoters(Progress[] followers)
     {
         var index = BugInjection.IsActive(InjectedBug.PromotionCountsBeforeCommit)
@@ -149,39 +181,10 @@ internal sealed class Membership(RaftState state)
         foreach (var follower in followers)
         {
             var isListed = follower.StoreId.Length > 0 && config?.GetStoreId(follower.Peer.Id) == follower.StoreId;
-            follower.IsVoter = (isListed && !follower.IsStaleStore)
+            follower.IsStoreListed = (isListed && !follower.IsStaleStore)
                 || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
                 || BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts);
         }
-    }
-
-    /// <summary>
-    /// Promotes one learner that has caught up, and so holds every entry that its previous store helped to commit.
-    /// Promotion waits until an entry of the current term is committed and no configuration change is pending.
-    /// </summary>
-    /// <param name="termStartIndex">The index of the current term's first entry.</param>
-    public void PromoteLearner(Progress[] followers, long termStartIndex)
-    {
-        var hasPendingConfig = state.Log.ConfigsBetween(state.CommitIndex + 1, state.LastIndex) is not null;
-        if (state.CommitIndex < termStartIndex || hasPendingConfig)
-        {
-            return;
-        }
-
-        var config = state.Log.ConfigAt(state.LastIndex)!;
-        var learner = Array.Find(followers, follower => follower is { IsProbed: true, IsDamaged: false }
-            && follower.MatchIndex >= follower.CatchUpIndex
-            && config.GetStoreId(follower.Peer.Id) != follower.StoreId);
-        if (learner is null)
-        {
-            return;
-        }
-
-        var voters = config.Voters.Select(
-            voter => voter.NodeId == learner.Peer.Id ? new Voter(voter.NodeId, learner.StoreId) : voter);
-        var index = AppendConfig(config with { Voters = [.. voters] });
-        state.Emit(new RaftEvent.LearnerPromoted(learner.Peer.Id, index));
-        UpdateVoters(followers);
     }
 
     /// <summary>Raises the cluster's format once all nodes are connected and can read a newer one (Rule 16).</summary>
@@ -189,7 +192,7 @@ internal sealed class Membership(RaftState state)
     {
         if (CommonFormat > state.Format)
         {
-            AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
+            state.AppendConfig(state.Log.ConfigAt(state.LastIndex)! with { Format = CommonFormat });
             state.Emit(new RaftEvent.FormatUpgraded(state.Format));
         }
     }
@@ -200,7 +203,17 @@ internal sealed class Membership(RaftState state)
         state.BootstrapIndex = 0;
         state.IsHardStateDirty = true;
         state.Log.ResetConfig(0, (message as Probe)?.Config ?? (message as RequestVote)?.BootstrapConfig);
+        state.Roster.Update();
     }
+
+    // The sender may be a leader or a candidate that this node has not heard of yet, so its requests are served. Its
+    // responses count for nothing, and their terms must not depose the leader.
+    private bool IsRelevantFromNonMember(Peer peer, Message message) => message switch
+    {
+        RequestVote request => !IsFormerMember(peer, request.LastPosition),
+        Rejected => state.Follower?.Leader == peer,
+        _ => message is not (PreVoteResponse or VoteResponse or AppendResponse),
+    };
 
     private void RefuseToJoin(Peer peer, string peerClusterId)
     {
@@ -215,13 +228,6 @@ internal sealed class Membership(RaftState state)
         }
 
         state.SendAfterSync(peer, new Rejected(reason));
-    }
-
-    private long AppendConfig(ClusterConfig config)
-    {
-        var index = state.AppendAsLeader(1, RaftLog.ConfigBytes, config);
-        state.AddLogChange(new LogChange.AppendConfig(index, state.Term));
-        return index;
     }
 
     // Draws from the injected generator instead of calling Guid.NewGuid, so that simulations are deterministic.

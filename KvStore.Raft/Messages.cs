@@ -187,6 +187,9 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
     /// <summary>Whether the follower's store is damaged. This asks for a <see cref="RebuildGrant"/>.</summary>
     public bool IsDamaged { get; init; }
 
+    /// <summary>Whether the follower is shutting down, and so must not become leader.</summary>
+    public bool IsStopping { get; init; }
+
     /// <summary>
     /// The size of the entries after <c>MatchIndex</c> that the follower has space for (Rule 19); null if it has no
     /// limit or runs an older release.
@@ -197,6 +200,10 @@ public sealed record AppendResponse(long MatchIndex, long VisibleIndex, IReadOnl
 /// <summary>The leader's permission for a follower to replace its damaged store with an empty one (Rule 20).</summary>
 /// <param name="DamagedStoreId">The store that the permission applies to.</param>
 public sealed record RebuildGrant(string DamagedStoreId) : Message;
+
+/// <summary>Tells a connected node that the sender's configurations do not list it (Rule 22).</summary>
+/// <param name="Position">The sender's last committed entry, at which the receiver is not a member.</param>
+public sealed record NotMember(LogPosition Position) : Message;
 
 /// <summary>Asks a peer with a more up-to-date log for the entries that the sender lacks (Rule 5).</summary>
 /// <param name="Terms">The term starts of the sender's log, from its commit index on.</param>

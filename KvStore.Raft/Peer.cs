@@ -6,6 +6,15 @@ public sealed class Peer(string id)
     /// <summary>The peer's node ID.</summary>
     public string Id => id;
 
+    /// <summary>Whether the peer is one of <see cref="RaftState.Peers"/>, and not just a connected node.</summary>
+    public bool IsMember { get; internal set; }
+
+    /// <summary>The peer's role in the latest configuration; a learner if that does not list it.</summary>
+    public MemberRole Role { get; internal set; } = MemberRole.Learner;
+
+    /// <summary>The address that the peer announced for itself when it last connected; null for none.</summary>
+    public string? Url { get; internal set; }
+
     /// <summary>Whether a connection to the peer is open.</summary>
     public bool IsConnected { get; internal set; }
 
@@ -28,6 +37,9 @@ public sealed class Peer(string id)
 
     /// <summary>The commit index in the peer's last message.</summary>
     internal long CommitIndex { get; set; }
+
+    /// <summary>When a non-member is next sent <see cref="NotMember"/>.</summary>
+    internal TimeSpan NextNoticeAt { get; set; }
 
     /// <inheritdoc cref="InstallSnapshot.SnapshotId"/>
     internal long SnapshotId { get; set; }

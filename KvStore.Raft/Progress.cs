@@ -9,8 +9,8 @@ public sealed class Progress(Peer peer)
     /// <summary>Whether the follower has responded to a probe, so that it can be sent entries (Rule 8).</summary>
     public bool IsProbed { get; internal set; }
 
-    /// <summary>Whether the follower's store counts towards the commit quorum (Rule 11).</summary>
-    public bool IsVoter { get; internal set; }
+    /// <summary>Whether the follower counts towards quorums, by its store (Rule 11) and its role (Rule 22).</summary>
+    public bool IsVoter => IsStoreListed && peer.Role != MemberRole.Learner;
 
     /// <summary>Whether the operator has paused replication to the follower.</summary>
     public bool IsPaused { get; internal set; }
@@ -37,6 +37,9 @@ public sealed class Progress(Peer peer)
 
     /// <summary>The store that <see cref="MatchIndex"/> refers to.</summary>
     internal string StoreId { get; set; } = "";
+
+    /// <summary>Whether the committed configuration lists the follower's store, and that store is not stale.</summary>
+    internal bool IsStoreListed { get; set; }
 
     /// <summary>Whether the store has lost acknowledged entries, which invalidates <see cref="MatchIndex"/>.</summary>
     internal bool IsStaleStore { get; set; }

@@ -4,7 +4,7 @@ namespace KvStore.Raft;
 /// The leader's view of how much more data its followers have space for (Rule 19). Each report refers to the follower's
 /// match index, so subtracting the entries after that index also covers a burst of writes since the report.
 /// </summary>
-internal sealed class QuorumHeadroom(RaftState state, Progress[] followers, TimeSpan electedAt)
+internal sealed class QuorumHeadroom(RaftState state, LeaderState leader, TimeSpan electedAt)
 {
     // A follower that is connected but silent must not hold up a new leader for long.
     private static readonly TimeSpan ReportTimeout = TimeSpan.FromSeconds(1);
@@ -13,11 +13,11 @@ internal sealed class QuorumHeadroom(RaftState state, Progress[] followers, Time
     public bool IsAwaitingReports =>
         state.Now - electedAt < ReportTimeout
         && state.HeadroomBytes is not null
-        && followers.Any(static follower => follower is { LastResponse: null, Peer.IsConnected: true })
-        && followers.Count(follower => IsCounted(follower) && GetBytes(follower) > 0) < RequiredFollowers;
+        && leader.Followers.Any(static follower => follower is { LastResponse: null, Peer.IsConnected: true })
+        && leader.Followers.Count(follower => IsCounted(follower) && GetBytes(follower) > 0) < RequiredFollowers;
 
     // Enough for writes to succeed, and for the nodes that have them to elect a leader among themselves.
-    private int RequiredFollowers => Math.Max(state.LatestSettings!.WriteQuorum, state.Quorums.Election - 1);
+    private int RequiredFollowers => Math.Max(state.LatestSettings!.WriteQuorum, state.Quorum.New.Election - 1);
 
     /// <summary>
     /// Returns the headroom that enough followers have; <see cref="long.MaxValue"/> if there is no limit. If fewer are
@@ -25,9 +25,9 @@ internal sealed class QuorumHeadroom(RaftState state, Progress[] followers, Time
     /// </summary>
     public long GetQuorumBytes()
     {
-        Span<long> headrooms = stackalloc long[followers.Length];
+        Span<long> headrooms = stackalloc long[leader.Followers.Length];
         var count = 0;
-        foreach (var follower in followers)
+        foreach (var follower in leader.Followers)
         {
             if (IsCounted(follower))
             {
@@ -36,7 +36,7 @@ internal sealed class QuorumHeadroom(RaftState state, Progress[] followers, Time
         }
 
         headrooms[..count].Sort();
-        return count == 0 ? long.MaxValue : headrooms[Math.Max(0, count - RequiredFollowers)];
+        return count == 0 ? long.MaxValue : headrooms[Math.Max(0, count - Math.Max(1, RequiredFollowers))];
     }
 
     /// <summary>Returns a follower's headroom; <see cref="long.MaxValue"/> if it has reported no limit.</summary>
@@ -49,7 +49,7 @@ internal sealed class QuorumHeadroom(RaftState state, Progress[] followers, Time
     /// headroom, or nodes that fill up together would pass the leadership around.
     /// </summary>
     public bool ShouldTransferLeadership() =>
-        state.HeadroomBytes == 0 && followers.Count(HasAmpleHeadroom) > RequiredFollowers;
+        state.HeadroomBytes == 0 && leader.Followers.Count(HasAmpleHeadroom) > RequiredFollowers;
 
     /// <summary>Returns whether a follower is an active voter with much more space than a full node.</summary>
     public bool HasAmpleHeadroom(Progress follower) =>

@@ -31,8 +31,23 @@ public abstract record RaftEvent
     /// <summary>This node has replaced its log and state machine with a snapshot from a peer.</summary>
     public sealed record SnapshotInstalled(string PeerId, long Index) : RaftEvent;
 
-    /// <summary>The leader has appended the entry that makes a learner a voter once committed (Rule 11).</summary>
+    /// <summary>The leader has appended the entry that lists the store of a learner (Rule 11).</summary>
     public sealed record LearnerPromoted(string PeerId, long Index) : RaftEvent;
+
+    /// <summary>The leader has appended the entry that adds a node as a learner (Rule 22).</summary>
+    public sealed record LearnerAdded(string PeerId, string Url, long Index) : RaftEvent;
+
+    /// <summary>The leader has appended the joint configuration that adds or removes a voter (Rule 22).</summary>
+    public sealed record JointConfigurationEntered(string PeerId, bool IsAdding, long Index) : RaftEvent;
+
+    /// <summary>The leader has appended the entry that completes the addition of a voter (Rule 22).</summary>
+    public sealed record MemberAdded(string PeerId, long Index) : RaftEvent;
+
+    /// <summary>The leader has appended the entry that completes the removal of a member (Rule 22).</summary>
+    public sealed record MemberRemoved(string PeerId, long Index) : RaftEvent;
+
+    /// <summary>This node has learned that it is not a member as of a committed index (Rule 22).</summary>
+    public sealed record RemovedFromCluster(long Index) : RaftEvent;
 
     /// <summary>The leader has raised the cluster's format (Rule 16).</summary>
     public sealed record FormatUpgraded(int Format) : RaftEvent;

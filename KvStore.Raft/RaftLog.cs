@@ -27,7 +27,7 @@ internal sealed class RaftLog
             AddBatch(lastIndex, bytes);
         }
 
-        AddConfigs(hardState.Configs);
+        _configs.AddRange(hardState.Configs);
     }
 
     public long FirstIndex { get; private set; }
@@ -87,11 +87,17 @@ internal sealed class RaftLog
     }
 
     /// <summary>Returns the configuration in effect at an index, or null if there is none yet.</summary>
-    public ClusterConfig? ConfigAt(long index)
-    {
-        var count = CountConfigsUpTo(index);
-        return count > 0 ? _configs[count - 1].Config : null;
-    }
+    public ClusterConfig? ConfigAt(long index) => ConfigEntryAt(index)?.Config;
+
+    /// <summary>Returns the entry of the configuration in effect at an index, or null if there is none yet.</summary>
+    public ConfigEntry? ConfigEntryAt(long index) => CountConfigsUpTo(index) is > 0 and var count
+        ? _configs[count - 1]
+        : null;
+
+    /// <summary>Returns whether a configuration equals the latest one, so that it needs no record of its own.</summary>
+    public bool RepeatsLatestConfig(ClusterConfig config) => _configs is [.., { Config: var latest }]
+        && config with { Members = latest.Members } == latest // Record equality compares the lists by reference.
+        && config.Members.SequenceEqual(latest.Members);
 
     /// <summary>Returns the configuration changes in an inclusive index range, or null if there are none.</summary>
     public IReadOnlyList<ConfigEntry>? ConfigsBetween(long firstIndex, long lastIndex)
@@ -187,17 +193,13 @@ internal sealed class RaftLog
         return true;
     }
 
-    // Record equality would compare the voter lists by reference.
-    private static bool AreEquivalent(ClusterConfig a, ClusterConfig b) =>
-        a with { Voters = b.Voters } == b && a.Voters.SequenceEqual(b.Voters);
-
-    // Skips entries that are already known or that repeat the previous configuration.
+    // Skips the entries that are already known. An entry that equals the previous configuration is kept: a node that
+    // joined with an empty log starts from a later configuration, and must pass every change on if it becomes leader.
     private void AddConfigs(IEnumerable<ConfigEntry> entries)
     {
         foreach (var entry in entries)
         {
-            if (_configs is not [.., var latest]
-                || (entry.Index > latest.Index && !AreEquivalent(entry.Config, latest.Config)))
+            if (_configs is not [.., var latest] || entry.Index > latest.Index)
             {
                 _configs.Add(entry);
             }

@@ -26,6 +26,9 @@ public sealed class RaftNode : RaftState
     // An idle node does not sync, so it would never find out that its disk has recovered.
     private static readonly TimeSpan SyncTimeMaxAge = TimeSpan.FromSeconds(30);
 
+    private static readonly MemberChangeRefusal NotLeader =
+        new(RefusalKind.NotLeader, "Only the leader changes the membership, and this node is not the leader.");
+
     private readonly Membership _membership;
     private readonly SnapshotTransfer _snapshots;
     private readonly Election _election;
@@ -48,6 +51,7 @@ public sealed class RaftNode : RaftState
         _snapshots = new SnapshotTransfer(this);
         _election = new Election(this, _membership, _snapshots);
         _logFetch = new LogFetch(this, _election, _snapshots);
+        Roster.Update();
         if (BugInjection.IsActive(InjectedBug.LeaderResumesTerm)
             && VotedFor == options.NodeId
             && Terms.LastTerm == Term)
@@ -118,17 +122,42 @@ public sealed class RaftNode : RaftState
 
     /// <summary>Reports that the connection to a peer has opened or closed.</summary>
     /// <param name="format">The newest data format version that the peer can read; null if unchanged.</param>
-    /// <exception cref="ArgumentException">The peer is not a node of this cluster.</exception>
-    public void SetConnected(string peerId, bool isConnected, int? format = null)
+    /// <param name="url">The address that the peer has announced for itself; null if unchanged.</param>
+    /// <remarks>The peer need not be a member as far as this node knows.</remarks>
+    public void SetConnected(string peerId, bool isConnected, int? format = null, string? url = null)
     {
-        var peer = GetPeer(peerId);
+        var peer = Roster.GetOrAdd(peerId);
         peer.IsConnected = isConnected;
         peer.Format = format ?? peer.Format;
+        peer.Url = url ?? peer.Url;
         peer.RejectionReason = null;
         peer.SnapshotIndex = 0;
-        Leader?.SendProbe(peer);
+        peer.NextNoticeAt = Now;
+        if (peer.IsMember)
+        {
+            Leader?.SendProbe(peer);
+        }
+
         _election.OnConnectionChanged(peer);
+        Roster.Prune();
     }
+
+    /// <summary>
+    /// Adds a node as a learner, which the leader promotes once it has caught up (Rule 22). The entry is appended at
+    /// the end of this step, and like any entry can be lost with the leadership. Repeating a request has no effect.
+    /// </summary>
+    /// <param name="url">The address at which the other members reach the node.</param>
+    /// <returns>Null if the request is accepted.</returns>
+    public MemberChangeRefusal? AddMember(string nodeId, string url) =>
+        Leader is null ? NotLeader : Leader.MemberChanges.Add(nodeId, url);
+
+    /// <summary>
+    /// Starts to remove a member (Rule 22). The removal is complete when <see cref="RaftState.CommittedMembers"/> lacks
+    /// the node. A leader that removes itself transfers leadership, and then learns that it is removed.
+    /// </summary>
+    /// <returns>Null if the request is accepted.</returns>
+    public MemberChangeRefusal? RemoveMember(string nodeId) =>
+        Leader is null ? NotLeader : Leader.MemberChanges.Remove(nodeId);
 
     /// <summary>
     /// Appends entries to the leader's log, after <see cref="RaftState.LastIndex"/>. The driver writes their contents
@@ -144,11 +173,15 @@ public sealed class RaftNode : RaftState
 
     /// <summary>
     /// Appends a configuration entry with new settings to the leader's log. The settings take effect on the leader
-    /// when the entry is persisted, and are permanent when it is committed.
+    /// when the entry is persisted, and are permanent when it is committed. Settings that a concurrent membership
+    /// change has made impossible are adjusted.
     /// </summary>
     /// <returns>The index of the entry.</returns>
-    public long Propose(ClusterSettings settings) =>
-        AppendAsLeader(1, RaftLog.ConfigBytes, Log.ConfigAt(LastIndex)! with { Settings = settings });
+    public long Propose(ClusterSettings settings)
+    {
+        var config = Log.ConfigAt(LastIndex)! with { Settings = settings };
+        return AppendAsLeader(1, RaftLog.ConfigBytes, config.WithFittedSettings());
+    }
 
     /// <summary>Pauses or resumes replication to a follower. A resumed one catches up without simulated lag.</summary>
     public void SetReplicationPaused(string followerId, bool isPaused) =>
@@ -170,6 +203,14 @@ public sealed class RaftNode : RaftState
     /// <summary>On the leader, transfers leadership to the most up-to-date follower before a shutdown.</summary>
     public void TransferLeadership() => Leader?.Transfer.StartForShutdown();
 
+    /// <summary>Reports that the process is shutting down. The node neither seeks nor accepts leadership.</summary>
+    public void MarkStopping()
+    {
+        IsStopping = true;
+        IsCandidate = false;
+        Follower?.RequestResponse();
+    }
+
     /// <summary>
     /// Reports that the store is damaged (Rule 20). The node keeps voting and replicating until
     /// <see cref="RaftState.MayRebuild"/>, but hands leadership to a healthy node and sends no snapshots.
@@ -186,7 +227,7 @@ public sealed class RaftNode : RaftState
         IsCandidate = false;
         Leader = null;
         Follower = null;
-        foreach (var peer in Peers)
+        foreach (var peer in Roster.All)
         {
             peer.IsConnected = false;
         }
@@ -213,12 +254,10 @@ public sealed class RaftNode : RaftState
     /// <summary>Reports the state machine's applied index, at which later snapshots are taken.</summary>
     public void AppliedTo(long index) => Log.AppliedIndex = index;
 
-    /// <summary>Processes a message from a peer.</summary>
-    /// <exception cref="ArgumentException">The sender is not a node of this cluster.</exception>
+    /// <summary>Processes a message from a connected node, which need not be a member.</summary>
     public void Step(string from, Message message)
     {
-        var peer = GetPeer(from);
-        if (peer.Format < Format)
+        if (Roster.Find(from) is not { } peer || peer.Format < Format)
         {
             return; // Rule 16: a peer that cannot read the cluster's format is ignored.
         }
@@ -243,12 +282,17 @@ public sealed class RaftNode : RaftState
     {
         _membership.MaybeCompleteRebuild();
         var isCompacted = CompactLog();
-        if (Leader is null)
+        if (_election.HasWonAlone)
+        {
+            BecomeLeader();
+        }
+        else if (Leader is null)
         {
             _election.Tick();
         }
 
         Leader?.Tick();
+        _membership.NotifyNonMembers();
         _logFetch.RespondToRequests();
         _snapshots.AbortStalledTransfers();
         var hasLagElapsed = Visibility.MakeDueEntriesVisible(NewlyVisible, Now);
@@ -281,7 +325,7 @@ public sealed class RaftNode : RaftState
 
     // Pre-vote and log fetch work across terms, so that a node that cannot be elected never deposes a leader.
     private static bool IsExemptFromTermCheck(Message message) => message
-        is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse
+        is PreVote or PreVoteResponse or FetchRequest or FetchResponse or SnapshotResponse or NotMember
         or InstallSnapshot { RequesterPosition: not null };
 
     // Rule 1: adopts a higher term and rejects a lower one. Returns whether the message belongs to the current term.
@@ -309,6 +353,9 @@ public sealed class RaftNode : RaftState
             case RebuildGrant grant:
                 MayRebuild |= IsDamaged && Options.CanRebuild && grant.DamagedStoreId == StoreId;
                 break;
+            case NotMember notice when IsCurrentLeader(peer) || !HasActiveLeader:
+                OnNotMember(notice);
+                break;
             case PreVote request:
                 _election.HandlePreVote(peer, request);
                 break;
@@ -325,7 +372,7 @@ public sealed class RaftNode : RaftState
                 }
 
                 break;
-            case TimeoutNow when IsCurrentLeader(peer) && IsVoter:
+            case TimeoutNow when IsCurrentLeader(peer) && CanCampaign:
                 _election.Campaign();
                 break;
             case Probe probe:
@@ -361,8 +408,26 @@ public sealed class RaftNode : RaftState
 
     private bool IsCurrentLeader(Peer peer) => Follower?.Leader == peer;
 
+    // A leader that was cut off while it was removed learns of its successor's term only here.
+    private void OnNotMember(NotMember notice)
+    {
+        if (Leader is not null && notice.Term <= Term)
+        {
+            return; // The sender lags behind.
+        }
+
+        if (Leader is not null)
+        {
+            _election.BecomeFollower(notice.Term);
+        }
+
+        Roster.OnNotMember(notice.Position);
+        IsCandidate &= !IsRemoved;
+    }
+
     private void BecomeLeader()
     {
+        IsCandidate = false;
         Leader = new LeaderState(this, _membership, _snapshots, [.. _election.PreviousLeases]);
         Leader.Start(_election.EstimatePeerClocks());
     }
@@ -407,18 +472,5 @@ public sealed class RaftNode : RaftState
     {
         var maxBytes = Math.Min(Options.Limits.MaxUnarchivedLogBytes, IsDiskLow ? RetainedLogBytes : long.MaxValue);
         return maxBytes > 0 && Log.BytesBetween(ArchivedIndex, LastIndex) <= maxBytes ? ArchivedIndex : long.MaxValue;
-    }
-
-    private Peer GetPeer(string id)
-    {
-        for (var i = 0; i < Peers.Count; i++)
-        {
-            if (Peers[i].Id == id)
-            {
-                return Peers[i];
-            }
-        }
-
-        throw new ArgumentException($"'{id}' is not in NODES.");
     }
 }

@@ -6,8 +6,19 @@ public record RaftOptions
     /// <summary>This node's ID.</summary>
     public required string NodeId { get; init; }
 
-    /// <summary>The IDs of all nodes, identical on every node. The first node bootstraps the cluster.</summary>
+    /// <summary>
+    /// The IDs of the initial members, of which the first bootstraps the cluster; empty for a node that joins an
+    /// existing cluster. They are ignored once the log has a configuration.
+    /// </summary>
     public required IReadOnlyList<string> Nodes { get; init; }
+
+    /// <summary>The address at which peers reach this node; null if it is unknown.</summary>
+    public string? Url { get; init; }
+
+    /// <summary>
+    /// The preferred leader of a cluster that this node bootstraps: null for this node, and empty for none.
+    /// </summary>
+    public string? PreferredLeader { get; init; }
 
     /// <summary>The write quorum in <see cref="Settings"/>.</summary>
     public int WriteQuorum { get; init; } = 3;

@@ -15,6 +15,7 @@ public abstract class RaftState(
 
     // A store that was restored from a snapshot file has a format but no configuration yet.
     private readonly int _initialFormat = hardState.Format;
+    private readonly LogPosition? _initialRemovedAt = hardState.RemovedAt;
 
     // The output of the current step.
     private readonly List<RaftEvent> _events = [];
@@ -22,6 +23,8 @@ public abstract class RaftState(
     private readonly List<ProgressUpdate> _progressUpdates = [];
     private readonly List<SendRequest> _sendRequests = [];
     private readonly List<(string To, Message Message)> _messagesAfterSync = [];
+
+    private Roster? _roster;
 
     /// <summary>The current term, which is the highest that this node has adopted.</summary>
     public long Term { get; internal set; } = hardState.Term;
@@ -91,13 +94,35 @@ public abstract class RaftState(
     /// <summary>Whether the log has an entry after the bootstrap configuration (Rule 11).</summary>
     public bool BelongsToCluster => ClusterId.Length > 0 && LastIndex > BootstrapIndex;
 
-    /// <summary>Whether the latest committed configuration lists this node's store as a voter (Rule 11).</summary>
+    /// <summary>
+    /// Whether the latest committed configuration lists this node's store, so that the node may vote (Rule 11). Each
+    /// candidate decides by its own configuration whether the vote counts.
+    /// </summary>
     public bool IsVoter => Log.ConfigAt(CommitIndex)?.GetStoreId(Options.NodeId) == StoreId
         || BugInjection.IsActive(InjectedBug.WipedStoreVotes)
         || (BugInjection.IsActive(InjectedBug.CaughtUpLearnerCounts) && Follower?.IsCaughtUp == true);
 
-    /// <summary>The voters of the latest committed configuration; empty before bootstrap.</summary>
-    public IReadOnlyList<Voter> Voters => Log.ConfigAt(CommitIndex)?.Voters ?? [];
+    /// <summary>The members of the latest configuration, committed or not, or else the initial ones.</summary>
+    public IReadOnlyList<Member> Members => Roster.Members;
+
+    /// <summary>The members of the latest committed configuration; empty before bootstrap.</summary>
+    public IReadOnlyList<Member> CommittedMembers => Log.ConfigAt(CommitIndex)?.Members ?? [];
+
+    /// <summary>Whether a membership change is uncommitted or in its joint configuration (Rule 22).</summary>
+    public bool IsChangingMembers => Roster.HasUncommittedChange || Quorum.IsJoint;
+
+    /// <summary>Whether this node is part of its cluster. Unless it is active, it must not serve clients.</summary>
+    public MemberStatus MemberStatus => Roster.Status;
+
+    /// <summary>Whether this node knows that it has been removed from its cluster (Rule 22).</summary>
+    public bool IsRemoved => MemberStatus == MemberStatus.Removed;
+
+    /// <summary>The number of members that can acknowledge a write: all but the learners and the leader.</summary>
+    public int FollowerCount => Math.Max(0, Quorum.VoterCount - 1);
+
+    /// <summary>Whether this node is an active voter that has all that the current leader has committed.</summary>
+    public bool IsCaughtUp => Leader?.HasCommittedInTerm
+        ?? (Follower is { HasCommittedAll: true } && IsVoter && MemberStatus == MemberStatus.Active);
 
     /// <summary>
     /// The settings in effect: the latest persisted ones on the leader, and the latest committed ones on other nodes.
@@ -147,9 +172,13 @@ public abstract class RaftState(
     /// <summary>The index up to which all entries are visible to readers on this node.</summary>
     public long VisibleIndex => Visibility.Entries.UpTo;
 
-    /// <summary>The other nodes, in the order of <see cref="RaftOptions.Nodes"/>.</summary>
-    public ReadOnlyList<Peer> Peers { get; } =
-        new([.. options.Nodes.Where(node => node != options.NodeId).Select(node => new Peer(node))]);
+    /// <summary>
+    /// The other members of the latest and of the committed configuration; none if this node has been removed.
+    /// </summary>
+    public ReadOnlyList<Peer> Peers => Roster.Peers;
+
+    /// <summary>The addresses and roles of the <see cref="Peers"/>. The list is replaced when they change.</summary>
+    public IReadOnlyList<Member> PeerMembers => Roster.PeerMembers;
 
     /// <summary>The progress of each of the <see cref="Peers"/>; null unless this node is the leader.</summary>
     public IReadOnlyList<Progress>? Followers => Leader?.Followers;
@@ -159,7 +188,10 @@ public abstract class RaftState(
 
     internal RaftOptions Options { get; } = options;
 
-    internal Quorums Quorums { get; } = Quorums.ForClusterSize(options.Nodes.Count);
+    internal Roster Roster => _roster ??= new(this, _initialRemovedAt);
+
+    /// <inheritdoc cref="Roster.Quorum"/>
+    internal JointQuorum Quorum => Roster.Quorum;
 
     internal Random Random { get; } = random;
 
@@ -224,9 +256,21 @@ public abstract class RaftState(
     /// <summary>Whether the next <see cref="Ready"/> must include the <see cref="HardState"/>.</summary>
     internal bool IsHardStateDirty { get; set; }
 
+    /// <summary>Whether this node is shutting down, and so must not become leader.</summary>
+    internal bool IsStopping { get; set; }
+
+    /// <summary>Whether this node may start an election (Rules 11 and 22).</summary>
+    internal bool CanCampaign => IsVoter && Quorum.OwnRole != MemberRole.Learner && !IsRemoved && !IsStopping;
+
     /// <summary>Whether this node is the preferred leader and is fit to lead.</summary>
-    internal bool IsPreferredLeader =>
-        !IsDamaged && (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? Options.Nodes[0]) == Options.NodeId;
+    internal bool IsPreferredLeader => !IsDamaged
+        && (Log.ConfigAt(CommitIndex)?.Settings.PreferredLeader ?? BootstrapNodeId) == Options.NodeId;
+
+    /// <summary>The node that creates the cluster if there is none; null if this node only joins one.</summary>
+    internal string? BootstrapNodeId => Options.Nodes is [var first, ..] ? first : null;
+
+    /// <summary>The last entry that this node knows to be committed.</summary>
+    internal LogPosition CommitPosition => Terms.PositionAt(CommitIndex);
 
     internal ClockReading ClockReading => Clock.IsSynchronized
         ? new ClockReading(Clock.GetTimeMs(Now), IsClusterTime: true)
@@ -235,6 +279,9 @@ public abstract class RaftState(
     /// <summary>Whether a peer is connected and has sent a message within the response timeout.</summary>
     public bool IsActive(Peer peer) => peer.IsConnected
         && (Now - peer.LastContactAt < ResponseTimeout || BugInjection.IsActive(InjectedBug.SilentPeerStaysActive));
+
+    /// <summary>Returns a member or a connected node; null for any other ID.</summary>
+    public Peer? FindPeer(string id) => Roster.Find(id);
 
     /// <summary>Checks whether the log contains the entry at a position.</summary>
     /// <returns>True if it does, false if the entry is permanently lost, and null if it may still arrive.</returns>
@@ -333,10 +380,19 @@ public abstract class RaftState(
     {
         var firstIndex = LastIndex + 1;
         TermStart[]? terms = Terms.LastTerm == Term ? null : [new TermStart(Term, firstIndex)];
-        ConfigEntry[]? configs = config is null ? null : [new ConfigEntry(firstIndex, config)];
+        ConfigEntry[]? configs = config is null || Log.RepeatsLatestConfig(config) ? null : [new(firstIndex, config)];
         IsHardStateDirty |= Log.Append(firstIndex, count, bytes, terms, configs);
         Visibility.Add(firstIndex, count, lagMs: null, lagOffset: 0, Now);
+        Roster.Update();
         return firstIndex;
+    }
+
+    /// <summary>Appends a configuration entry on the leader's own initiative, and returns its index.</summary>
+    internal long AppendConfig(ClusterConfig config)
+    {
+        var index = AppendAsLeader(1, RaftLog.ConfigBytes, config);
+        AddLogChange(new LogChange.AppendConfig(index, Term));
+        return index;
     }
 
     /// <summary>Appends the entries of a message, skipping those that the log already has.</summary>
@@ -349,6 +405,7 @@ public abstract class RaftState(
             AddLogChange(new LogChange.Append(message, firstIndex));
             IsHardStateDirty |= Log.Append(firstIndex, count, message.PayloadBytes, message.Terms, message.Configs);
             Visibility.Add(firstIndex, count, lagMs, lagOffset: (int)(firstIndex - message.FirstIndex), Now);
+            Roster.Update();
         }
     }
 
@@ -376,6 +433,7 @@ public abstract class RaftState(
             IsHardStateDirty = true;
             AddLogChange(new LogChange.Truncate(lastIndex, peerId));
             Emit(new RaftEvent.LogTruncated(peerId, lastIndex));
+            Roster.Update();
         }
 
         return true;
@@ -389,6 +447,7 @@ public abstract class RaftState(
             // Voters are defined by the committed configuration, so its commitment must survive a restart.
             IsHardStateDirty |= Log.ConfigsBetween(CommitIndex + 1, index) is not null;
             Log.CommitIndex = index;
+            Roster.Update();
         }
     }
 
@@ -428,6 +487,7 @@ public abstract class RaftState(
         {
             Terms = Terms.Starts,
             Configs = [.. Log.Configs],
+            RemovedAt = Roster.RemovedAt,
         };
     }
 

@@ -16,14 +16,17 @@ internal sealed class RebuildGrants(RaftState state)
     /// <summary>Sends a grant to each damaged follower if an election quorum of healthy voters is active.</summary>
     public void Send(Progress[] followers)
     {
-        // The leader's own store must be healthy, because the new stores are copied from it.
-        if (state.IsDamaged || !Array.Exists(followers, static follower => follower.IsDamaged))
+        // The leader's own store must be healthy, because the new stores are copied from it. While a membership change
+        // is uncommitted, it is not known which quorum the next election needs.
+        if (state.IsDamaged
+            || state.Roster.HasUncommittedChange
+            || !Array.Exists(followers, static follower => follower.IsDamaged))
         {
             return;
         }
 
-        var healthyVoters = 1 + followers.Count(IsHealthyVoter);
-        if (healthyVoters < state.Quorums.Election)
+        var healthy = Array.FindAll(followers, follower => follower.IsVoter && IsHealthy(follower));
+        if (!state.Quorum.CanElect(healthy.Select(follower => follower.Peer)))
         {
             return;
         }
@@ -32,19 +35,20 @@ internal sealed class RebuildGrants(RaftState state)
         {
             if (_grantedStoreIds.Add(follower.StoreId))
             {
-                state.Emit(new RaftEvent.RebuildGranted(follower.Peer.Id, healthyVoters));
+                state.Emit(new RaftEvent.RebuildGranted(follower.Peer.Id, healthy.Length + 1));
             }
 
             state.Send(follower.Peer, new RebuildGrant(follower.StoreId));
         }
     }
 
-    private bool IsHealthyVoter(Progress follower)
+    /// <summary>Returns whether a follower is active, knows that its store is listed, and will keep it.</summary>
+    public bool IsHealthy(Progress follower)
     {
         var isDamaged = follower.IsDamaged || _grantedStoreIds.Contains(follower.StoreId);
 
         // A store that has just been promoted does not vote until it has learned that the promotion is committed.
-        return follower is { IsProbed: true, IsVoter: true, LastResponse: { } response }
+        return follower is { IsProbed: true, IsStoreListed: true, LastResponse: { } response }
             && state.Log.ConfigAt(response.CommitIndex)?.GetStoreId(follower.Peer.Id) == follower.StoreId
             && state.IsActive(follower.Peer)
             && (!isDamaged || BugInjection.IsActive(InjectedBug.DamagedVotersCountAsHealthy));

@@ -17,7 +17,7 @@ internal sealed class SnapshotTransfer(RaftState state)
         get
         {
             var limit = long.MaxValue;
-            foreach (var peer in state.Peers)
+            foreach (var peer in state.Roster.All)
             {
                 limit = peer.SnapshotIndex > 0 ? Math.Min(limit, peer.SnapshotIndex) : limit;
             }
@@ -92,7 +92,7 @@ internal sealed class SnapshotTransfer(RaftState state)
     /// </summary>
     public void AbortStalledTransfers()
     {
-        foreach (var peer in state.Peers)
+        foreach (var peer in state.Roster.All)
         {
             if (peer.SnapshotIndex > 0
                 && (state.IsDamaged || state.Now - peer.LastSnapshotActivityAt > RaftState.ResponseTimeout))
@@ -148,6 +148,7 @@ internal sealed class SnapshotTransfer(RaftState state)
     {
         state.Log.Restore(firstChunk.Index, LogTerms.From(firstChunk.Terms!), firstChunk.Config!);
         state.Visibility.Restore(firstChunk.Index);
+        state.Roster.Update();
         state.IsHardStateDirty = true;
         state.Emit(new RaftEvent.SnapshotInstalled(peer.Id, firstChunk.Index));
     }

@@ -59,7 +59,7 @@ internal static class AdminEndpoints
     private static async Task<IResult> SetPausedAsync(
         string follower, bool isPaused, ReplicationLoop loop, ILogger logger)
     {
-        if (loop.FindPeer(follower) is null)
+        if (loop.Status.Peers.All(peer => peer.NodeId != follower))
         {
             return UnknownFollower(follower, loop);
         }
@@ -70,11 +70,17 @@ internal static class AdminEndpoints
         return JsonResponse.Create(new AdminInfo(status, follower));
     }
 
-    private static async Task<IResult> TransferLeadershipAsync(string node, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> TransferLeadershipAsync(string node, ReplicationLoop loop)
     {
-        if (loop.FindPeer(node) is null && node != options.NodeId)
+        if (loop.Status.Members.FirstOrDefault(member => member.NodeId == node) is not { } target)
         {
             return UnknownFollower(node, loop);
+        }
+
+        if (!target.Role.IsInNewConfig)
+        {
+            return new ApiProblem(
+                StatusCodes.Status409Conflict, $"{node} is catching up or being removed, so it cannot lead.");
         }
 
         var error = await loop.TransferLeadershipAsync(node, TransferTimeout);
@@ -128,9 +134,10 @@ internal static class AdminEndpoints
 
     private static ApiProblem UnknownFollower(string nodeId, ReplicationLoop loop)
     {
-        var followers = string.Join(", ", loop.Peers.Select(peer => peer.Id));
+        var followers = string.Join(", ", loop.Status.Peers.Select(peer => peer.NodeId));
         return new ApiProblem(
             StatusCodes.Status404NotFound,
-            $"'{ApiProblem.Truncate(nodeId)}' is not a follower. Use one of: {followers}.");
+            $"'{ApiProblem.Truncate(nodeId)}' is not a follower. "
+                + (followers.Length > 0 ? $"Use one of: {followers}." : "The cluster has none."));
     }
 }

@@ -25,6 +25,8 @@ namespace KvStore.Node.Http;
 [JsonSerializable(typeof(QuorumChange))]
 [JsonSerializable(typeof(LagInfo))]
 [JsonSerializable(typeof(AdminInfo))]
+[JsonSerializable(typeof(MemberBody))]
+[JsonSerializable(typeof(MembersInfo))]
 [JsonSerializable(typeof(BackupInfo))]
 [JsonSerializable(typeof(ScrubInfo))]
 [JsonSerializable(typeof(ApiProblem))]

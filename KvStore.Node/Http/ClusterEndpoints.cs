@@ -35,7 +35,7 @@ internal static class ClusterEndpoints
             GetRoleName(status),
             status.NodeId,
             Environment.ProcessId,
-            Followers: status.IsLeader ? [.. loop.Peers.Select(peer => peer.Url)] : null,
+            Followers: status.IsLeader ? GetFollowerUrls(status, loop) : null,
             WriteQuorum: status.IsLeader ? status.Settings?.WriteQuorum : null,
             Leader: status.IsLeader ? null : loop.FindPeer(status.LeaderId)?.Url,
             status.ClusterId,
@@ -44,19 +44,29 @@ internal static class ClusterEndpoints
             status.LastIndex,
             status.CommitIndex,
             status.AppliedIndex,
-            status.Problem));
+            status.Problem,
+            status.DescribeMembers()));
     }
 
-    private static IResult CheckHealth(ReplicationLoop loop, NodeOptions options)
+    private static List<string> GetFollowerUrls(ReplicaStatus status, ReplicationLoop loop) =>
+    [
+        .. status.Peers
+            .Where(peer => peer.Role != MemberRole.Learner)
+            .Select(peer => loop.FindPeer(peer.NodeId)?.Url)
+            .OfType<string>(),
+    ];
+
+    private static IResult CheckHealth(ReplicationLoop loop)
     {
         var status = loop.Status;
-        var isHealthy = IsHealthy(status, options);
+        var isHealthy = IsHealthy(status);
         var problem = status.Problem;
         if (problem is null && status.LeaderId is null)
         {
             problem = "The cluster has no leader. If this persists, GET /replication shows which nodes are missing.";
         }
 
+        problem ??= status.HasRejoined ? null : $"{status.NodeId} is catching up with the leader. Wait for it.";
         var health = new HealthInfo(
             isHealthy ? "healthy" : "unhealthy",
             GetRoleName(status),
@@ -67,17 +77,17 @@ internal static class ClusterEndpoints
         return JsonResponse.Create(health, statusCode);
     }
 
-    private static bool IsHealthy(ReplicaStatus status, NodeOptions options)
+    // A rolling restart moves on when a node is healthy, so that must mean that it counts towards quorums again.
+    private static bool IsHealthy(ReplicaStatus status)
     {
         if (status.IsExcluded || status.LeaderId is not null)
         {
-            return status.Problem is null;
+            return status.HasRejoined && status.Problem is null;
         }
 
-        // Without a leader, a follower that has joined the cluster still serves reads. The preferred leader is
-        // unhealthy, because clients send it writes that it cannot accept.
-        var preferredLeader = status.Settings?.PreferredLeader ?? options.Nodes[0];
-        return preferredLeader != status.NodeId && status.ClusterId is not null;
+        // A follower that has lost its leader still serves reads. The preferred leader is unhealthy, because clients
+        // send it writes that it cannot accept.
+        return status.HasRejoined && status.Settings?.PreferredLeader != status.NodeId;
     }
 
     private static async Task<IResult> GetReplicationInfoAsync(ReplicationLoop loop, BackupService backups)
@@ -120,7 +130,8 @@ internal static class ClusterEndpoints
             otherNodes,
             loop.Alarms.Active,
             new DiskInfo(loop.DirectorySize.GetBytes(), loop.Volume.Measure().AvailableBytes),
-            DescribeBackups(backups.Agent)));
+            DescribeBackups(backups.Agent),
+            status.DescribeMembers()));
     }
 
     private static BackupAgeInfo? DescribeBackups(BackupAgent? agent) =>
@@ -133,7 +144,7 @@ internal static class ClusterEndpoints
             follower.NodeId,
             Role: "follower",
             Term: follower.IsConnected ? term : null,
-            loop.FindPeer(follower.NodeId)!.Url,
+            GetUrl(follower, loop),
             follower.State,
             GetCause(follower, loop),
             follower.IsPaused,
@@ -144,12 +155,15 @@ internal static class ClusterEndpoints
             Math.Round(lag.TotalSeconds, 3),
             follower.SinceContact is { } sinceContact ? Math.Round(sinceContact.TotalSeconds, 3) : null);
 
-    private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, ReplicationLoop loop) => new(
-        peer.NodeId, loop.FindPeer(peer.NodeId)!.Url, peer.IsConnected, peer.IsConnected ? null : GetCause(peer, loop));
+    private static OtherNodeInfo DescribeOtherNode(PeerStatus peer, ReplicationLoop loop) =>
+        new(peer.NodeId, GetUrl(peer, loop), peer.IsConnected, peer.IsConnected ? null : GetCause(peer, loop));
+
+    // The peer may have been removed since the status was taken.
+    private static string GetUrl(PeerStatus peer, ReplicationLoop loop) => loop.FindPeer(peer.NodeId)?.Url ?? "";
 
     // For a disconnected peer, the last connection error is more specific than the replica's generic cause.
     private static string? GetCause(PeerStatus peer, ReplicationLoop loop) =>
-        peer.IsConnected ? peer.Cause : loop.FindPeer(peer.NodeId)!.ConnectionError ?? peer.Cause;
+        peer.IsConnected ? peer.Cause : loop.FindPeer(peer.NodeId)?.ConnectionError ?? peer.Cause;
 
     // GET / and GET /health know only two roles, so a candidate is reported as a follower.
     private static string GetRoleName(ReplicaStatus status) => status.IsLeader ? "leader" : "follower";

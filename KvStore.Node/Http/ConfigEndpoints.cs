@@ -32,20 +32,23 @@ internal static class ConfigEndpoints
             .Produces<LagInfo>();
     }
 
-    private static async Task<IResult> GetQuorumAsync(ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> GetQuorumAsync(ReplicationLoop loop)
     {
-        var settings = (await loop.ReadStatusAsync()).Settings!;
-        return JsonResponse.Create(new QuorumInfo(settings.WriteQuorum, options.FollowerCount));
+        var status = await loop.ReadStatusAsync();
+        return JsonResponse.Create(new QuorumInfo(status.Settings!.WriteQuorum, status.FollowerCount));
     }
 
-    private static async Task<IResult> SetQuorumAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    private static async Task<IResult> SetQuorumAsync(HttpContext context, ReplicationLoop loop)
     {
         Caller.Authenticate(context).Authorize("config", "SET"u8.ToArray());
 
         // Clients rely on this exact detail both for an out-of-range number (400) and for an invalid body (422).
-        var detail = $"Quorum must be between 1 and {options.FollowerCount}";
+        var followerCount = loop.Status.Members.Count(member => member.Role.IsInNewConfig) - 1;
+        var detail = followerCount > 0
+            ? $"Quorum must be between 1 and {followerCount}"
+            : "A single node has no followers, so its quorum is 0. Add a member first.";
         var quorum = await JsonBodyReader.ReadAsync(context, static body => body.ReadInteger("quorum"), detail);
-        if (quorum < 1 || quorum > options.FollowerCount)
+        if (quorum < 1 || quorum > followerCount)
         {
             return new ApiProblem(StatusCodes.Status400BadRequest, detail);
         }
@@ -58,7 +61,7 @@ internal static class ConfigEndpoints
             return settings with { WriteQuorum = newQuorum };
         });
         return error is null
-            ? JsonResponse.Create(new QuorumChange("updated", oldQuorum, newQuorum, options.FollowerCount))
+            ? JsonResponse.Create(new QuorumChange("updated", oldQuorum, newQuorum, followerCount))
             : ApiProblem.Unavailable(error);
     }
 

@@ -22,3 +22,8 @@ internal sealed record BatchWrite(
 
 /// <summary>The request body of <c>POST /config/quorum</c>.</summary>
 internal sealed record QuorumBody(int Quorum);
+
+/// <summary>The request body of <c>POST /admin/members</c>.</summary>
+/// <param name="Id">The new node's <c>NODE_ID</c>.</param>
+/// <param name="Url">The address at which the other members reach it.</param>
+internal sealed record MemberBody(string Id, string Url);

@@ -4,11 +4,12 @@ namespace KvStore.Node.Http;
 // that other projects also read are in KvStore.ServiceDefaults.Cluster.
 
 /// <summary>The response of <c>GET /</c>.</summary>
-/// <param name="Followers">The URLs of the other nodes; null on a follower.</param>
+/// <param name="Followers">The URLs of the other voting members; null on a follower.</param>
 /// <param name="WriteQuorum">The number of followers that must acknowledge a write; null on a follower.</param>
 /// <param name="Leader">The leader's URL; null on the leader itself and while there is no leader.</param>
 /// <param name="ClusterId">Null until the node has joined a cluster.</param>
 /// <param name="Problem">Why the node cannot serve requests normally; null when it can.</param>
+/// <param name="Members">The members of the latest configuration in this node's log.</param>
 internal sealed record NodeInfo(
     string Role,
     string Id,
@@ -22,7 +23,8 @@ internal sealed record NodeInfo(
     long LastIndex,
     long CommitIndex,
     long AppliedIndex,
-    string? Problem);
+    string? Problem,
+    IReadOnlyList<MemberInfo> Members);
 
 /// <summary>The response of <c>GET /health</c>.</summary>
 /// <param name="Id">The node ID; null on the leader.</param>

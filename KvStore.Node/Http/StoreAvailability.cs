@@ -4,8 +4,8 @@ using KvStore.Node.Replication;
 namespace KvStore.Node.Http;
 
 /// <summary>
-/// Middleware for a node whose store lacks its data (see <see cref="Replica.Unavailability"/>). Such a store would
-/// report every key as missing and know no users, so the node serves only its status and its peers.
+/// Middleware for a node that lacks the cluster's data (see <see cref="Replica.Unavailability"/>). It would report
+/// keys as missing and know the wrong users, so the node serves only its status and its peers.
 /// </summary>
 internal static class StoreAvailability
 {

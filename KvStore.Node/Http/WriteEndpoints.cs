@@ -1,4 +1,3 @@
-using KvStore.Node.Configuration;
 using KvStore.Node.Listeners;
 using KvStore.Node.Replication;
 using KvStore.Node.Telemetry;
@@ -9,7 +8,7 @@ namespace KvStore.Node.Http;
 /// The endpoints that write and delete keys. The leader submits each request to the replication loop and responds once
 /// the write quorum has acknowledged it. Other nodes reject the request and name the leader.
 /// </summary>
-internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, NodeMetrics metrics)
+internal sealed class WriteEndpoints(ReplicationLoop loop, NodeMetrics metrics)
 {
     /// <summary>The header in which a client identifies a write, so that a retry is applied only once.</summary>
     public const string IdempotencyKeyHeader = "Idempotency-Key";
@@ -148,7 +147,7 @@ internal sealed class WriteEndpoints(ReplicationLoop loop, NodeOptions options, 
             ValueBase64: base64,
             Count: request.IsBatch ? request.Writes.Length : null,
             result.ReplicatedTo,
-            options.FollowerCount,
+            Math.Max(loop.Status.FollowerCount, result.ReplicatedTo), // A member may have been removed since.
             result.WriteQuorum,
             LatencySeconds: Math.Round(loop.ElapsedSince(startedAt).TotalSeconds, 6),
             result.Index,

@@ -115,7 +115,7 @@ internal static class WriteReportEndpoints
 
     private static List<WriteFollowerInfo> DescribeFollowers(WriteTimeline timeline, WriteStatistics statistics) =>
     [
-        .. statistics.Followers.Select((followerId, i) => new WriteFollowerInfo(
+        .. timeline.Followers.Select((followerId, i) => new WriteFollowerInfo(
             followerId,
             ToSeconds(timeline[i].Lag),
             SecondsUntil(timeline[i].PersistedAt, timeline, statistics),
@@ -159,7 +159,7 @@ internal static class WriteReportEndpoints
     private static LastWriteInfo DescribeLastWrite(WriteTimeline timeline, WriteStatistics statistics)
     {
         var confirmations = timeline.GetAcknowledgingFollowers().Select(i => new ConfirmationInfo(
-            statistics.Followers[i], SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics)!.Value));
+            timeline.Followers[i], SecondsUntil(timeline[i].AcknowledgedAt, timeline, statistics)!.Value));
         return new LastWriteInfo(
             timeline.Position.Index,
             timeline.WriteQuorum,

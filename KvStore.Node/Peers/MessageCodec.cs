@@ -55,6 +55,7 @@ internal static class MessageCodec
         MessageJsonContext.Default.HashVerdict,
         MessageJsonContext.Default.ProgressReport,
         MessageJsonContext.Default.ScrubRequest,
+        MessageJsonContext.Default.NotMember,
     ];
 
     /// <summary>Appends a message's frame to a buffer.</summary>
@@ -260,6 +261,7 @@ internal static class MessageCodec
             HasActiveMajority = response.HasActiveMajority,
             IsDiskSlow = response.IsDiskSlow,
             IsDamaged = response.IsDamaged,
+            IsStopping = response.IsStopping,
             LeaseRequestMs = response.LeaseRequestMs,
             HeadroomBytesPlusOne = response.HeadroomBytes + 1 ?? 0,
         },
@@ -304,6 +306,7 @@ internal static class MessageCodec
             HasActiveMajority = fields.HasActiveMajority,
             IsDiskSlow = fields.IsDiskSlow,
             IsDamaged = fields.IsDamaged,
+            IsStopping = fields.IsStopping,
             HeadroomBytes = fields.HeadroomBytesPlusOne > 0 ? fields.HeadroomBytesPlusOne - 1 : null,
             LeaseRequestMs = fields.LeaseRequestMs,
         };

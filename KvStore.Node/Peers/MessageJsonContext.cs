@@ -24,4 +24,5 @@ namespace KvStore.Node.Peers;
 [JsonSerializable(typeof(HashVerdict))]
 [JsonSerializable(typeof(ProgressReport))]
 [JsonSerializable(typeof(ScrubRequest))]
+[JsonSerializable(typeof(NotMember))]
 internal sealed partial class MessageJsonContext : JsonSerializerContext;

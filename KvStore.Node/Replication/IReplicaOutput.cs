@@ -7,6 +7,12 @@ namespace KvStore.Node.Replication;
 /// <remarks>No member blocks. Members are called on the replication loop unless documented as thread-safe.</remarks>
 internal interface IReplicaOutput
 {
+    /// <summary>
+    /// Sets the nodes to stay connected to. Any other node may still connect, and be sent messages: it can be a member
+    /// that this node has not heard of yet. The first call is from the replica's constructor.
+    /// </summary>
+    void SetPeers(IReadOnlyList<Member> peers);
+
     /// <summary>Buffers a message for a peer. The message can be dropped, because Raft retransmits.</summary>
     void Send(string to, Message message);
 

@@ -21,6 +21,10 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
     public Dictionary<string, RemoteNode> Peers { get; } =
         peers.ToDictionary(node => node.Id, node => new RemoteNode(node));
 
+    public void SetPeers(IReadOnlyList<Member> peers)
+    {
+    }
+
     public void Send(string to, Message message) => Peers[to].Connection?.Send(message);
 
     public void Flush()

@@ -13,6 +13,7 @@ internal enum PeerCondition
     Unprobed,
     CatchingUp,
     Learner,
+    NewMember,
 }
 
 /// <summary>A node's view of one peer. The indexes and the lag are 0 unless the node is the leader.</summary>
@@ -26,6 +27,7 @@ internal enum PeerCondition
 /// <param name="IsPaused">Whether the operator has paused replication to the peer.</param>
 internal readonly record struct PeerStatus(
     string NodeId,
+    MemberRole Role,
     PeerCondition Condition,
     string? RejectionReason,
     long SnapshotIndex,
@@ -57,6 +59,7 @@ internal readonly record struct PeerStatus(
         PeerCondition.Unprobed => ("catching-up", $"{NodeId} has not reported its log position yet."),
         PeerCondition.CatchingUp => ("catching-up", $"{NodeId} is receiving the entries that it missed."),
         PeerCondition.Learner => ("new-disk", $"{NodeId} has a new store and is a learner until it is promoted."),
+        PeerCondition.NewMember => ("catching-up", $"{NodeId} is a new member, and a learner until it is promoted."),
         _ => ("healthy", null),
     };
 }

@@ -23,8 +23,9 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     /// <summary>Formats the error of a leader that reaches too few followers to confirm its leadership.</summary>
     public static string DescribeLostQuorum(RaftNode raft)
     {
-        var inactive = raft.Peers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
-        return $"Only {raft.Peers.Count - inactive.Count} of {raft.Peers.Count} followers respond to this leader, "
+        var followers = raft.Peers.Where(peer => peer.Role != MemberRole.Learner).ToList();
+        var inactive = followers.Where(peer => !raft.IsActive(peer)).Select(peer => peer.Id).ToList();
+        return $"Only {followers.Count - inactive.Count} of {followers.Count} followers respond to this leader, "
             + $"so another node may have been elected: try {string.Join(", ", inactive)}.";
     }
 
@@ -99,7 +100,7 @@ internal sealed class PendingWrites(RaftNode raft, CommandQueue commands, WriteS
     // Writes that cannot succeed with the remaining followers fail now instead of at their deadline.
     private void CompleteWithoutQuorum()
     {
-        var activeFollowers = raft.Peers.Count(raft.IsActive);
+        var activeFollowers = raft.Peers.Count(peer => peer.Role != MemberRole.Learner && raft.IsActive(peer));
         CompleteWhere(
             write => write.Command.RequiresCommit || write.WriteQuorum > activeFollowers, DescribeLostQuorum(raft));
     }

@@ -27,6 +27,21 @@ internal static partial class RaftEventLog
             case RaftEvent.LeadershipTransferFailed e:
                 LeadershipTransferFailed(logger, e.PeerId, e.Term);
                 break;
+            case RaftEvent.LearnerAdded e:
+                LearnerAdded(logger, e.PeerId, e.Url, e.Index);
+                break;
+            case RaftEvent.JointConfigurationEntered e:
+                JointConfigurationEntered(logger, e.IsAdding ? "Promoting" : "Removing", e.PeerId, e.Index);
+                break;
+            case RaftEvent.MemberAdded e:
+                MemberAdded(logger, e.PeerId, e.Index);
+                break;
+            case RaftEvent.MemberRemoved e:
+                MemberRemoved(logger, e.PeerId, e.Index);
+                break;
+            case RaftEvent.RemovedFromCluster e:
+                RemovedFromCluster(logger, e.Index);
+                break;
             case RaftEvent.RebuildGranted e:
                 RebuildGranted(logger, e.PeerId, e.HealthyVoters);
                 break;
@@ -114,7 +129,7 @@ internal static partial class RaftEventLog
     [LoggerMessage(1040, LogLevel.Information, "Bootstrapping a new cluster at index {Index}.")]
     private static partial void ClusterBootstrapped(ILogger logger, long index);
 
-    [LoggerMessage(1041, LogLevel.Information, "Promoting learner {PeerId} to voter at index {Index}.")]
+    [LoggerMessage(1041, LogLevel.Information, "Learner {PeerId} has caught up. Listing its store at index {Index}.")]
     private static partial void LearnerPromoted(ILogger logger, string peerId, long index);
 
     [LoggerMessage(1042, LogLevel.Warning,
@@ -140,4 +155,20 @@ internal static partial class RaftEventLog
 
     [LoggerMessage(1047, LogLevel.Information, "Rebuilt the store, which is a voter as of index {Index}")]
     private static partial void RebuildCompleted(ILogger logger, long index);
+
+    [LoggerMessage(1048, LogLevel.Information, "Adding {PeerId} at {Url} as a learner at index {Index}.")]
+    private static partial void LearnerAdded(ILogger logger, string peerId, string url, long index);
+
+    [LoggerMessage(1049, LogLevel.Information, "{Change} {PeerId} through a joint configuration at index {Index}.")]
+    private static partial void JointConfigurationEntered(ILogger logger, string change, string peerId, long index);
+
+    [LoggerMessage(1050, LogLevel.Information, "{PeerId} is a voter as of index {Index}.")]
+    private static partial void MemberAdded(ILogger logger, string peerId, long index);
+
+    [LoggerMessage(1051, LogLevel.Information, "{PeerId} is no longer a member as of index {Index}.")]
+    private static partial void MemberRemoved(ILogger logger, string peerId, long index);
+
+    [LoggerMessage(1052, LogLevel.Warning,
+        "This node has been removed from the cluster as of index {Index}, and serves no requests. Its data is kept.")]
+    private static partial void RemovedFromCluster(ILogger logger, long index);
 }

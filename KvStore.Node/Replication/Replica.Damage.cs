@@ -38,8 +38,9 @@ internal sealed partial class Replica
     public bool MayRebuild => _mayRebuild;
 
     /// <summary>
-    /// Why the store lacks the node's data, as a message for clients; null if it has it. While there is a reason, the
-    /// store can neither answer a read nor authenticate a user. It never returns once it is gone. Thread-safe.
+    /// Why the store lacks the cluster's data, as a message for clients; null if it has it. While there is a reason,
+    /// the node can neither answer a read nor authenticate a user. Once gone, a reason returns only if the node is
+    /// removed from the cluster. Thread-safe.
     /// </summary>
     public string? Unavailability => _storeState switch
     {
@@ -48,7 +49,7 @@ internal sealed partial class Replica
         StoreState.Placeholder => $"{_options.NodeId} cannot open its data, which is damaged. Try another node.",
         StoreState.Rebuilding when !BugInjection.IsActive(InjectedBug.RebuildingStoreServesReads) =>
             $"{_options.NodeId} is rebuilding its data from the other nodes. Try again later, or on another node.",
-        _ => null,
+        _ => DescribeMemberStatus(),
     };
 
     /// <summary>
@@ -174,9 +175,8 @@ internal sealed partial class Replica
         }
 
         var remedy = _options.CanRebuild
-            ? $"The node rebuilds it as soon as {Quorums.ForClusterSize(_options.Nodes.Count).Election} healthy voters "
-                + "are active without it. If this persists, start the nodes that are down, and see Corruption in the "
-                + "operations guide."
+            ? "The node rebuilds it as soon as a majority of the voters is healthy and active without it. If this "
+                + "persists, start the nodes that are down, and see Corruption in the operations guide."
             : $"The node has rebuilt it {StoreSupervisor.MaxRebuilds} times within an hour and will not try again. "
                 + "Replace its disk, then restart it.";
         return $"The data of {nodeId} is damaged. {remedy} The error was: {damage}";

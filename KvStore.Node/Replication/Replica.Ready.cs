@@ -34,6 +34,7 @@ internal sealed partial class Replica
 
         // Peers redirect their clients as soon as they learn of a new leader, so its status must be published first.
         PublishLeaderReads(ready);
+        PublishMembers();
         PublishStatusIfDue();
 
         if (ready.FirstIndex is { } firstIndex)
@@ -58,6 +59,7 @@ internal sealed partial class Replica
 
         _raft.Advance(fsyncTime, _store.GetCompactionLimit(Quota.IsTrimmingLog ? 0 : _raft.RetainedLogBytes));
         PublishLeaderReads(ready); // The fsync can have advanced the commit index.
+        PublishMembers();
         CloseFinishedSnapshots();
     }
 
@@ -227,9 +229,9 @@ internal sealed partial class Replica
             return;
         }
 
-        foreach (var peer in _raft.Peers.Where(static peer => peer.SnapshotIndex == 0))
+        foreach (var peerId in _snapshotSenders.Keys.Where(id => _raft.FindPeer(id)?.SnapshotIndex is not > 0).ToList())
         {
-            CloseSnapshot(peer.Id);
+            CloseSnapshot(peerId);
         }
     }
 

@@ -69,7 +69,8 @@ internal sealed partial class Replica
         var hasLeadershipChanged = published.Term != _raft.Term
             || published.LeaderId != _raft.ActiveLeaderId
             || published.Role != RoleNames[(int)_raft.Role]
-            || published.HasLostQuorum != _raft.HasLostQuorum;
+            || published.HasLostQuorum != _raft.HasLostQuorum
+            || published.HasRejoined != _hasRejoined;
         var now = Now;
         var dueAt = _statusPublishedAt + StatusInterval;
         if (hasLeadershipChanged || now >= dueAt)
@@ -94,6 +95,7 @@ internal sealed partial class Replica
         }
 
         _loggedExclusion = exclusion;
+        exclusion ??= DescribeMemberStatus();
         return new ReplicaStatus(
             NodeId: _options.NodeId,
             Role: RoleNames[(int)_raft.Role],
@@ -110,8 +112,14 @@ internal sealed partial class Replica
             Settings: _raft.Settings,
             Problem: _storeProblem ?? exclusion ?? DescribeProblem(),
             IsExcluded: _storeProblem is not null || exclusion is not null,
-            Peers: CreatePeerStatuses());
+            Peers: CreatePeerStatuses(),
+            Members: _raft.Members,
+            IsChangingMembers: _raft.IsChangingMembers,
+            FollowerCount: _raft.FollowerCount,
+            HasRejoined: _hasRejoined);
     }
+
+    private static bool IsVoting(Peer peer) => peer.Role != MemberRole.Learner;
 
     // While this node has a leader, a refused connection is the other node's problem.
     private string? DescribeRefusedConnections()
@@ -157,11 +165,11 @@ internal sealed partial class Replica
             var usable = connected - CountFollowersWithoutStore();
             return usable >= writeQuorum
                 ? null
-                : $"{usable} of {_raft.Peers.Count} followers are reachable and can open their data; {writeQuorum} "
+                : $"{usable} of {_raft.FollowerCount} followers are reachable and can open their data; {writeQuorum} "
                     + "are needed to confirm a write. Start the nodes that are down, or lower the write quorum.";
         }
 
-        return $"{connected} of {_raft.Peers.Count} followers are reachable; {writeQuorum} are needed to confirm a "
+        return $"{connected} of {_raft.FollowerCount} followers are reachable; {writeQuorum} are needed to confirm a "
             + $"write. Start {ListDisconnectedPeers()}, or lower the write quorum.";
     }
 
@@ -175,7 +183,7 @@ internal sealed partial class Replica
             }
         }
 
-        var nodes = _options.Nodes.Count;
+        var nodes = _raft.FollowerCount + 1;
         var reachable = CountConnectedPeers() + 1;
         if (_raft.ClusterId.Length == 0 && reachable < nodes)
         {
@@ -194,7 +202,7 @@ internal sealed partial class Replica
     }
 
     private string ListDisconnectedPeers() =>
-        string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected).Select(peer => peer.Id));
+        string.Join(", ", _raft.Peers.Where(peer => !peer.IsConnected && IsVoting(peer)).Select(peer => peer.Id));
 
     // A node that cannot open its store stays connected, but accepts no entries until it may rebuild.
     private int CountFollowersWithoutStore()
@@ -202,7 +210,9 @@ internal sealed partial class Replica
         var count = 0;
         foreach (var follower in _raft.Followers!)
         {
-            count += follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } ? 1 : 0;
+            count += follower is { Peer.IsConnected: true, IsDamaged: true, IsVoter: false } && IsVoting(follower.Peer)
+                ? 1
+                : 0;
         }
 
         return count;
@@ -213,7 +223,7 @@ internal sealed partial class Replica
         var count = 0;
         foreach (var peer in _raft.Peers)
         {
-            count += peer.IsConnected ? 1 : 0;
+            count += peer.IsConnected && IsVoting(peer) ? 1 : 0;
         }
 
         return count;
@@ -230,6 +240,7 @@ internal sealed partial class Replica
             var progress = followers?[i];
             statuses[i] = new PeerStatus(
                 NodeId: peer.Id,
+                Role: peer.Role,
                 Condition: DiagnosePeer(peer, progress),
                 RejectionReason: peer.RejectionReason,
                 SnapshotIndex: peer.SnapshotIndex,
@@ -256,6 +267,7 @@ internal sealed partial class Replica
         { SnapshotIndex: > 0 } => PeerCondition.InstallingSnapshot,
         _ when !progress.IsProbed => PeerCondition.Unprobed,
         _ when progress.MatchIndex < Math.Min(progress.CatchUpIndex, _raft.LastIndex) => PeerCondition.CatchingUp,
+        { Role: MemberRole.Learner } => PeerCondition.NewMember,
         _ when !progress.IsVoter => PeerCondition.Learner,
         _ => PeerCondition.Healthy,
     };

@@ -36,7 +36,6 @@ internal sealed partial class Replica
 
     /// <summary>Restores the replica from the state in a store.</summary>
     /// <param name="alarms">The node's alarms, if they must outlive this replica.</param>
-    /// <exception cref="ArgumentException">The stored cluster has different members than the options list.</exception>
     public Replica(
         ReplicaOptions options,
         NodeStore store,
@@ -53,15 +52,10 @@ internal sealed partial class Replica
         _random = random;
         _log = log;
         Alarms = alarms ?? new Alarms(time, log);
-        if (store.HardState.Configs is [.., var latest])
-        {
-            ThrowIfMembersDiffer(latest.Config);
-        }
-
         _raft = new RaftNode(options, store.StoreId, store.HardState, store.Bounds, random);
         _clock = new ClusterTime(time);
         _spans = new FollowerSpans(time);
-        Statistics = new WriteStatistics([.. options.Nodes.Where(node => node != options.NodeId)], time);
+        Statistics = new WriteStatistics(time);
         Commands = new CommandQueue(options.Limits, store.LogTail, _clock, time, output);
         Executor = new CommandExecutor(store.LogTail, Commands, _clock, output, log);
         Expiration = new ExpirationSweeper(store, Executor, _clock);
@@ -74,6 +68,7 @@ internal sealed partial class Replica
         Comparison = new StateComparison(options, store, _raft, _clock, output, RunOnWorker, ReportDamage, Alarms, log);
         Tick();
         _status = CreateStatus();
+        PublishMembers();
         store.OnCorruption = e => ReportDamage(e.Message);
     }
 
@@ -120,8 +115,8 @@ internal sealed partial class Replica
     public void Receive(string from, Message message) => _raftInputs.Add(new RaftInput(from, message));
 
     /// <inheritdoc cref="RaftNode.SetConnected"/>
-    public void SetConnected(string peer, bool isConnected, int? format = null) =>
-        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format));
+    public void SetConnected(string peer, bool isConnected, int? format = null, string? url = null) =>
+        _raftInputs.Add(new RaftInput(peer, Message: null, isConnected, format, url));
 
     /// <summary>Processes all pending input with at most one fsync, and sends the messages and results.</summary>
     /// <returns>
@@ -279,11 +274,11 @@ internal sealed partial class Replica
 
     private void DeliverRaftInputs()
     {
-        foreach (var (peer, message, isConnected, format) in _raftInputs)
+        foreach (var (peer, message, isConnected, format, url) in _raftInputs)
         {
             if (message is null)
             {
-                _raft.SetConnected(peer, isConnected, format);
+                _raft.SetConnected(peer, isConnected, format, url);
             }
             else if (message is ScrubMessage scrub)
             {
@@ -339,19 +334,7 @@ internal sealed partial class Replica
         }
     }
 
-    private void ThrowIfMembersDiffer(ClusterConfig config)
-    {
-        var members = config.Voters.Select(voter => voter.NodeId).ToHashSet();
-        if (!members.SetEquals(_options.Nodes))
-        {
-            throw new ArgumentException(
-                $"NODES names {string.Join(", ", _options.Nodes)}, but the stored cluster consists of "
-                + $"{string.Join(", ", members)}. A cluster's members cannot change: list the original ones on every "
-                + "node, or start a new cluster with an empty DATA_DIR on every node.");
-        }
-    }
-
     /// <summary>A peer's message or, without one, a change of the connection to the peer.</summary>
     private readonly record struct RaftInput(
-        string Peer, Message? Message, bool IsConnected = false, int? Format = null);
+        string Peer, Message? Message, bool IsConnected = false, int? Format = null, string? Url = null);
 }

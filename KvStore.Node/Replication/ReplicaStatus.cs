@@ -15,6 +15,9 @@ namespace KvStore.Node.Replication;
 /// <param name="FirstIndex">The index of the oldest entry that has not been compacted.</param>
 /// <param name="Problem">Why the node cannot serve normally, as a message for the operator; null if it can.</param>
 /// <param name="IsExcluded">Whether a problem of this node makes it unhealthy, whatever its peers do.</param>
+/// <param name="Members">The members of the latest configuration, committed or not.</param>
+/// <param name="FollowerCount">The number of members that can acknowledge a write.</param>
+/// <param name="HasRejoined">Whether the node is a voter that has caught up with a leader since it started.</param>
 internal sealed record ReplicaStatus(
     string NodeId,
     string Role,
@@ -31,7 +34,11 @@ internal sealed record ReplicaStatus(
     ClusterSettings? Settings,
     string? Problem,
     bool IsExcluded,
-    IReadOnlyList<PeerStatus> Peers)
+    IReadOnlyList<PeerStatus> Peers,
+    IReadOnlyList<Member> Members,
+    bool IsChangingMembers,
+    int FollowerCount,
+    bool HasRejoined)
 {
     public bool IsLeader => Role == "leader";
 
@@ -56,7 +63,7 @@ internal sealed record ReplicaStatus(
             return [];
         }
 
-        var quorums = Quorums.ForClusterSize(Peers.Count + 1);
+        var quorums = Quorums.ForClusterSize(FollowerCount + 1);
         return [("write", Math.Max(Settings.WriteQuorum, quorums.Commit)), ("election", quorums.Election - 1)];
     }
 }

@@ -25,9 +25,7 @@ internal sealed partial class ReplicationLoop : IDisposable
     private volatile IReadOnlyList<(string Id, long Entries, Func<TimeSpan> Age)> _followerLags = [];
 
     /// <summary>Opens the store and starts the loop.</summary>
-    /// <exception cref="StorageException">
-    /// The store is locked or too new, or belongs to another node or to a cluster with different members.
-    /// </exception>
+    /// <exception cref="StorageException">The store is locked or too new, or belongs to another node.</exception>
     public ReplicationLoop(
         NodeOptions options,
         StoreSupervisor supervisor,
@@ -41,15 +39,7 @@ internal sealed partial class ReplicationLoop : IDisposable
         _time = time;
         Alarms = new Alarms(time, logger);
         _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
-        try
-        {
-            (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
-        }
-        catch (ArgumentException e)
-        {
-            throw new StorageException(e.Message, e); // The stored membership differs from NODES.
-        }
-
+        (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
         _replica.OnFsync = metrics.RecordFsync;
         using (ExecutionContext.SuppressFlow())
         {
@@ -217,7 +207,7 @@ internal sealed partial class ReplicationLoop : IDisposable
             + "It will once it has caught up and can reach a majority.";
     }
 
-    /// <summary>If this node is the leader, transfers leadership to a follower and waits for the transfer.</summary>
+    /// <summary>Prepares a shutdown. A leader transfers leadership to a follower and waits for the transfer.</summary>
     /// <returns>Whether this node was the leader and no longer is.</returns>
     public async Task<bool> ResignLeadershipAsync(TimeSpan timeout)
     {
@@ -227,9 +217,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         }
 
         var wasLeader = Status.IsLeader;
-        await InvokeAsync(static replica => replica.Raft.TransferLeadership());
+        await InvokeAsync(static replica =>
+        {
+            replica.Raft.MarkStopping();
+            replica.Raft.TransferLeadership();
+        });
         return await ReadWhenAsync(
-            raft => !raft.IsTransferringLeadership && raft.ActiveLeaderId is not null,
+            raft => !raft.IsTransferringLeadership && (raft.ActiveLeaderId is not null || raft.Peers.Count == 0),
             timeout,
             replica => wasLeader && replica.Raft.Role != Role.Leader);
     }

@@ -102,9 +102,12 @@ internal sealed partial class StateComparison
     private void FinishRound(Round round)
     {
         // A learner is told the verdict, but has no say in it.
-        var voters = _raft.Voters;
+        var voters = _raft.CommittedMembers
+            .Where(member => member.Role != MemberRole.Learner)
+            .Select(member => (member.NodeId, member.StoreId))
+            .ToList();
         List<StateHash> hashes = [.. round.Responses
-            .Where(response => voters.Contains(new Voter(response.Key, response.Value.StoreId)))
+            .Where(response => voters.Contains((response.Key, response.Value.StoreId)))
             .Select(response => response.Value.Hash)];
         var tally = HashTally.Count(hashes, voters.Count);
         if (tally.HasMajority)

@@ -260,7 +260,7 @@ internal sealed partial class StateComparison
         {
             Receive(to, message);
         }
-        else if (IsSupported && _raft.Peers.First(peer => peer.Id == to).Format >= MinFormat)
+        else if (IsSupported && _raft.FindPeer(to)?.Format >= MinFormat)
         {
             _output.Send(to, message);
         }

@@ -6,8 +6,7 @@ namespace KvStore.Node.Replication;
 /// Counters for all client writes since the node started, and timelines of the most recent ones. Unlike traces, they
 /// are not sampled. Used only on the replication loop, so there is no lock.
 /// </summary>
-/// <param name="followers">The IDs of all peers. A timeline identifies a follower by its index in this array.</param>
-internal sealed class WriteStatistics(string[] followers, TimeProvider time)
+internal sealed class WriteStatistics(TimeProvider time)
 {
     private const int TimelineCapacity = 4096; // Must be a power of two.
     private const int SlowestCount = 20;
@@ -15,7 +14,8 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     private WriteTimeline?[] _timelines = []; // A ring, by log index. Empty until this node proposes a write.
     private LogPosition _lastSuccess;
 
-    public IReadOnlyList<string> Followers => followers;
+    /// <summary>The IDs of the followers that can acknowledge the next write. The array must not change.</summary>
+    public string[] Followers { get; set; } = [];
 
     /// <summary>The number of writes that completed as a success or with an unknown outcome.</summary>
     public long WriteCount { get; private set; }
@@ -24,7 +24,7 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     public WriteTimeline? Last => Find(_lastSuccess);
 
     /// <summary>The totals of successful writes, indexed by write quorum.</summary>
-    public QuorumLatency[] ByQuorum { get; } = new QuorumLatency[followers.Length + 1];
+    public QuorumLatency[] ByQuorum { get; } = new QuorumLatency[ClusterConfig.MaxMembers];
 
     /// <summary>The slowest of the recent writes, in descending order of latency.</summary>
     public IEnumerable<WriteTimeline> Slowest => _timelines
@@ -46,8 +46,8 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
         {
             _timelines = _timelines.Length > 0 ? _timelines : new WriteTimeline?[TimelineCapacity];
             ref var timeline = ref _timelines[GetSlot(write.Position.Index)];
-            timeline ??= new WriteTimeline(followers);
-            timeline.Begin(write);
+            timeline ??= new WriteTimeline();
+            timeline.Begin(write, Followers);
         }
     }
 
@@ -55,12 +55,17 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     /// <returns>The trace context of each sampled entry, to be sent with the message.</returns>
     public IEnumerable<TracedEntry> OnSent(string followerId, AppendEntries message)
     {
-        var follower = Array.IndexOf(followers, followerId);
+        var follower = Array.IndexOf(Followers, followerId);
         var now = time.GetTimestamp();
         for (var i = 0; i < message.Count; i++)
         {
             var index = message.FirstIndex + i;
-            var span = FindByIndex(index)?.OnSent(follower, message.LagMs?[i] ?? 0, now) ?? default;
+            if (FindTimeline(index, followerId, follower) is not var (timeline, slot))
+            {
+                continue;
+            }
+
+            var span = timeline.OnSent(slot, message.LagMs?[i] ?? 0, now);
             if (span != default)
             {
                 yield return FollowerSpans.Encode(index, span);
@@ -72,11 +77,14 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     /// <param name="now">The timestamp, which all updates of one iteration share.</param>
     public void OnProgress(ProgressUpdate update, long now)
     {
-        var follower = Array.IndexOf(followers, update.FollowerId);
+        var follower = Array.IndexOf(Followers, update.FollowerId);
         var firstIndex = Math.Max(update.FirstIndex, update.LastIndex - TimelineCapacity + 1);
         for (var index = firstIndex; index <= update.LastIndex; index++)
         {
-            FindByIndex(index)?.OnProgress(follower, update.IsVisible, now);
+            if (FindTimeline(index, update.FollowerId, follower) is var (timeline, slot))
+            {
+                timeline.OnProgress(slot, update.IsVisible, now);
+            }
         }
     }
 
@@ -125,4 +133,16 @@ internal sealed class WriteStatistics(string[] followers, TimeProvider time)
     // Retries, internal commands and settings changes are not counted.
     private static bool IsClientWrite(LoggedWrite write) =>
         write is { IsDuplicate: false, Command: { HasClient: true, UpdateSettings: null } };
+
+    // Returns a write's timeline and a follower's place in it, which is that in Followers unless they have changed.
+    private (WriteTimeline Timeline, int Slot)? FindTimeline(long index, string followerId, int currentSlot)
+    {
+        if (FindByIndex(index) is not { } timeline)
+        {
+            return null;
+        }
+
+        var slot = timeline.Followers == Followers ? currentSlot : Array.IndexOf(timeline.Followers, followerId);
+        return slot >= 0 ? (timeline, slot) : null;
+    }
 }

@@ -12,12 +12,15 @@ namespace KvStore.Node.Replication;
 /// (the leader's own fsync, not the Raft commit), and one <c>replicate followerN</c> per follower, which is the parent
 /// of that follower's own spans. Instances are used only on the replication loop, which reuses them for later writes.
 /// </remarks>
-internal sealed class WriteTimeline(string[] followers)
+internal sealed class WriteTimeline
 {
-    private readonly FollowerTimes[] _followerTimes = new FollowerTimes[followers.Length];
+    private FollowerTimes[] _followerTimes = [];
     private ActivityContext _request;
     private Activity? _quorumSpan;
     private Activity? _commitSpan;
+
+    /// <summary>The IDs of the followers when the write was logged.</summary>
+    public string[] Followers { get; private set; } = [];
 
     /// <summary>The first key, or empty if it is too long to keep for thousands of writes.</summary>
     public byte[] Key { get; private set; } = [];
@@ -39,11 +42,11 @@ internal sealed class WriteTimeline(string[] followers)
 
     private bool IsSampled => _request.TraceFlags.HasFlag(ActivityTraceFlags.Recorded);
 
-    /// <summary>The timestamps of a follower, by its index in <see cref="WriteStatistics.Followers"/>.</summary>
+    /// <summary>The timestamps of a follower, by its index in <see cref="Followers"/>.</summary>
     public ref readonly FollowerTimes this[int follower] => ref _followerTimes[follower];
 
     /// <summary>Resets this instance for a write that was just appended to the log.</summary>
-    public void Begin(LoggedWrite write)
+    public void Begin(LoggedWrite write, string[] followers)
     {
         foreach (var times in _followerTimes)
         {
@@ -56,6 +59,8 @@ internal sealed class WriteTimeline(string[] followers)
         }
 
         Array.Clear(_followerTimes);
+        Array.Resize(ref _followerTimes, followers.Length);
+        Followers = followers;
         Key = write.Command.Key.Length <= Limits.MaxTextKeyBytes ? write.Command.Key : [];
         Position = write.Position;
         WriteQuorum = write.WriteQuorum;
@@ -75,7 +80,7 @@ internal sealed class WriteTimeline(string[] followers)
     }
 
     /// <summary>Returns the followers that acknowledged the write before it completed, fastest first.</summary>
-    public IEnumerable<int> GetAcknowledgingFollowers() => Enumerable.Range(0, followers.Length)
+    public IEnumerable<int> GetAcknowledgingFollowers() => Enumerable.Range(0, Followers.Length)
         .Where(follower => this[follower].AcknowledgedAt > 0 && this[follower].AcknowledgedAt <= CompletedAt)
         .OrderBy(follower => this[follower].AcknowledgedAt);
 
@@ -88,8 +93,8 @@ internal sealed class WriteTimeline(string[] followers)
         times.Lag = TimeSpan.FromMilliseconds(lagMs);
         if (IsSampled)
         {
-            times.Span ??= NodeTracing.Start($"replicate {followers[follower]}", ActivityKind.Client, _request)
-                ?.SetTag("kvstore.follower", followers[follower])
+            times.Span ??= NodeTracing.Start($"replicate {Followers[follower]}", ActivityKind.Client, _request)
+                ?.SetTag("kvstore.follower", Followers[follower])
                 .SetTag("kvstore.lag_ms", times.Lag.TotalMilliseconds);
         }
 

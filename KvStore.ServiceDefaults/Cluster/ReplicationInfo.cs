@@ -13,6 +13,7 @@ namespace KvStore.ServiceDefaults.Cluster;
 /// <param name="Alarms">The alarms that this node has raised; null from a release without alarms.</param>
 /// <param name="Disk">The node's use of its disk; null from a release that does not report it.</param>
 /// <param name="Backup">How recent the backups are. Only the leader of a cluster with backups reports this.</param>
+/// <param name="Members">The members that this node knows; null from a release with a fixed membership.</param>
 public sealed record ReplicationInfo(
     string Role,
     string Id,
@@ -32,7 +33,8 @@ public sealed record ReplicationInfo(
     IReadOnlyList<OtherNodeInfo>? Nodes,
     IReadOnlyList<AlarmInfo>? Alarms = null,
     DiskInfo? Disk = null,
-    BackupAgeInfo? Backup = null);
+    BackupAgeInfo? Backup = null,
+    IReadOnlyList<MemberInfo>? Members = null);
 
 /// <summary>A follower's replication progress, as seen by the leader.</summary>
 /// <param name="Term">The term of the leader that it follows, or null while the follower is unreachable.</param>

@@ -79,7 +79,7 @@ public static class SettingsReaderExtensions
 
     private static NodeAddress? ParseNode(string entry)
     {
-        if (entry.Split('=', 2, StringSplitOptions.TrimEntries) is not [var id, var url] || !IsValidNodeId(id))
+        if (entry.Split('=', 2, StringSplitOptions.TrimEntries) is not [var id, var url] || !NodeAddress.IsValidId(id))
         {
             return null;
         }
@@ -88,8 +88,4 @@ public static class SettingsReaderExtensions
             ? new NodeAddress(id, address)
             : null;
     }
-
-    // Node IDs appear unescaped in HTTP headers and URL paths.
-    private static bool IsValidNodeId(string id) =>
-        id.Length > 0 && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 }

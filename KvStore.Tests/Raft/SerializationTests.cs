@@ -32,7 +32,7 @@ public sealed class SerializationTests
 
     private static readonly TermStart[] Terms = [new(1, 1), new(7, 9)];
     private static readonly ClusterSettings Settings = new(2, 3, 4, "a");
-    private static readonly ClusterConfig Config = new("c", Settings, [new Voter("a", "s")], Format: 1);
+    private static readonly ClusterConfig Config = new("c", Settings, [new Member("a", "s")], Format: 1);
     private static readonly ConfigEntry[] Configs = [new(9, Config)];
     private static readonly EntriesPayload Entries = new() { Batch = ByteString.CopyFrom(1, 2) };
 
@@ -107,6 +107,9 @@ public sealed class SerializationTests
         ["RebuildGrant"] = (
             new RebuildGrant(DamagedStoreId: "d"),
             JsonFrame(13, """ "DamagedStoreId":"d", """)),
+        ["NotMember"] = (
+            new NotMember(new LogPosition(2, 9)),
+            JsonFrame(19, """ "Position":{"Term":2,"Index":9}, """)),
         ["AppendEntries as protobuf"] = (
             AppendEntries with { Terms = null, Configs = null },
             ProtobufFrame(38, "100918022202030428063001386442020102480B", EntriesPayloadHex)),

@@ -11,12 +11,12 @@ internal static class TestNodes
     public static ClusterConfig CreateConfig(string[] nodeIds, int writeQuorum) => new(
         ClusterId,
         new ClusterSettings(writeQuorum, MinDelayMs: 0, MaxDelayMs: 0, PreferredLeader: nodeIds[0]),
-        [.. nodeIds.Select(id => new Voter(id, StoreIdOf(id)))]);
+        [.. nodeIds.Select(id => new Member(id, StoreIdOf(id)))]);
 
     /// <summary>Creates a follower that is connected to all peers and has committed its entries of term 1.</summary>
     public static RaftNode CreateFollower(string nodeId, ClusterConfig config, long term = 1, long lastIndex = 1)
     {
-        var options = new RaftOptions { NodeId = nodeId, Nodes = [.. config.Voters.Select(voter => voter.NodeId)] };
+        var options = new RaftOptions { NodeId = nodeId, Nodes = [.. config.Members.Select(node => node.NodeId)] };
         var hardState = new HardState(term, ClusterId: ClusterId, CommitIndex: lastIndex)
         {
             Terms = [new TermStart(1, 1)],

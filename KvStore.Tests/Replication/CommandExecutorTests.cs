@@ -255,6 +255,10 @@ public sealed class CommandExecutorTests : IDisposable
 
         public void Flush() => throw new NotSupportedException();
 
+        public void SetPeers(IReadOnlyList<Member> peers)
+        {
+        }
+
         public void DisconnectPeers()
         {
         }

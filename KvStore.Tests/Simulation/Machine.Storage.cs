@@ -88,6 +88,10 @@ internal sealed partial class Machine : IDataDirectory
     public bool HasRoom() => !Disk.Defects.IsFull;
 
     /// <inheritdoc />
+    public void SetPeers(IReadOnlyList<Member> peers)
+    {
+    }
+
     public void DisconnectPeers()
     {
         world.Count("replica halted");

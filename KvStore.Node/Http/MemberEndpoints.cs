@@ -1,0 +1,106 @@
+using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
+using KvStore.ServiceDefaults.Configuration;
+
+namespace KvStore.Node.Http;
+
+/// <summary>The endpoints under <c>/admin/members</c>, which list, add and remove the cluster's members.</summary>
+internal static class MemberEndpoints
+{
+    public static void MapMemberEndpoints(this IEndpointRouteBuilder app)
+    {
+        app.MapGet("/admin/members", ListAsync)
+            .WithSummary("List the members of the cluster")
+            .RequireClusterSecret()
+            .Produces<MembersInfo>();
+        app.MapPost("/admin/members", AddAsync)
+            .WithSummary("Add a node as a learner, which becomes a voter once it has caught up")
+            .RequireClusterSecret()
+            .WithJsonBody<MemberBody>()
+            .Produces<MembersInfo>();
+        app.MapDelete("/admin/members/{id}", RemoveAsync)
+            .WithSummary("Remove a member, and wait until the removal is complete")
+            .RequireClusterSecret()
+            .Produces<MembersInfo>();
+    }
+
+    /// <summary>Converts the members in a status to their form in the HTTP API.</summary>
+    public static List<MemberInfo> DescribeMembers(this ReplicaStatus status) =>
+        [.. status.Members.Select(member => new MemberInfo(member.NodeId, member.Url, GetRoleName(member.Role)))];
+
+    private static async Task<IResult> ListAsync(ReplicationLoop loop) =>
+        JsonResponse.Create(Describe(await loop.ReadStatusAsync()));
+
+    private static async Task<IResult> AddAsync(HttpContext context, ReplicationLoop loop, NodeOptions options)
+    {
+        var (id, url) = await JsonBodyReader.ReadAsync(context, body => (ReadId(body), ReadUrl(body, options)));
+        return await loop.AddMemberAsync(id, url) is { } refusal ? ToProblem(refusal, loop) : await ListAsync(loop);
+    }
+
+    private static async Task<IResult> RemoveAsync(string id, ReplicationLoop loop)
+    {
+        id = NodeAddress.IsValidId(id) ? id : ApiProblem.Truncate(id); // An error repeats it.
+        if (await loop.RemoveMemberAsync(id) is { } refusal)
+        {
+            return ToProblem(refusal, loop);
+        }
+
+        // A leader that has removed itself may never receive the entry that completes the change.
+        var info = Describe(await loop.ReadStatusAsync());
+        var remaining = info.Members.Where(member => member.Id != id).ToList();
+        return JsonResponse.Create(
+            remaining.Count < info.Members.Count ? info with { Members = remaining, Changing = false } : info);
+    }
+
+    private static MembersInfo Describe(ReplicaStatus status) =>
+        new(status.DescribeMembers(), status.LeaderId, status.Settings?.WriteQuorum, status.IsChangingMembers);
+
+    private static string ReadId(JsonBodyReader body)
+    {
+        var id = body.ReadString("id");
+        if (id is not null && !NodeAddress.IsValidId(id))
+        {
+            body.AddFieldError("id", $"must be the node's NODE_ID: {NodeAddress.IdSyntax}.");
+        }
+
+        return id ?? "";
+    }
+
+    private static string ReadUrl(JsonBodyReader body, NodeOptions options)
+    {
+        if (body.ReadString("url") is not { } text)
+        {
+            return "";
+        }
+
+        // Peers accept only the scheme that they use themselves.
+        var scheme = options.Url is { } ownUrl ? new Uri(ownUrl).Scheme : null;
+        if (!Uri.TryCreate(text, UriKind.Absolute, out var url)
+            || url is not { Scheme: "http" or "https", PathAndQuery: "/", UserInfo: "", Fragment: "" }
+            || url.Scheme != (scheme ?? url.Scheme))
+        {
+            scheme ??= Uri.UriSchemeHttp;
+            body.AddFieldError("url", $"must be an {scheme} address without a path, such as {scheme}://node7:8080.");
+            return "";
+        }
+
+        return url.GetLeftPart(UriPartial.Authority);
+    }
+
+    private static ApiProblem ToProblem(MemberChangeRefusal refusal, ReplicationLoop loop) => refusal.Kind switch
+    {
+        RefusalKind.NotLeader =>
+            ApiProblem.Unavailable(refusal.Reason).AsNotLeader(loop.FindPeer(loop.Status.LeaderId)?.Url),
+        RefusalKind.Busy => ApiProblem.Unavailable(refusal.Reason),
+        RefusalKind.UnknownMember => new ApiProblem(StatusCodes.Status404NotFound, refusal.Reason),
+        _ => new ApiProblem(StatusCodes.Status409Conflict, refusal.Reason),
+    };
+
+    private static string GetRoleName(MemberRole role) => role switch
+    {
+        MemberRole.Voter => MemberInfo.Voter,
+        MemberRole.Learner => MemberInfo.Learner,
+        MemberRole.Incoming => MemberInfo.Joining,
+        _ => MemberInfo.Leaving,
+    };
+}

@@ -1,0 +1,319 @@
+namespace KvStore.Raft;
+
+/// <summary>
+/// Adds, promotes and removes members, for the leader of one term (Rules 11 and 22). The log holds the whole state of a
+/// change, so the next leader continues it.
+/// </summary>
+/// <remarks>
+/// Voters change through a joint configuration (section 6 of the Raft paper). Changing one voter at a time without it
+/// is unsafe here, because a cluster of even size commits on half of its nodes: from five nodes to six, three could
+/// commit under the new configuration while three others elect a leader under the old one.
+/// </remarks>
+internal sealed class MemberChanges(RaftState state, LeaderState leader, RebuildGrants rebuildGrants)
+{
+    private Request? _request; // Accepted in this step, and logged at its end.
+    private (long Index, TimeSpan Deadline)? _drain;
+
+    private ClusterConfig Config => state.Log.ConfigAt(state.LastIndex)!;
+
+    // Only then is the leader certain that the latest configuration is the one that every later leader builds on.
+    private bool IsConfigCommitted => leader.HasCommittedInTerm && state.Log.Configs[^1].Index <= state.CommitIndex;
+
+    /// <inheritdoc cref="RaftNode.AddMember"/>
+    public MemberChangeRefusal? Add(string nodeId, string url) => Accept(new Request(nodeId, url));
+
+    /// <inheritdoc cref="RaftNode.RemoveMember"/>
+    public MemberChangeRefusal? Remove(string nodeId) => Accept(new Request(nodeId, Url: null));
+
+    /// <summary>Logs an accepted request, or the next step of a change that is ready for it.</summary>
+    /// <param name="isHeartbeat">Whether to look for work although no change is in progress.</param>
+    public void Tick(bool isHeartbeat)
+    {
+        if (_request is { } request)
+        {
+            _request = null;
+            if (Check(request) is null) // The settings can have changed within the step.
+            {
+                Start(request);
+            }
+        }
+
+        if ((isHeartbeat || state.Quorum.IsJoint || state.Quorum.HasLearners) && IsConfigCommitted)
+        {
+            _ = TryListStore() || TryLeaveJointConfig() || TryPromoteLearner() || TryRecordAddresses();
+        }
+    }
+
+    private static MemberChangeRefusal Conflict(string reason) => new(RefusalKind.Conflict, reason);
+
+    private MemberChangeRefusal? Accept(Request request)
+    {
+        var refusal = _request is null
+            ? Check(request)
+            : new MemberChangeRefusal(RefusalKind.Busy, "Another membership change is starting. Try again.");
+        _request ??= refusal is null ? request : null;
+        return refusal;
+    }
+
+    private MemberChangeRefusal? Check(Request request)
+    {
+        if (leader.HasLostQuorum)
+        {
+            return Conflict("The leader reaches too few voters to commit a membership change. Start the nodes that are "
+                + "down first.");
+        }
+
+        if (!IsConfigCommitted || leader.Transfer.IsInProgress)
+        {
+            return new(RefusalKind.Busy, "An election or another configuration change is in progress. Try again.");
+        }
+
+        if (Config.Format < ClusterConfig.MinFormatForMemberChanges)
+        {
+            return Conflict("The membership can change only after all nodes have run this release at the same time. "
+                + "Upgrade and start every node first.");
+        }
+
+        return request.Url is null ? CheckRemoval(request.NodeId) : CheckAddition(request.NodeId, request.Url);
+    }
+
+    private MemberChangeRefusal? CheckAddition(string nodeId, string url)
+    {
+        if (Config.Find(nodeId) is { } existing)
+        {
+            if (existing.Role == MemberRole.Outgoing)
+            {
+                return new(RefusalKind.Busy, $"{nodeId} is being removed. Add it back when that is complete.");
+            }
+
+            return existing.Url == url
+                ? null
+                : Conflict($"{nodeId} is already a member, at {existing.Url}. Choose another ID, or remove it first.");
+        }
+
+        if (Config.Members.FirstOrDefault(member => member.Url == url) is { } owner)
+        {
+            return Conflict($"{url} is the address of {owner.NodeId}. Choose another, or remove that member first.");
+        }
+
+        return Config.Members.Count < ClusterConfig.MaxMembers
+            ? null
+            : Conflict($"A cluster has at most {ClusterConfig.MaxMembers} members. Remove one first.");
+    }
+
+    private MemberChangeRefusal? CheckRemoval(string nodeId)
+    {
+        if (Config.Find(nodeId) is not { } member)
+        {
+            var ids = string.Join(", ", Config.Members.Select(other => other.NodeId));
+            return new(RefusalKind.UnknownMember, $"'{nodeId}' is not a member. The members are {ids}.");
+        }
+
+        if (member.Role is MemberRole.Learner or MemberRole.Outgoing)
+        {
+            return null;
+        }
+
+        if (state.Quorum.IsJoint)
+        {
+            return new(RefusalKind.Busy, "Another membership change is in progress. Try again when it is complete.");
+        }
+
+        var remaining = Config.Members.Where(other => other.Role == MemberRole.Voter && other != member).ToList();
+        if (remaining.Count == 0)
+        {
+            return Conflict($"{nodeId} is the only voter. Add another node first.");
+        }
+
+        // A write quorum cannot be set to 0, so the step down to a single node lowers it.
+        var writeQuorum = remaining.Count == 1 ? Config.Settings.WriteQuorum - 1 : Config.Settings.WriteQuorum;
+        if (remaining.Count - 1 < writeQuorum)
+        {
+            return Conflict($"Without {nodeId} the cluster would have fewer followers ({remaining.Count - 1}) than its "
+                + $"write quorum ({writeQuorum}). Lower the write quorum, or add a node first.");
+        }
+
+        return CheckHealth(member, remaining, writeQuorum);
+    }
+
+    private MemberChangeRefusal? CheckHealth(Member removed, List<Member> remaining, int writeQuorum)
+    {
+        var unhealthy = remaining.FindAll(member => !IsHealthy(member));
+        var healthyCount = remaining.Count - unhealthy.Count;
+        var canWriteNow = healthyCount + (IsHealthy(removed) ? 1 : 0) > Config.Settings.WriteQuorum;
+        var needed = Math.Max(Quorums.ForClusterSize(remaining.Count).Election, canWriteNow ? writeQuorum + 1 : 0);
+        if (healthyCount < needed)
+        {
+            return Conflict($"Without {removed.NodeId}, {healthyCount} of {remaining.Count} voters would be healthy, "
+                + $"but {needed} are needed to elect a leader and confirm writes. Start or remove "
+                + $"{string.Join(", ", unhealthy.Select(member => member.NodeId))} first.");
+        }
+
+        return removed.NodeId == state.Options.NodeId && !leader.HasMajority
+            ? Conflict($"{removed.NodeId} is the leader, and too few voters are active to elect its successor. Remove "
+                + "or start the nodes that are down first.")
+            : null;
+    }
+
+    private bool IsHealthy(Member member) => member.NodeId == state.Options.NodeId
+        ? !state.IsDamaged
+        : leader.FindFollower(member.NodeId) is { IsPaused: false } follower && rebuildGrants.IsHealthy(follower);
+
+    private void Start(Request request)
+    {
+        var member = Config.Find(request.NodeId);
+        if (request.Url is not null && member is null)
+        {
+            var learner = new Member(request.NodeId, StoreId: "", request.Url, MemberRole.Learner, WasAdded: true);
+            var index = state.AppendConfig(Config with { Members = [.. Config.Members, learner] });
+            state.Emit(new RaftEvent.LearnerAdded(learner.NodeId, request.Url, index));
+        }
+        else if (request.Url is null && member!.Role == MemberRole.Learner)
+        {
+            Complete(member);
+        }
+        else if (request.Url is null && member!.Role == MemberRole.Voter)
+        {
+            EnterJointConfig(member with { Role = MemberRole.Outgoing });
+        }
+    }
+
+    // Rule 11: a store that has caught up holds every entry that the node's previous store helped to commit.
+    private bool TryListStore()
+    {
+        foreach (var follower in leader.Followers)
+        {
+            if (follower is { IsProbed: true, IsDamaged: false }
+                && follower.MatchIndex >= follower.CatchUpIndex
+                && Config.Find(follower.Peer.Id) is { } member
+                && member.StoreId != follower.StoreId)
+            {
+                var index = state.AppendConfig(Config.With(member with { StoreId = follower.StoreId }));
+                state.Emit(new RaftEvent.LearnerPromoted(member.NodeId, index));
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private bool TryPromoteLearner()
+    {
+        if (state.Quorum.IsJoint || leader.Transfer.IsInProgress)
+        {
+            return false;
+        }
+
+        foreach (var follower in leader.Followers)
+        {
+            if (follower is { Peer.Role: MemberRole.Learner, IsPaused: false }
+                && follower.MatchIndex >= leader.Transfer.LastIndexAtPreviousHeartbeat
+                && rebuildGrants.IsHealthy(follower)
+                && HasHealthyMajorityWithOneMore())
+            {
+                EnterJointConfig(Config.Find(follower.Peer.Id)! with { Role = MemberRole.Incoming });
+                return true;
+            }
+        }
+
+        return false;
+    }
+
+    private bool HasHealthyMajorityWithOneMore()
+    {
+        var voters = Config.Members.Where(member => member.Role == MemberRole.Voter).ToList();
+        return voters.Count(IsHealthy) + 1 >= Quorums.ForClusterSize(voters.Count + 1).Election;
+    }
+
+    private void EnterJointConfig(Member member)
+    {
+        if (BugInjection.IsActive(InjectedBug.SkipsJointConfiguration) && member.NodeId != state.Options.NodeId)
+        {
+            Complete(member);
+            return;
+        }
+
+        var index = state.AppendConfig(Config.With(member).WithFittedSettings());
+        state.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role == MemberRole.Incoming, index));
+    }
+
+    // An outgoing leader transfers leadership instead, so that a leader is always in its own configuration.
+    private bool TryLeaveJointConfig()
+    {
+        if (!state.Quorum.IsJoint || state.Quorum.OwnRole == MemberRole.Outgoing)
+        {
+            return false;
+        }
+
+        var member = Config.Members.First(member => member.Role is MemberRole.Incoming or MemberRole.Outgoing);
+        if (member.Role == MemberRole.Outgoing && !TryDrain(leader.FindFollower(member.NodeId)!))
+        {
+            return false;
+        }
+
+        Complete(member);
+        return true;
+    }
+
+    // Writes in flight can depend on the outgoing node: they need its acknowledgement, or it was their leader and
+    // learns their outcome from a heartbeat. They get a bounded time to complete.
+    private bool TryDrain(Progress outgoing)
+    {
+        var (index, deadline) = _drain ??= (state.LastIndex, state.Now + RaftState.ResponseTimeout);
+        var acknowledged = leader.Followers.Count(
+            follower => follower.Peer.Role != MemberRole.Learner && follower.Visible.UpTo >= index);
+        var isDrained = acknowledged >= Config.Settings.WriteQuorum && outgoing.Visible.UpTo >= index;
+        if (!isDrained && state.IsActive(outgoing.Peer) && state.Now < deadline)
+        {
+            return false;
+        }
+
+        _drain = null;
+        leader.SendHeartbeat(outgoing);
+        return true;
+    }
+
+    private void Complete(Member member)
+    {
+        var isAdded = member.Role == MemberRole.Incoming;
+        var config = isAdded ? Config.With(member with { Role = MemberRole.Voter }) : Config.Without(member.NodeId);
+        var index = state.AppendConfig(config.WithFittedSettings());
+        state.Emit(isAdded
+            ? new RaftEvent.MemberAdded(member.NodeId, index)
+            : new RaftEvent.MemberRemoved(member.NodeId, index));
+    }
+
+    // An initial member announces its own address, so the members of an upgraded or relocated cluster get theirs.
+    private bool TryRecordAddresses()
+    {
+        if (Config.Format < ClusterConfig.MinFormatForMemberChanges)
+        {
+            return false;
+        }
+
+        var config = Config;
+        for (var i = 0; i < config.Members.Count; i++)
+        {
+            var member = config.Members[i];
+            var url = member.NodeId == state.Options.NodeId ? state.Options.Url : GetAnnouncedUrl(member);
+            if (!member.WasAdded && url is not null && url != member.Url)
+            {
+                config = config.With(member with { Url = url });
+            }
+        }
+
+        if (ReferenceEquals(config, Config))
+        {
+            return false;
+        }
+
+        state.AppendConfig(config);
+        return true;
+    }
+
+    private string? GetAnnouncedUrl(Member member) =>
+        leader.FindFollower(member.NodeId) is { IsProbed: true } follower ? follower.Peer.Url : null;
+
+    /// <param name="Url">The address of the node to add; null to remove the node.</param>
+    private sealed record Request(string NodeId, string? Url);
+}

@@ -1,0 +1,28 @@
+namespace KvStore.ServiceDefaults.Cluster;
+
+/// <summary>The response of <c>/admin/members</c>: the cluster's members, as the responding node knows them.</summary>
+/// <param name="Leader">The leader's ID, or null if the node knows of no leader.</param>
+/// <param name="WriteQuorum">Null until the node has joined a cluster.</param>
+/// <param name="Changing">Whether a member is being promoted or removed, so that another removal has to wait.</param>
+public sealed record MembersInfo(IReadOnlyList<MemberInfo> Members, string? Leader, int? WriteQuorum, bool Changing);
+
+/// <summary>A member of the cluster.</summary>
+/// <param name="Url">
+/// The address at which the other members reach it, which can be a service discovery name. It is null until the
+/// cluster is bootstrapped and all its nodes run a release that records addresses.
+/// </param>
+/// <param name="Role">One of the constants of this type.</param>
+public sealed record MemberInfo(string Id, string? Url, string Role)
+{
+    /// <summary>The member counts towards all quorums.</summary>
+    public const string Voter = "voter";
+
+    /// <summary>The member has been added, and is catching up.</summary>
+    public const string Learner = "learner";
+
+    /// <summary>The member has caught up, and is being promoted.</summary>
+    public const string Joining = "joining";
+
+    /// <summary>The member is being removed.</summary>
+    public const string Leaving = "leaving";
+}

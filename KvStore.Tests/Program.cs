@@ -1,3 +1,4 @@
+using KvStore.Tests.Model;
 using KvStore.Tests.Simulation;
 
 if (args is ["simulate", .. var rest])
@@ -5,5 +6,11 @@ if (args is ["simulate", .. var rest])
     return SimulateCommand.Run(rest);
 }
 
+if (args is ["model", .. var bounds])
+{
+    return ModelCommand.Run(bounds);
+}
+
 Console.Error.WriteLine(SimulateOptions.Usage);
+Console.Error.WriteLine(ModelCommand.Usage);
 return 1;

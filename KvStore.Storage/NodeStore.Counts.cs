@@ -15,12 +15,12 @@ internal sealed partial class NodeStore
         batch.Put(ColumnFamily.Meta, CountsKey, [.. ToBigEndian(index), .. counts.Encode()]);
 
     /// <summary>Adds a row of the state machine, in its stored form, to the counts and to the expiry index.</summary>
-    private static SpaceCounts IndexRow(
-        SpaceCounts counts, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    private static void IndexRow(
+        KeyCounter counter, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         if (ElementRow.IsElementKey(key))
         {
-            return counts;
+            return;
         }
 
         var summary = KeySummary.OfStored(row);
@@ -29,7 +29,7 @@ internal sealed partial class NodeStore
             batch.Put(family, ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key)), []);
         }
 
-        return counts.Replace(key, KeySummary.Missing, summary);
+        counter.Add(key, summary);
     }
 
     private SpaceCounts LoadCounts(ColumnFamily family) =>
@@ -40,12 +40,12 @@ internal sealed partial class NodeStore
     // Scans all keys, and rebuilds the expiry index, in which older releases leave stale rows.
     private SpaceCounts RecomputeCounts(ColumnFamily family)
     {
-        var counts = default(SpaceCounts);
         if (AppliedIndex == 0)
         {
-            return counts;
+            return default;
         }
 
+        var counter = new KeyCounter();
         using var state = _engine.OpenView(family);
         byte[] firstKey = [ExpiryIndexRow.Marker + 1];
         var next = firstKey;
@@ -62,18 +62,18 @@ internal sealed partial class NodeStore
             var rowCount = 0;
             next = state.Visit(next, (key, row) =>
             {
-                counts = IndexRow(counts, batch, family, key, row);
+                IndexRow(counter, batch, family, key, row);
                 return ++rowCount < MaxIndexRowsPerBatch && !ElementRow.IsElementKey(key);
             });
             if (next is null || ElementRow.IsElementKey(next))
             {
                 next = null;
-                PutCounts(batch, AppliedIndex, counts);
+                PutCounts(batch, AppliedIndex, counter.Counts);
             }
 
             _engine.Commit(batch, sync: false);
         }
 
-        return counts;
+        return counter.Counts;
     }
 }

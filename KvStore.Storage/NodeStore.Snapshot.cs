@@ -14,7 +14,7 @@ internal sealed partial class NodeStore
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
     private ArrayBufferWriter<byte>? _incomingBlock; // The fragments of a large block so far.
-    private SpaceCounts _incomingCounts;
+    private KeyCounter _incomingKeys = new();
 
     // Snapshot rows arrive in key order, so they are written only once, as SST files that the engine ingests.
     private IStorageBatch IncomingRows => _incomingRows ??= _engine.CreateSortedBatch(InactiveFamily);
@@ -46,7 +46,7 @@ internal sealed partial class NodeStore
         {
             _incomingIdempotencyRows.Clear();
             _incomingBlock = null;
-            _incomingCounts = default;
+            _incomingKeys = new KeyCounter();
             ResetIncomingRows();
             Clear(InactiveFamily);
         }
@@ -145,9 +145,9 @@ internal sealed partial class NodeStore
             ColumnFamily.Meta, ActiveFamilyKey, [InactiveFamily == ColumnFamily.StateB ? (byte)1 : (byte)0]);
         PendingBatch.Put(ColumnFamily.Meta, AppliedIndexKey, ToBigEndian(index));
         PendingBatch.Delete(ColumnFamily.Meta, ApplyIntentKey);
-        PutCounts(PendingBatch, index, _incomingCounts);
+        PutCounts(PendingBatch, index, _incomingKeys.Counts);
         AppliedIndex = index;
-        _incomingCache = CreateCache(InactiveFamily, _incomingCounts);
+        _incomingCache = CreateCache(InactiveFamily, _incomingKeys.Counts);
         _applyInProgress?.IsObsolete = true;
         UnappliedBytes = 0;
         BlockBytes = 0;
@@ -203,7 +203,7 @@ internal sealed partial class NodeStore
     {
         IncomingRows.Put(InactiveFamily, key, row);
         _incomingRowBytes += key.Length + row.Length;
-        _incomingCounts = IndexRow(_incomingCounts, indexBatch, InactiveFamily, key, row);
+        IndexRow(_incomingKeys, indexBatch, InactiveFamily, key, row);
     }
 
     private void ResetIncomingRows()

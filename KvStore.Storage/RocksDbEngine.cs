@@ -47,7 +47,7 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
     private static readonly nint UnsyncedWriteOptions = rocksdb_writeoptions_create();
     private static readonly nint SyncedWriteOptions = rocksdb_writeoptions_create();
 
-    private readonly nint _options;
+    private readonly nint _options; // For the SST files that are written for ingestion.
     private readonly long _blockCacheBytes;
     private readonly nint _db;
     private readonly nint[] _families = new nint[FamilyNames.Length];
@@ -99,11 +99,12 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
         Volume = new Volume(directory);
         var budgetBytes = DiskUsage.GetBudgetBytes(Volume.Measure().CapacityBytes, quotaBytes);
         _options = CreateOptions(blockCacheBytes, budgetBytes);
-        rocksdb_options_set_disable_auto_compactions(_options, isDamaged ? 1 : 0);
-        nint[] familyOptions = [.. FamilyNames.Select(_ => _options)];
-        familyOptions[(int)ColumnFamily.Log] = CreateLogOptions(_options);
+        var databaseOptions = CreateDatabaseOptions(_options, isDamaged);
+        nint[] familyOptions = [.. FamilyNames.Select(_ => databaseOptions)];
+        familyOptions[(int)ColumnFamily.Log] = CreateLogOptions(databaseOptions);
         _db = rocksdb_open_column_families(
-            _options, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
+            databaseOptions, directory, FamilyNames.Length, FamilyNames, familyOptions, _families, out var error);
+        rocksdb_options_destroy(databaseOptions);
         rocksdb_options_destroy(familyOptions[(int)ColumnFamily.Log]);
         _handle = new DatabaseHandle(_db, _families, _options);
         if (ConsumeError(error) is { } message)
@@ -233,6 +234,14 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
         rocksdb_get_options_from_string(options, text, options, out var error);
         ThrowIfError(error);
         rocksdb_options_add_compact_on_deletion_collector_factory(options, DeletionWindowRows, DeletionTriggerRows);
+        return options;
+    }
+
+    // Ingestion computes a file's checksum itself, so the options with which the file is written do not ask for one.
+    private static nint CreateDatabaseOptions(nint baseOptions, bool isDamaged)
+    {
+        var options = rocksdb_options_create_copy(baseOptions);
+        rocksdb_options_set_disable_auto_compactions(options, isDamaged ? 1 : 0);
         var checksums = rocksdb_file_checksum_gen_crc32c_factory_create(); // Of whole files, for the scrub.
         rocksdb_options_set_file_checksum_gen_factory(options, checksums);
         rocksdb_file_checksum_gen_factory_destroy(checksums);
@@ -453,7 +462,12 @@ internal sealed unsafe partial class RocksDbEngine : IStorageEngine
 
         public byte[]? Visit(ReadOnlySpan<byte> from, Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, bool> visit)
         {
-            rocksdb_iter_seek(iterator, from, from.Length);
+            // A seek reads a block of every file, so it is skipped when the caller resumes where it has stopped.
+            if (rocksdb_iter_valid(iterator) == 0 || !Key.SequenceEqual(from))
+            {
+                rocksdb_iter_seek(iterator, from, from.Length);
+            }
+
             var shouldContinue = true;
             while (shouldContinue && IsValid())
             {

@@ -16,6 +16,11 @@ internal static unsafe partial class RocksDbNative
     /// <returns>The message, or null if the call succeeded.</returns>
     public static string? ConsumeError(nint error)
     {
+        if (error == 0)
+        {
+            return null;
+        }
+
         var message = Utf8StringMarshaller.ConvertToManaged((byte*)error);
         rocksdb_free(error);
         return message;
@@ -23,6 +28,9 @@ internal static unsafe partial class RocksDbNative
 
     [LibraryImport(Library)]
     public static partial nint rocksdb_options_create();
+
+    [LibraryImport(Library)]
+    public static partial nint rocksdb_options_create_copy(nint options);
 
     [LibraryImport(Library)]
     public static partial void rocksdb_options_destroy(nint options);

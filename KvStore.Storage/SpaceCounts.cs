@@ -56,7 +56,8 @@ internal readonly struct SpaceCounts
         return bytes.WrittenSpan.ToArray();
     }
 
-    private SpaceCounts With(int space, in KeyCounts counts)
+    /// <summary>Returns a copy in which one space has other counts.</summary>
+    public SpaceCounts With(int space, in KeyCounts counts)
     {
         var items = _items.AsSpan();
         var position = IndexOf(space);

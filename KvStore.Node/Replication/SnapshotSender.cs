@@ -6,14 +6,23 @@ namespace KvStore.Node.Replication;
 /// Sends the chunks of one snapshot to one peer, as the Raft core requests them. Chunks are read one at a time on a
 /// worker thread, so that writes never wait for them. Members must be called on the replication loop.
 /// </summary>
+/// <remarks>
+/// Each read starts the next one without waiting for the loop. A busy leader accepts megabytes of writes in one
+/// iteration, and would outrun a snapshot that advanced by one chunk per iteration.
+/// </remarks>
 /// <param name="reader">The snapshot, which this instance disposes.</param>
-/// <param name="runOnWorker">Runs its first argument on a worker thread, and then its second on the loop.</param>
+/// <param name="runOnWorker">
+/// Runs its first argument on a worker thread, and then its second on the loop. It must be thread-safe.
+/// </param>
 /// <param name="send">Sends a message to the peer.</param>
 internal sealed class SnapshotSender(
     SnapshotReader reader, Action<Action, Action> runOnWorker, Action<InstallSnapshot> send) : IDisposable
 {
-    private readonly Queue<SendRequest.Chunk> _requests = new(); // The chunk for the first request is being read.
+    // The core's limit on the bytes in flight bounds both queues.
+    private readonly ConcurrentQueue<SendRequest.Chunk> _requests = new();
+    private readonly ConcurrentQueue<InstallSnapshot> _unsent = new();
     private readonly Lock _readerGate = new(); // Keeps the reader from being disposed during a read.
+    private int _unreadCount; // The requests whose read has not finished. Reads continue while there are any.
     private bool _isDisposed;
 
     /// <summary>
@@ -28,9 +37,9 @@ internal sealed class SnapshotSender(
         }
 
         _requests.Enqueue(request);
-        if (_requests.Count == 1)
+        if (Interlocked.Increment(ref _unreadCount) == 1)
         {
-            ReadNextChunk();
+            runOnWorker(ReadNextChunk, SendUnsentChunks);
         }
     }
 
@@ -47,13 +56,22 @@ internal sealed class SnapshotSender(
         }
     }
 
+    // Runs on a worker thread. The final read leaves its request counted, so that no other read starts.
     private void ReadNextChunk()
     {
-        SnapshotChunk? chunk = null;
-        runOnWorker(() => chunk = ReadChunk(), () => OnChunkRead(chunk));
+        if (ReadChunk() is not { } chunk || !_requests.TryDequeue(out var request))
+        {
+            return;
+        }
+
+        _unsent.Enqueue(request.CreateMessage(chunk, chunk.IsLast));
+        if (!chunk.IsLast && Interlocked.Decrement(ref _unreadCount) > 0)
+        {
+            runOnWorker(ReadNextChunk, SendUnsentChunks);
+        }
     }
 
-    // Runs on a worker thread. Returns null if the transfer has been canceled or cannot continue.
+    // Returns null if the transfer has been canceled or cannot continue.
     private SnapshotChunk? ReadChunk()
     {
         lock (_readerGate)
@@ -69,21 +87,15 @@ internal sealed class SnapshotSender(
         }
     }
 
-    private void OnChunkRead(SnapshotChunk? chunk)
+    private void SendUnsentChunks()
     {
-        if (_isDisposed || chunk is null)
+        while (!_isDisposed && _unsent.TryDequeue(out var message))
         {
-            return;
-        }
-
-        send(_requests.Dequeue().CreateMessage(chunk, chunk.IsLast));
-        if (chunk.IsLast)
-        {
-            Dispose();
-        }
-        else if (_requests.Count > 0)
-        {
-            ReadNextChunk();
+            send(message);
+            if (message.IsLast)
+            {
+                Dispose();
+            }
         }
     }
 }

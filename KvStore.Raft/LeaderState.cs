@@ -101,27 +101,6 @@ internal sealed class LeaderState(
     public bool HasLostQuorum => state.Now - _lastCommitQuorumAt >= QuorumLossTimeout && !CanCommit;
 
     /// <summary>
-    /// The lowest match index of the followers that are catching up from the log; <see cref="long.MaxValue"/> if there
-    /// are none. Compacting beyond it would force such a follower to start over with a snapshot.
-    /// </summary>
-    public long CompactionLimit
-    {
-        get
-        {
-            var limit = long.MaxValue;
-            foreach (var follower in _followers)
-            {
-                var isCatchingUp = follower is { IsProbed: true, IsPaused: false }
-                    && follower.MatchIndex < follower.CatchUpIndex
-                    && follower.MatchIndex >= state.FirstIndex - 1;
-                limit = isCatchingUp ? Math.Min(limit, follower.MatchIndex) : limit;
-            }
-
-            return limit;
-        }
-    }
-
-    /// <summary>
     /// Starts the term: sets the cluster time, appends the entry that commits the entries of earlier terms, and probes
     /// all followers (Rule 3).
     /// </summary>
@@ -286,7 +265,7 @@ internal sealed class LeaderState(
             var follower = _followers[i];
             while (CanSendEntries(follower))
             {
-                if (follower.NextIndex < state.FirstIndex)
+                if (follower.NextIndex < state.FirstIndex || IsSnapshotFaster(follower))
                 {
                     snapshots.StartSending(follower.Peer);
                     break;
@@ -466,6 +445,13 @@ internal sealed class LeaderState(
             && !state.Quorum.IsJoint
             && aheadCount >= Math.Max(settings.WriteQuorum, state.Quorum.New.Commit);
     }
+
+    // The state is hardly larger than the whole log, and loading it takes a fraction of the time that replaying the log
+    // does. A damaged leader sends no snapshots (Rule 20).
+    private bool IsSnapshotFaster(Progress follower) =>
+        follower.NextIndex == 1
+        && !state.IsDamaged
+        && state.Log.BytesBetween(0, state.Log.AppliedIndex) > state.Options.Limits.MaxInflightBytes;
 
     private bool CanSendEntries(Progress follower) =>
         follower is { IsProbed: true, IsPaused: false, Peer: { IsConnected: true, SnapshotIndex: 0 } }

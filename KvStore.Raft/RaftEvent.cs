@@ -25,7 +25,7 @@ public abstract record RaftEvent
     /// <summary>This node has asked a peer for the entries that it needs to win an election (Rule 5).</summary>
     public sealed record LogFetchStarted(string PeerId, long LastIndex) : RaftEvent;
 
-    /// <summary>This node has started to send a snapshot to a peer that needs compacted entries (Rule 12).</summary>
+    /// <summary>This node has started to send a snapshot to a peer that is too far behind (Rule 12).</summary>
     public sealed record SnapshotSendStarted(string PeerId, long Index) : RaftEvent;
 
     /// <summary>This node has replaced its log and state machine with a snapshot from a peer.</summary>

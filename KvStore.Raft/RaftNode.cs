@@ -17,9 +17,6 @@ namespace KvStore.Raft;
 /// </remarks>
 public sealed class RaftNode : RaftState
 {
-    // While a peer is catching up, the log may grow to this multiple of its retained size.
-    private const int CatchUpRetentionFactor = 4;
-
     private static readonly TimeSpan MaxTickInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan SlowSyncThreshold = TimeSpan.FromSeconds(1.5);
 
@@ -458,11 +455,7 @@ public sealed class RaftNode : RaftState
             return false;
         }
 
-        // Keep the entries that lagging peers still need, within bounds. A peer that is further behind starts over
-        // with a new snapshot (the Bounded Resources invariant).
-        var limit = Math.Min(_snapshots.CompactionLimit, Leader?.CompactionLimit ?? long.MaxValue);
-        var canRetain = Log.BytesBetween(limit, LastIndex) <= CatchUpRetentionFactor * retainedBytes;
-        var upTo = canRetain ? Math.Min(_compactionLimit, limit) : _compactionLimit;
+        var upTo = Math.Min(_compactionLimit, CatchUpRetention.GetCompactionLimit(this, retainedBytes, IsDiskLow));
         return (FirstIndex <= ObsoleteIndex && Log.Compact(retainedBytes / 16, Math.Min(upTo, ObsoleteIndex)))
             || (isOverSize && Log.Compact(retainedBytes, upTo));
     }

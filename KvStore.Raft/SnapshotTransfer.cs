@@ -2,29 +2,12 @@ namespace KvStore.Raft;
 
 /// <summary>
 /// Sends and receives snapshots in chunks (Rule 12). A node sends a snapshot when a peer needs entries that have been
-/// compacted, either as the leader or in response to a <see cref="LogFetch"/>.
+/// compacted, either as the leader or in response to a <see cref="LogFetch"/>. A leader also sends one to an empty
+/// follower in place of a long log.
 /// </summary>
 internal sealed class SnapshotTransfer(RaftState state)
 {
     private IncomingSnapshot? _incoming;
-
-    /// <summary>
-    /// The lowest index of the snapshots being sent; <see cref="long.MaxValue"/> if there are none. Compacting beyond
-    /// it would force the receiver to get another snapshot right after this one.
-    /// </summary>
-    public long CompactionLimit
-    {
-        get
-        {
-            var limit = long.MaxValue;
-            foreach (var peer in state.Roster.All)
-            {
-                limit = peer.SnapshotIndex > 0 ? Math.Min(limit, peer.SnapshotIndex) : limit;
-            }
-
-            return limit;
-        }
-    }
 
     /// <summary>
     /// Whether the last chunk of a snapshot arrived in this step. Until the step is persisted, the store can neither

@@ -115,7 +115,7 @@ internal static partial class RaftEventLog
     private static partial void LogFetchStarted(ILogger logger, long index, string peerId);
 
     [LoggerMessage(1022, LogLevel.Information,
-        "Sending a snapshot at index {Index} to {PeerId}, which needs entries that have been compacted.")]
+        "Sending a snapshot at index {Index} to {PeerId}, which is too far behind to catch up from the log.")]
     private static partial void SnapshotSendStarted(ILogger logger, long index, string peerId);
 
     [LoggerMessage(1023, LogLevel.Information, "Installed a snapshot at index {Index} from {PeerId}.")]

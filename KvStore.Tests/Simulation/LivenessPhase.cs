@@ -180,8 +180,8 @@ internal sealed class LivenessPhase(World world, FaultInjector faults)
     }
 
     // The other clients may be waiting for a node outside the core. Like an operator, this one first lowers the write
-    // quorum to the commit quorum. Nothing holds the log back for further followers, so under load they can need one
-    // snapshot after another (Rule 12).
+    // quorum to the commit quorum. The log is kept for further followers only within a bound, so if writes outrun them
+    // they can need one snapshot after another (Rule 12).
     private void Probe(Machine leader)
     {
         var maxWriteQuorum = world.Quorums.Commit;

@@ -1,0 +1,85 @@
+namespace KvStore.Tests.Simulation;
+
+/// <summary>Tests how a node that is empty or behind gets the data, and what the log keeps for it (Rule 12).</summary>
+public sealed class CatchUpTests
+{
+    private const string Follower = "follower1";
+
+    private static readonly RaftLimits Limits = new()
+    {
+        MaxMessageBytes = 100,
+        MaxInflightBytes = 1_000,
+        RetainedLogBytes = 200,
+    };
+
+    private readonly HashSet<long> _snapshotIds = [];
+
+    [Theory]
+    [InlineData(2, 0)]
+    [InlineData(50, 1)]
+    public void An_empty_node_gets_a_snapshot_instead_of_a_long_log(int keyCount, int expectedSnapshots)
+    {
+        var cluster = CreateCluster(keyCount, Limits with { RetainedLogBytes = 1 << 20 });
+        Assert.Equal(1, cluster.GetRaft("leader").FirstIndex);
+
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.Wait(10);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.Equal(expectedSnapshots, _snapshotIds.Count);
+    }
+
+    [Fact]
+    public void One_snapshot_is_enough_although_far_more_than_the_retained_log_is_written_during_it()
+    {
+        var cluster = CreateCluster(keyCount: 400, Limits);
+        cluster.World.MaxBackgroundWorkMs = 100;
+
+        cluster.RestartWithEmptyDisk(Follower);
+        cluster.Write("leader", count: 400);
+
+        Assert.Single(_snapshotIds);
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.InRange(CountEntries(cluster.GetRaft("leader")), 0, 20);
+    }
+
+    [Theory]
+    [InlineData(2, true)]
+    [InlineData(8, false)]
+    public void The_log_is_kept_for_a_slow_follower_within_a_bound(int multipleOfRetained, bool isKept)
+    {
+        var cluster = CreateCluster(keyCount: 50, Limits with { RetainedLogBytes = 1_000, MaxInflightBytes = 100 });
+        var retainedCount = CountEntries(cluster.GetRaft("leader"));
+
+        cluster.World.GetMachine(Follower).SyncTime = TimeSpan.FromSeconds(1);
+        cluster.Update("leader", KeyOperation.Put, multipleOfRetained * retainedCount);
+        cluster.World.GetMachine(Follower).SyncTime = null;
+        cluster.Wait(10);
+
+        Assert.Equal(cluster.LastIndexOf("leader"), cluster.LastIndexOf(Follower));
+        Assert.Equal(isKept, _snapshotIds.Count == 0);
+    }
+
+    private static int CountEntries(RaftNode node) => (int)(node.LastIndex - node.FirstIndex + 1);
+
+    private Scenario CreateCluster(int keyCount, RaftLimits limits)
+    {
+        var cluster = new Scenario(limits: limits);
+        for (var i = 0; i < keyCount; i++)
+        {
+            cluster.Write("leader", key: $"key {i}");
+        }
+
+        cluster.Wait(2);
+        cluster.World.Network.Filter = (_, to, message) =>
+        {
+            if (to == Follower && message is InstallSnapshot chunk)
+            {
+                _snapshotIds.Add(chunk.SnapshotId);
+            }
+
+            return true;
+        };
+        return cluster;
+    }
+}

@@ -1,3 +1,5 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <content>
@@ -16,7 +18,7 @@ internal sealed partial class NodeStore
 
     /// <summary>Adds a row of the state machine, in its stored form, to the counts and to the expiry index.</summary>
     private static void IndexRow(
-        KeyCounter counter, IStorageBatch batch, ColumnFamily family, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+        KeyCounter counter, List<Row> indexRows, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         if (ElementRow.IsElementKey(key))
         {
@@ -26,7 +28,7 @@ internal sealed partial class NodeStore
         var summary = KeySummary.OfStored(row);
         if (summary.NextExpiryMs > 0)
         {
-            batch.Put(family, ExpiryIndexRow.CreateKey(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key)), []);
+            indexRows.Add(new Row(ExpiryIndexRow.CreateName(summary.NextExpiryMs, key), Value: default));
         }
 
         counter.Add(key, summary);
@@ -59,12 +61,14 @@ internal sealed partial class NodeStore
                 batch.DeleteRange(family, [], firstKey);
             }
 
+            var indexRows = new List<Row>();
             var rowCount = 0;
             next = state.Visit(next, (key, row) =>
             {
-                IndexRow(counter, batch, family, key, row);
+                IndexRow(counter, indexRows, key, row);
                 return ++rowCount < MaxIndexRowsPerBatch && !ElementRow.IsElementKey(key);
             });
+            PutIndexRows(batch, family, WriteSorter.Sort(indexRows));
             if (next is null || ElementRow.IsElementKey(next))
             {
                 next = null;

@@ -1,3 +1,5 @@
+using KvStore.Storage.Trees;
+
 namespace KvStore.Storage;
 
 /// <content>
@@ -8,11 +10,13 @@ internal sealed partial class NodeStore
 {
     private const int BackupChunkBytes = 32 << 10;
     private const int MaxIngestBytes = 32 << 20;
+    private const int MaxIncomingIndexRows = 200_000;
     private const int MinFormatForRawBlocks = 1;
 
     private readonly List<IdempotencyRow> _incomingIdempotencyRows = [];
     private IStorageBatch? _incomingRows;
     private long _incomingRowBytes;
+    private List<Row> _incomingIndexRows = []; // For the expiry index, whose order is not that of the keys.
     private ArrayBufferWriter<byte>? _incomingBlock; // The fragments of a large block so far.
     private KeyCounter _incomingKeys = new();
 
@@ -53,10 +57,9 @@ internal sealed partial class NodeStore
 
         _incomingIdempotencyRows.AddRange(chunk.Idempotency);
         InstallRows(chunk);
-        if (_incomingRows is not null && (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes))
+        if (chunk.IsLast || _incomingRowBytes >= MaxIngestBytes || _incomingIndexRows.Count >= MaxIncomingIndexRows)
         {
-            _engine.Commit(_incomingRows);
-            ResetIncomingRows();
+            CommitIncomingRows();
         }
 
         if (chunk.IsLast)
@@ -157,19 +160,17 @@ internal sealed partial class NodeStore
 
     private void InstallRows(SnapshotChunk chunk)
     {
-        // The expiry index sorts before all keys, so its rows cannot go into the sorted batch.
-        using var indexBatch = _engine.CreateBatch();
         var buffer = new ArrayBufferWriter<byte>();
         foreach (var row in chunk.Rows)
         {
             buffer.ResetWrittenCount();
             new StateRow(row.Key.Memory, row.Index, row.Value.Memory, row.ExpiresAtMs, row.Type).Encode(buffer);
-            InstallRow(indexBatch, row.Key.Span, buffer.WrittenSpan);
+            InstallRow(row.Key.Span, buffer.WrittenSpan);
         }
 
         foreach (var block in chunk.RawBlocks)
         {
-            InstallBlock(indexBatch, block.Span);
+            InstallBlock(block.Span);
         }
 
         if (!chunk.BlockFragment.IsEmpty)
@@ -178,15 +179,13 @@ internal sealed partial class NodeStore
             _incomingBlock.Write(chunk.BlockFragment.Span);
             if (_incomingBlock.WrittenCount == chunk.FragmentedBlockBytes)
             {
-                InstallBlock(indexBatch, _incomingBlock.WrittenSpan);
+                InstallBlock(_incomingBlock.WrittenSpan);
                 _incomingBlock = null;
             }
         }
-
-        _engine.Commit(indexBatch, sync: false);
     }
 
-    private void InstallBlock(IStorageBatch indexBatch, ReadOnlySpan<byte> block)
+    private void InstallBlock(ReadOnlySpan<byte> block)
     {
         for (var rest = block; !rest.IsEmpty;)
         {
@@ -194,16 +193,31 @@ internal sealed partial class NodeStore
             var row = SnapshotReader.ReadLengthPrefixed(ref rest);
             if (key[0] != ExpiryIndexRow.Marker)
             {
-                InstallRow(indexBatch, key, row);
+                InstallRow(key, row);
             }
         }
     }
 
-    private void InstallRow(IStorageBatch indexBatch, ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
+    private void InstallRow(ReadOnlySpan<byte> key, ReadOnlySpan<byte> row)
     {
         IncomingRows.Put(InactiveFamily, key, row);
         _incomingRowBytes += key.Length + row.Length;
-        IndexRow(_incomingKeys, indexBatch, InactiveFamily, key, row);
+        IndexRow(_incomingKeys, _incomingIndexRows, key, row);
+    }
+
+    private void CommitIncomingRows()
+    {
+        if (_incomingRows is null)
+        {
+            return;
+        }
+
+        _engine.Commit(_incomingRows);
+        var isIngested = _incomingIndexRows.Count >= MinIngestRows;
+        using var indexBatch = isIngested ? _engine.CreateSortedBatch(InactiveFamily) : _engine.CreateBatch();
+        PutIndexRows(indexBatch, InactiveFamily, WriteSorter.Sort(_incomingIndexRows));
+        _engine.Commit(indexBatch, sync: false);
+        ResetIncomingRows();
     }
 
     private void ResetIncomingRows()
@@ -211,5 +225,6 @@ internal sealed partial class NodeStore
         _incomingRows?.Dispose();
         _incomingRows = null;
         _incomingRowBytes = 0;
+        _incomingIndexRows = [];
     }
 }

@@ -219,6 +219,38 @@ public sealed class NodeStoreTests : IDisposable
     }
 
     [Fact]
+    public void The_expiry_index_of_a_snapshot_is_in_order_across_ingestions_and_omits_an_aborted_snapshot()
+    {
+        const int KeyCount = 40;
+        using (var store = Open())
+        {
+            store.MinIngestRows = 1;
+            foreach (var prefix in new[] { "aborted", "k" })
+            {
+                for (var number = 0; number < KeyCount; number++)
+                {
+                    var row = new SnapshotRow
+                    {
+                        Key = ByteString.CopyFromUtf8($"{prefix}{number:00}"),
+                        Value = ByteString.CopyFrom(new byte[1 << 20]),
+                        ExpiresAtMs = KeyCount - number,
+                    };
+                    var isLast = prefix == "k" && number == KeyCount - 1;
+                    store.InstallSnapshot(new() { Index = 1, Number = number, Rows = { row }, IsLast = isLast });
+                }
+            }
+
+            store.Commit(null);
+        }
+
+        using var reopened = Open();
+
+        Assert.Equal(
+            Enumerable.Range(0, KeyCount).Reverse().Select(number => $"k{number:00}"),
+            FindExpired(reopened, nowMs: KeyCount, maxCount: 100));
+    }
+
+    [Fact]
     public void Log_compaction_deletes_only_whole_files()
     {
         using (var store = Open())

@@ -145,7 +145,4 @@ public enum InjectedBug
 
     /// <summary>A voter is added or removed by a single entry, which is safe only with majority quorums.</summary>
     SkipsJointConfiguration,
-
-    /// <summary>Under a joint configuration, a commit quorum of the old half is enough.</summary>
-    CommitsInOldConfigOnly,
 }

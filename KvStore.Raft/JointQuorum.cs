@@ -63,9 +63,7 @@ internal sealed class JointQuorum
     public long GetCommitQuorumValue(Progress[] followers, Func<Progress, long> getValue)
     {
         var oldValue = GetValue(followers, getValue, isNewHalf: false);
-        return IsJoint && !BugInjection.IsActive(InjectedBug.CommitsInOldConfigOnly)
-            ? Math.Min(oldValue, GetValue(followers, getValue, isNewHalf: true))
-            : oldValue;
+        return IsJoint ? Math.Min(oldValue, GetValue(followers, getValue, isNewHalf: true)) : oldValue;
     }
 
     private long GetValue(Progress[] followers, Func<Progress, long> getValue, bool isNewHalf)

@@ -234,7 +234,7 @@ internal sealed class MemberChanges(RaftState state, LeaderState leader, Rebuild
         }
 
         var index = state.AppendConfig(Config.With(member).WithFittedSettings());
-        state.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role == MemberRole.Incoming, index));
+        state.Emit(new RaftEvent.JointConfigurationEntered(member.NodeId, member.Role, index));
     }
 
     // An outgoing leader transfers leadership instead, so that a leader is always in its own configuration.

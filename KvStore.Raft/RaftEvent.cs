@@ -38,7 +38,7 @@ public abstract record RaftEvent
     public sealed record LearnerAdded(string PeerId, string Url, long Index) : RaftEvent;
 
     /// <summary>The leader has appended the joint configuration that adds or removes a voter (Rule 22).</summary>
-    public sealed record JointConfigurationEntered(string PeerId, bool IsAdding, long Index) : RaftEvent;
+    public sealed record JointConfigurationEntered(string PeerId, MemberRole Role, long Index) : RaftEvent;
 
     /// <summary>The leader has appended the entry that completes the addition of a voter (Rule 22).</summary>
     public sealed record MemberAdded(string PeerId, long Index) : RaftEvent;

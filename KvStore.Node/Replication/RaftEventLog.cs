@@ -31,7 +31,7 @@ internal static partial class RaftEventLog
                 LearnerAdded(logger, e.PeerId, e.Url, e.Index);
                 break;
             case RaftEvent.JointConfigurationEntered e:
-                JointConfigurationEntered(logger, e.IsAdding ? "Promoting" : "Removing", e.PeerId, e.Index);
+                JointConfigurationEntered(logger, e.PeerId, e.Role, e.Index);
                 break;
             case RaftEvent.MemberAdded e:
                 MemberAdded(logger, e.PeerId, e.Index);
@@ -159,8 +159,8 @@ internal static partial class RaftEventLog
     [LoggerMessage(1048, LogLevel.Information, "Adding {PeerId} at {Url} as a learner at index {Index}.")]
     private static partial void LearnerAdded(ILogger logger, string peerId, string url, long index);
 
-    [LoggerMessage(1049, LogLevel.Information, "{Change} {PeerId} through a joint configuration at index {Index}.")]
-    private static partial void JointConfigurationEntered(ILogger logger, string change, string peerId, long index);
+    [LoggerMessage(1049, LogLevel.Information, "Entering a joint configuration at index {Index}: {PeerId} is {Role}.")]
+    private static partial void JointConfigurationEntered(ILogger logger, string peerId, MemberRole role, long index);
 
     [LoggerMessage(1050, LogLevel.Information, "{PeerId} is a voter as of index {Index}.")]
     private static partial void MemberAdded(ILogger logger, string peerId, long index);

@@ -55,6 +55,11 @@ public sealed class RaftEventLogTests
     private static object CreateSampleValue(ParameterInfo parameter)
     {
         var number = 100 + parameter.Position;
+        if (parameter.ParameterType.IsEnum)
+        {
+            return Enum.ToObject(parameter.ParameterType, number);
+        }
+
         return parameter.ParameterType == typeof(DateTimeOffset)
             ? DateTimeOffset.FromUnixTimeSeconds(number)
             : Convert.ChangeType(number, parameter.ParameterType, CultureInfo.InvariantCulture);

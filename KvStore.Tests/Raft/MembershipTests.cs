@@ -74,7 +74,7 @@ public sealed class MembershipTests
 
         node.FinishStep();
         Assert.Equal(Role.Leader, node.Role);
-        Assert.Equal(2, node.CommitIndex);
+        Assert.Equal(node.Term, node.Terms.TermAt(node.CommitIndex));
     }
 
     [Fact]

@@ -26,7 +26,6 @@ namespace KvStore.Node;
 internal static class NodeApplication
 {
     private const int MaxUnsentHttpBytes = 64 << 10;
-    private const int FirstDefaultPort = 8000;
 
     /// <summary>
     /// Builds a node from environment variables and <paramref name="args"/>, such as <c>--NODE_ID=leader</c>.
@@ -52,7 +51,7 @@ internal static class NodeApplication
             kestrel.RequestHeaderEncodingSelector = static _ => Encoding.Latin1;
         });
         builder.WebHost.UseKestrelHttpsConfiguration();
-        builder.UseDefaultPort(FirstDefaultPort + options.NodeIndex);
+        builder.UseDefaultPort(NodeOptions.FirstDefaultPort + options.NodeIndex);
         builder.Services.AddNode(options);
         configureServices?.Invoke(builder.Services);
 
@@ -115,8 +114,11 @@ internal static class NodeApplication
         services.AddSingleton<BackupService>();
         services.AddHostedService(provider => provider.GetRequiredService<BackupService>()); // It stops last.
         services.AddSingleton<PubSubRelay>();
+        services.AddSingleton<NodeHttpClient>();
+        services.AddSingleton<PeerIpCache>();
         services.AddSingleton<PeerConnectionManager>();
         services.AddHostedService(provider => provider.GetRequiredService<PeerConnectionManager>());
+        services.AddHostedService<JoinService>();
         services.AddSingleton<ClientConnections>();
         services.AddOptions<KestrelServerOptions>().Configure<ClientConnections>(UseClientLimit);
         services.AddOptions<KestrelServerOptions>()

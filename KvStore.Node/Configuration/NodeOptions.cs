@@ -1,3 +1,4 @@
+using System.Net.Http.Headers;
 using KvStore.ServiceDefaults.Configuration;
 using KvStore.Storage;
 
@@ -6,14 +7,31 @@ namespace KvStore.Node.Configuration;
 /// <summary>The settings of a node, which are read from environment variables and validated once, at startup.</summary>
 internal sealed record NodeOptions : ReplicaOptions
 {
+    /// <summary>The HTTP port of the first node in <c>NODES</c>, unless an address is configured.</summary>
+    public const int FirstDefaultPort = 8000;
+
+    private const int MaxFollowers = 8;
     private const int MaxDurationMs = 600_000;
     private const long BytesPerMb = 1 << 20;
     private const int MinCacheMb = 16;
     private const int MaxCacheMb = 1 << 20;
     private const int MaxDiskMb = 1_000_000_000;
 
-    /// <summary><c>NODES</c>: the ID and address of every node of the cluster, including this one.</summary>
+    /// <summary><c>NODES</c>: the initial members, including this node; empty if it uses <c>JOIN</c>.</summary>
     public required IReadOnlyList<NodeAddress> Addresses { get; init; }
+
+    /// <summary><c>JOIN</c>: the members that a node with an empty store asks to add it.</summary>
+    public IReadOnlyList<Uri> JoinUrls { get; init; } = [];
+
+    /// <summary>
+    /// The address at which peers reach this node: its entry in <c>NODES</c>, or else <c>PEER_URL</c>,
+    /// <c>PUBLIC_URL</c> or its listening address. Only the first two are also <see cref="RaftOptions.Url"/>, because
+    /// a guess must not replace the address in the log.
+    /// </summary>
+    public Uri PeerUrl { get; init; } = new($"http://localhost:{FirstDefaultPort}");
+
+    /// <summary>The credentials for the other nodes' <c>/admin</c> endpoints; null if none are configured.</summary>
+    public AuthenticationHeaderValue? AdminCredentials { get; init; }
 
     /// <summary><c>PUBLIC_URL</c>: the URL at which clients reach this node; null for its listening address.</summary>
     public Uri? PublicUrl { get; init; }
@@ -64,9 +82,7 @@ internal sealed record NodeOptions : ReplicaOptions
     /// <summary>The <c>BACKUP_…</c> settings; null if <c>BACKUP_URL</c> is not set.</summary>
     public BackupOptions? Backup { get; init; }
 
-    public int FollowerCount => Nodes.Count - 1;
-
-    /// <summary>The zero-based position of this node in <c>NODES</c>.</summary>
+    /// <summary>The zero-based position of this node in <c>NODES</c>; 0 if it uses <c>JOIN</c>.</summary>
     public int NodeIndex => Nodes.TakeWhile(node => node != NodeId).Count();
 
     /// <summary>Reads and validates all settings.</summary>
@@ -76,14 +92,16 @@ internal sealed record NodeOptions : ReplicaOptions
     public static NodeOptions Read(IConfiguration configuration)
     {
         var settings = new SettingsReader(configuration);
-        var nodes = settings.GetNodes();
         var nodeId = settings.GetString("NODE_ID") ?? "";
-        if (nodes.Count > 0 && nodes.All(node => node.Id != nodeId))
-        {
-            settings.AddError("NODE_ID", $"a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
-        }
+        var nodes = GetInitialMembers(settings, nodeId);
+        var joinUrls = settings.GetJoinUrls();
+        var publicUrl = settings.GetHttpUrl("PUBLIC_URL");
+        var peerUrl = settings.GetHttpUrl("PEER_URL");
+        var configuredUrl = nodes.FirstOrDefault(node => node.Id == nodeId)?.Address ?? peerUrl;
 
-        var followers = Math.Max(1, nodes.Count - 1);
+        // A node that joins does not know the size of its cluster yet.
+        var followers = nodes.Count == 0 ? MaxFollowers : nodes.Count - 1;
+        var minQuorum = nodes.Count > 1 ? 1 : 0;
         var defaultQuorum = Math.Min(3, followers);
         var defaultCacheMb = GetDefaultCacheMb(ContainerMemory.ReadLimitBytes());
         var backup = BackupOptions.Read(settings);
@@ -92,9 +110,13 @@ internal sealed record NodeOptions : ReplicaOptions
             NodeId = nodeId,
             Nodes = [.. nodes.Select(node => node.Id)],
             Addresses = nodes,
-            PublicUrl = settings.GetHttpUrl("PUBLIC_URL"),
-            WriteQuorum =
-                GetInteger("WRITE_QUORUM", 1, followers, defaultQuorum, "how many followers must acknowledge a write"),
+            JoinUrls = joinUrls,
+            Url = configuredUrl?.GetLeftPart(UriPartial.Authority),
+            PeerUrl = configuredUrl ?? publicUrl ?? DerivePeerUrl(settings, joinUrls),
+            PublicUrl = publicUrl,
+            PreferredLeader = GetPreferredLeader(settings, nodes),
+            WriteQuorum = GetInteger(
+                "WRITE_QUORUM", minQuorum, followers, defaultQuorum, "how many followers must acknowledge a write"),
             MinDelayMs = GetInteger("MIN_DELAY_MS", 0, MaxDurationMs, 0, "the shortest simulated lag"),
             MaxDelayMs = GetInteger("MAX_DELAY_MS", 0, MaxDurationMs, 1000, "the longest simulated lag"),
             WriteTimeout = TimeSpan.FromMilliseconds(
@@ -122,7 +144,7 @@ internal sealed record NodeOptions : ReplicaOptions
         options.ValidateCombinations(settings);
         ValidateSyntax(settings);
         settings.ThrowIfInvalid();
-        return options;
+        return options with { AdminCredentials = settings.GetAdminCredentials() };
 
         long? GetBytes(string name, int min, string description) =>
             settings.GetString(name) is null ? null : BytesPerMb * GetInteger(name, min, MaxDiskMb, min, description);
@@ -148,8 +170,65 @@ internal sealed record NodeOptions : ReplicaOptions
             : $"The simulated lag must be 0 <= minimum <= maximum < {timeoutMs:0} ms (the write timeout).";
     }
 
-    /// <summary>Returns the address that <c>NODES</c> lists for a node.</summary>
-    public Uri GetAddress(string nodeId) => Addresses.First(node => node.Id == nodeId).Address;
+    private static IReadOnlyList<NodeAddress> GetInitialMembers(SettingsReader settings, string nodeId)
+    {
+        var hasNodes = settings.GetString("NODES") is not null;
+        if (settings.GetString("JOIN") is not null)
+        {
+            if (hasNodes)
+            {
+                settings.AddError("JOIN", "unset while NODES is set: NODES creates a cluster, and JOIN joins one");
+            }
+
+            if (!NodeAddress.IsValidId(nodeId))
+            {
+                settings.AddError("NODE_ID", $"a name of {NodeAddress.IdSyntax}");
+            }
+
+            return [];
+        }
+
+        if (!hasNodes)
+        {
+            settings.AddError(
+                "NODES",
+                "a list of 1 to 9 distinct nodes, such as leader=http://leader,follower1=http://follower1. "
+                + "To join an existing cluster, set JOIN to the URL of a member instead");
+            return [];
+        }
+
+        var nodes = settings.GetNodes();
+        if (nodes.Count > 0 && nodes.All(node => node.Id != nodeId))
+        {
+            settings.AddError("NODE_ID", $"a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
+        }
+
+        return nodes;
+    }
+
+    private static Uri DerivePeerUrl(SettingsReader settings, IReadOnlyList<Uri> joinUrls)
+    {
+        var url = settings.DerivePeerUrl(joinUrls is [var first, ..] ? first.Scheme : "http", FirstDefaultPort);
+        if (url is null && joinUrls.Count > 0)
+        {
+            settings.AddError("PEER_URL", "the address at which members reach this node, such as http://node7:8000");
+        }
+
+        return url ?? new Uri($"http://localhost:{FirstDefaultPort}");
+    }
+
+    // Only the first node in NODES bootstraps a cluster, but every node can be given the same value.
+    private static string? GetPreferredLeader(SettingsReader settings, IReadOnlyList<NodeAddress> nodes)
+    {
+        var id = settings.GetString("PREFERRED_LEADER");
+        if (id is not (null or "none") && nodes.Count > 0 && nodes.All(node => node.Id != id))
+        {
+            settings.AddError(
+                "PREFERRED_LEADER", $"none or a name in NODES: {string.Join(", ", nodes.Select(node => node.Id))}");
+        }
+
+        return id == "none" ? "" : id;
+    }
 
     private static KeyspaceEventFlags GetKeyspaceEvents(SettingsReader settings)
     {
@@ -187,10 +266,10 @@ internal sealed record NodeOptions : ReplicaOptions
             settings.AddError(MinDelayMs > MaxDelayMs ? "MIN_DELAY_MS" : "MAX_DELAY_MS", $"a smaller value. {error}");
         }
 
-        var usesHttps = Addresses.Any(node => node.Id == NodeId && node.Address.Scheme == Uri.UriSchemeHttps);
-        if (usesHttps && Certificates?.LocalCertificate is null)
+        if (PeerUrl.Scheme == Uri.UriSchemeHttps && Certificates?.LocalCertificate is null)
         {
-            settings.AddError("TLS_CERT_FILE", "a PEM file with the node's certificate, because NODES uses https");
+            settings.AddError(
+                "TLS_CERT_FILE", "a PEM file with the node's certificate, because its address for peers uses https");
         }
     }
 }

@@ -35,6 +35,11 @@ internal static class AdminEndpoints
             .WithSummary("Make a node the preferred leader and transfer leadership to it")
             .RequireClusterSecret()
             .Produces<AdminInfo>();
+        app.MapDelete("/admin/handover", ClearPreferredLeaderAsync)
+            .WithSummary("Clear the preferred leader, so that leadership stays wherever it is")
+            .RequireClusterSecret()
+            .ForwardToLeader()
+            .Produces<AdminInfo>();
         app.MapPost("/admin/cut/{seconds}", Isolate)
             .WithSummary("Isolate this node from its peers for some seconds")
             .RequireClusterSecret()
@@ -85,6 +90,21 @@ internal static class AdminEndpoints
 
         var error = await loop.TransferLeadershipAsync(node, TransferTimeout);
         return error is null ? JsonResponse.Create(new AdminInfo("leads", node)) : ApiProblem.Unavailable(error);
+    }
+
+    private static async Task<IResult> ClearPreferredLeaderAsync(ReplicationLoop loop, NodeOptions options)
+    {
+        // An older release would take the empty name for that of a node.
+        if (loop.Status.IsLeader && loop.Visible.Format < ClusterConfig.MinFormatForMemberChanges)
+        {
+            return new ApiProblem(
+                StatusCodes.Status409Conflict, "The preferred leader can be cleared only once all nodes are upgraded.");
+        }
+
+        var error = await loop.UpdateSettingsAsync(static settings => settings with { PreferredLeader = "" });
+        return error is null
+            ? JsonResponse.Create(new AdminInfo("leads", options.NodeId))
+            : ApiProblem.Unavailable(error);
     }
 
     private static IResult Isolate(

@@ -16,11 +16,13 @@ internal static class MemberEndpoints
         app.MapPost("/admin/members", AddAsync)
             .WithSummary("Add a node as a learner, which becomes a voter once it has caught up")
             .RequireClusterSecret()
+            .ForwardToLeader()
             .WithJsonBody<MemberBody>()
             .Produces<MembersInfo>();
         app.MapDelete("/admin/members/{id}", RemoveAsync)
             .WithSummary("Remove a member, and wait until the removal is complete")
             .RequireClusterSecret()
+            .ForwardToLeader()
             .Produces<MembersInfo>();
     }
 
@@ -74,12 +76,10 @@ internal static class MemberEndpoints
         }
 
         // Peers accept only the scheme that they use themselves.
-        var scheme = options.Url is { } ownUrl ? new Uri(ownUrl).Scheme : null;
-        if (!Uri.TryCreate(text, UriKind.Absolute, out var url)
-            || url is not { Scheme: "http" or "https", PathAndQuery: "/", UserInfo: "", Fragment: "" }
-            || url.Scheme != (scheme ?? url.Scheme))
+        var scheme = options.PeerUrl.Scheme;
+        if (NodeAddress.ParseUrl(text) is not { PathAndQuery: "/", UserInfo: "", Fragment: "" } url
+            || url.Scheme != scheme)
         {
-            scheme ??= Uri.UriSchemeHttp;
             body.AddFieldError("url", $"must be an {scheme} address without a path, such as {scheme}://node7:8080.");
             return "";
         }

@@ -1,3 +1,4 @@
+using System.IO.Pipelines;
 using KvStore.Node.Configuration;
 using KvStore.Node.Peers;
 using KvStore.Node.Replication;
@@ -22,7 +23,8 @@ internal static class ReplicateEndpoint
     private static async Task<IResult> AcceptPeerAsync(
         HttpContext context, PeerConnectionManager peers, ReplicationLoop loop, NodeOptions options)
     {
-        var token = loop.Visible.Format >= MinFormatForPassword ? options.PeerToken : options.ClusterSecret;
+        var mayHaveOlderPeers = loop.Visible.Format < MinFormatForPassword && options.JoinUrls.Count == 0;
+        var token = mayHaveOlderPeers ? options.ClusterSecret : options.PeerToken;
         var isAuthenticated = token is null || ClusterSecret.HasBearerToken(context, token);
         context.Response.Headers.Upgrade = PeerConnectionManager.Protocol;
         context.Response.Headers.WWWAuthenticate = isAuthenticated ? default : "Bearer";
@@ -43,25 +45,28 @@ internal static class ReplicateEndpoint
         }
 
         // The handshake also rejects an unauthenticated peer, so that the reason appears in this node's status.
-        if (peers.AcceptHandshake(context, isAuthenticated, out var peer) is { } error)
+        if (await peers.AcceptAsync(context, isAuthenticated, UpgradeAsync) is { } refusal)
         {
             var status = isAuthenticated ? StatusCodes.Status409Conflict : StatusCodes.Status401Unauthorized;
-            return new ApiProblem(status, error);
+            return refusal.IsTransient ? ApiProblem.Unavailable(refusal.Reason) : new(status, refusal.Reason);
         }
 
-        if (context.Features.Get<IHttpMetricsTagsFeature>() is { } metrics)
-        {
-            // The request lasts as long as the peer is up, which would distort the request duration metrics.
-            metrics.MetricsDisabled = true;
-        }
-
-        await upgrade.UpgradeAsync();
-
-        // The replication loop polls peer sockets itself, which saves a thread switch per message.
-        context.Features.Get<SocketConnection>()?.MoveTo(peers.Poller!);
-        var transport = context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport;
-        await peers.RunConnectionAsync(peer!, transport);
         context.Abort(); // Otherwise Kestrel would wait for unsent data to drain.
         return Results.Empty;
+
+        async Task<IDuplexPipe> UpgradeAsync()
+        {
+            if (context.Features.Get<IHttpMetricsTagsFeature>() is { } metrics)
+            {
+                // The request lasts as long as the peer is up, which would distort the request duration metrics.
+                metrics.MetricsDisabled = true;
+            }
+
+            await upgrade.UpgradeAsync();
+
+            // The replication loop polls peer sockets itself, which saves a thread switch per message.
+            context.Features.Get<SocketConnection>()?.MoveTo(peers.Poller!);
+            return context.Features.GetRequiredFeature<IConnectionTransportFeature>().Transport;
+        }
     }
 }

@@ -48,6 +48,8 @@ internal sealed class PeerConnection(
     /// <summary>Whether the peer understands a <see cref="PublicationFragment"/>.</summary>
     public bool CanFragment { get; init; }
 
+    public long LastReceivedAt => Volatile.Read(ref _lastReceivedAt);
+
     public void Send(Message message)
     {
         if (_pending.WrittenCount < MaxPendingBytes) // Otherwise the message is dropped, to bound memory.
@@ -106,7 +108,7 @@ internal sealed class PeerConnection(
         {
             Volatile.Write(ref _lastReceivedAt, time.GetTimestamp());
         }
-        else if (time.GetElapsedTime(Volatile.Read(ref _lastReceivedAt)) > IdleTimeout)
+        else if (time.GetElapsedTime(LastReceivedAt) > IdleTimeout)
         {
             Abort();
         }

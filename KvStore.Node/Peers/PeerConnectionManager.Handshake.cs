@@ -1,32 +1,19 @@
+using System.IO.Pipelines;
 using System.Net;
-using System.Net.Http.Headers;
-using System.Text.Json.Nodes;
 using KvStore.Node.Replication;
 using KvStore.ServiceDefaults.Configuration;
 using Microsoft.AspNetCore.Hosting.Server.Features;
 
 namespace KvStore.Node.Peers;
 
-/// <content>
-/// Both sides of the handshake: the HTTP upgrade request and its response, in whose headers two nodes identify
-/// themselves and check that they belong to the same cluster.
-/// </content>
+/// <content>What this node tells another in the <see cref="Handshake"/>, and which nodes it lets connect.</content>
 internal sealed partial class PeerConnectionManager
 {
-    private const string FromHeader = "KvStore-From";
-    private const string ToHeader = "KvStore-To";
-    private const string NodesHeader = "KvStore-Nodes";
-    private const string ProcessHeader = "KvStore-Process";
-    private const string UrlHeader = "KvStore-Url";
-    private const string RedisHeader = "KvStore-Redis";
-    private const string FormatHeader = "KvStore-Format"; // The newest format version that the sender can read.
-    private const string WrittenFormatHeader = "KvStore-Written-Format"; // The format version of the sender's data.
-
-    // A node that is starting on a busy machine can take several seconds to respond.
-    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan LivenessPollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly string _nodeIds = string.Join(',', options.Nodes);
     private readonly string _processId = Guid.NewGuid().ToString();
+    private long _sequence;
 
     /// <summary>The URL at which Redis clients reach this node; empty if it has no Redis listener.</summary>
     /// <remarks>Redis clients are assumed to use the same host name as HTTP clients.</remarks>
@@ -34,170 +21,203 @@ internal sealed partial class PeerConnectionManager
         ? $"redis://{new Uri(GetPublicUrl()).Host}:{port}"
         : "";
 
-    /// <summary>Validates a peer's upgrade request and, if it is acceptable, sets the response headers.</summary>
+    // A node that is not in this node's configuration can be a leader that was added while this node was behind. Its
+    // certificate proves little if a public CA has issued it, so it must then know the token as well.
+    private bool TrustsUnknownHosts =>
+        options.PeerToken is not null || options.Certificates is { HasOwnCa: true } || loop.Status.ClusterId is null;
+
+    /// <summary>Decides on another node's upgrade request and, if it is accepted, serves the connection.</summary>
     /// <param name="hasSecret">Whether the request presented the peers' token, or none is required.</param>
-    /// <param name="peer">The connecting peer; null if the request names no known peer.</param>
-    /// <returns>Null if the peer is accepted; otherwise the reason, as a message for the operator.</returns>
-    public string? AcceptHandshake(HttpContext context, bool hasSecret, out RemoteNode? peer)
+    /// <param name="upgrade">Sends the response, and returns the connection.</param>
+    /// <returns>Null once an accepted connection has closed; otherwise why the request is refused.</returns>
+    public async Task<Refusal?> AcceptAsync(HttpContext context, bool hasSecret, Func<Task<IDuplexPipe>> upgrade)
     {
-        var request = context.Request.Headers;
-        peer = loop.FindPeer(request[FromHeader]);
-        var error = ValidateCertificate(context, peer) ?? ValidateHeaders(request, hasSecret, peer);
+        var request = Handshake.Read(name => context.Request.Headers[name]);
+        var member = loop.FindPeer(request.From) is { IsMember: true } known ? known : null;
+        var error = ValidateCertificate(context, request, member)
+            ?? ValidateIdentity(request, hasSecret)
+            ?? ValidateFormat(request)
+            ?? ValidateMembership(request, member);
         if (error is not null)
         {
-            // Both nodes record the error, because the operator might inspect either one.
-            if (peer is { Connection: null })
-            {
-                peer.ConnectionError = error;
-                peer.IsRefused = true;
-            }
-
-            return error;
+            member?.RecordRefusal(error); // Both nodes record it, because the operator might inspect either one.
+            return new Refusal(error);
         }
 
-        peer!.ApplyHandshake(request[UrlHeader], request[RedisHeader], ParseFormat(request[FormatHeader]));
-        peer.ConnectionError = null;
-        peer.IsRefused = false;
-        peer.ProcessId = request[ProcessHeader];
+        if (loop.PeerDirectory.FindOrAdd(request.From) is not { } peer)
+        {
+            return new Refusal($"Too many nodes are connected to {options.NodeId}.", IsTransient: true);
+        }
 
-        var response = context.Response.Headers;
-        response[UrlHeader] = GetPublicUrl();
-        response[RedisHeader] = RedisUrl;
-        response[FormatHeader] = $"{options.Format}";
-        return null;
+        var claim = new ConnectionSlot.Claim();
+        try
+        {
+            if (await ClaimSlotAsync(peer, claim, request, context.RequestAborted) is { } refusal)
+            {
+                return refusal;
+            }
+
+            foreach (var (name, value) in CreateHandshake(peer).ToHeaders())
+            {
+                context.Response.Headers[name] = value;
+            }
+
+            ApplyHandshake(peer, request, context.Connection.RemoteIpAddress);
+            await RunConnectionAsync(peer, claim, await upgrade());
+            return null;
+        }
+        finally
+        {
+            peer.Slot.Release(claim);
+        }
     }
-
-    private static int ParseFormat(string? header) =>
-        int.TryParse(header, CultureInfo.InvariantCulture, out var format) ? format : 0;
 
     private static string DescribeOutdatedNode(string nodeId) =>
         $"{nodeId} runs an older version than the others and cannot read their data format: upgrade it.";
 
-    private static async Task<string> ReadErrorAsync(HttpResponseMessage response, CancellationToken cancellationToken)
+    private async Task<Refusal?> ClaimSlotAsync(
+        RemoteNode peer, ConnectionSlot.Claim claim, Handshake request, CancellationToken aborted)
     {
-        var body = await response.Content.ReadAsStringAsync(cancellationToken);
-        return response.Content.Headers.ContentType?.MediaType == "application/problem+json"
-            ? $"{JsonNode.Parse(body)!["detail"]}"
-            : $"{(int)response.StatusCode} {response.ReasonPhrase}. Check that the address is a KvStore node.";
+        var arrivedAt = time.GetTimestamp();
+        while (true)
+        {
+            switch (peer.Slot.Accept(claim, request.ProcessId, request.Sequence, arrivedAt))
+            {
+                case ConnectionSlot.Decision.Accepted:
+                    return null;
+                case ConnectionSlot.Decision.Superseded:
+                    return new Refusal($"{options.NodeId} is connecting to {peer.Id} already.", IsTransient: true);
+                case ConnectionSlot.Decision.Duplicate:
+                    return new Refusal($"There are two nodes named {peer.Id}: stop one, or give it another NODE_ID.");
+                default:
+                    await Task.Delay(LivenessPollInterval, time, aborted);
+                    break;
+            }
+        }
     }
 
-    // With TLS, a peer's certificate must be valid for the host that NODES lists for that peer.
-    private string? ValidateCertificate(HttpContext context, RemoteNode? peer)
+    // With TLS, a node's certificate must be valid for the host at which this node would dial it. A node that has been
+    // added or has moved without this node's knowledge names that host itself.
+    private string? ValidateCertificate(HttpContext context, Handshake request, RemoteNode? member)
     {
-        if (options.GetAddress(options.NodeId).Scheme == Uri.UriSchemeHttp || peer is null)
+        if (GetOwnAddress().Scheme == Uri.UriSchemeHttp || !NodeAddress.IsValidId(request.From))
         {
             return null;
         }
 
         if (!context.Request.IsHttps)
         {
-            return $"{peer.Id} connected without TLS: NODES must use https:// on every node.";
+            return $"{request.From} connected without TLS: the address of every node must use https://.";
         }
 
-        var certificate = context.Features.Get<RemoteCertificate>();
-        return options.Certificates?.GetValidationError(certificate, peer.Id, options.GetAddress(peer.Id).Host);
+        var address = TrustsUnknownHosts && (member is null || request.CommitIndex > loop.Status.CommitIndex)
+            ? request.PeerUrl ?? member?.Address
+            : member?.Address;
+        if (address is null)
+        {
+            return $"{options.NodeId} does not know {request.From}, and cannot authenticate it: "
+                + "set CLUSTER_SECRET or TLS_CA_CERT_FILE on every node.";
+        }
+
+        return options.Certificates?.GetValidationError(
+            context.Features.Get<RemoteCertificate>(), request.From, address.Host);
     }
 
-    private string? ValidateHeaders(IHeaderDictionary request, bool hasSecret, RemoteNode? peer)
+    private string? ValidateIdentity(Handshake request, bool hasSecret)
     {
         var self = options.NodeId;
-        var from = request[FromHeader];
         if (!hasSecret)
         {
             var setting = options.ClusterSecret is null ? "CLUSTER_SECRET or REDIS_PASSWORD" : "CLUSTER_SECRET";
-            return $"{from} and {self} have different secrets: give every node the same {setting}.";
+            return $"{request.From} and {self} have different secrets: give every node the same {setting}.";
         }
 
-        var nodeIds = request[NodesHeader];
-        if (nodeIds != _nodeIds)
+        if (!NodeAddress.IsValidId(request.From))
         {
-            return $"NODES names {_nodeIds} on {self} and {nodeIds} on {from}: give every node the same list.";
+            return "The request does not name the node that sent it.";
         }
 
-        var to = request[ToHeader];
-        if (to != self || peer is null)
-        {
-            return $"{from} expected {to} at this address, but this is {self}: correct the address in NODES.";
-        }
-
-        if (ParseFormat(request[FormatHeader]) < loop.Visible.Format)
-        {
-            return DescribeOutdatedNode(peer.Id);
-        }
-
-        if (ParseFormat(request[WrittenFormatHeader]) > options.Format)
-        {
-            return DescribeOutdatedNode(self);
-        }
-
-        if (peer.Connection is not null && peer.ProcessId != request[ProcessHeader])
-        {
-            return $"There are two nodes named {from}: stop one, or give it another NODE_ID.";
-        }
-
-        return null;
+        return request.To != self || request.From == self
+            ? $"{request.From} expected {request.To} at this address, but this is {self}: correct the address."
+            : null;
     }
 
-    /// <summary>Connects to a peer and performs the handshake.</summary>
-    /// <returns>The upgraded connection.</returns>
-    /// <exception cref="HandshakeRefusedException">The two nodes are misconfigured or incompatible.</exception>
-    private async Task<Stream> ConnectAsync(RemoteNode peer)
+    private string? ValidateFormat(Handshake request)
     {
-        if (IsolationReason is { } reason)
+        if (request.Format < loop.Visible.Format)
         {
-            throw new IOException(reason);
+            return DescribeOutdatedNode(request.From);
         }
 
-        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token);
-        timeout.CancelAfter(HandshakeTimeout);
-        await ResolveAsync(peer);
-        using var request = CreateUpgradeRequest(peer);
-        var response = await _http.SendAsync(request, timeout.Token);
-        if (response.StatusCode != HttpStatusCode.SwitchingProtocols)
-        {
-            using (response)
-            {
-                var error = $"{peer.Address} refused the connection: {await ReadErrorAsync(response, timeout.Token)}";
-                var isTransient = response.StatusCode >= HttpStatusCode.InternalServerError;
-                throw isTransient ? new IOException(error) : new HandshakeRefusedException(error);
-            }
-        }
-
-        peer.ApplyHandshake(GetHeader(UrlHeader), GetHeader(RedisHeader), ParseFormat(GetHeader(FormatHeader)));
-        if (peer.Format < loop.Visible.Format)
-        {
-            // The peer's release predates format versions, so it did not refuse the connection itself.
-            response.Dispose();
-            throw new HandshakeRefusedException(DescribeOutdatedNode(peer.Id));
-        }
-
-        return await response.Content.ReadAsStreamAsync(timeout.Token);
-
-        string? GetHeader(string name) => response.Headers.TryGetValues(name, out var values) ? values.First() : null;
+        return request.WrittenFormat > options.Format ? DescribeOutdatedNode(options.NodeId) : null;
     }
 
-    private HttpRequestMessage CreateUpgradeRequest(RemoteNode peer)
+    // Raft decides what a non-member may do, because either node's configuration can be the outdated one.
+    private string? ValidateMembership(Handshake request, RemoteNode? member)
     {
-        var request = new HttpRequestMessage(HttpMethod.Get, new Uri(peer.Address, Path));
-        if (options.PeerToken is { } token)
+        var self = options.NodeId;
+        var status = loop.Status;
+        var isBootstrap = request.ClusterId is null && status.ClusterId is null;
+        var isOlderRelease = request.Format < ClusterConfig.MinFormatForMemberChanges;
+        if ((isBootstrap || isOlderRelease) && request.Nodes != _nodeIds)
         {
-            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", token);
+            return _nodeIds.Length == 0
+                ? $"{self} is waiting to join a cluster, and {request.From} has none: give both NODES or JOIN."
+                : $"NODES names {_nodeIds} on {self} and {request.Nodes} on {request.From}: "
+                    + "give every node the same list.";
         }
 
-        request.Headers.Connection.Add("Upgrade");
-        request.Headers.Upgrade.Add(ProductHeaderValue.Parse(Protocol));
-        request.Headers.Add(FromHeader, options.NodeId);
-        request.Headers.Add(ToHeader, peer.Id);
-        request.Headers.Add(NodesHeader, _nodeIds);
-        request.Headers.Add(ProcessHeader, _processId);
-        request.Headers.Add(UrlHeader, GetPublicUrl());
-        request.Headers.Add(RedisHeader, RedisUrl);
-        request.Headers.Add(FormatHeader, $"{options.Format}");
-        request.Headers.Add(WrittenFormatHeader, $"{loop.Visible.Format}");
-        return request;
+        var isAtOtherAddress = member is { WasAdded: true, Address: { } address }
+            && request.PeerUrl?.Authority != address.Authority;
+        return isAtOtherAddress && request.CommitIndex <= status.CommitIndex
+            ? $"The member {request.From} is at {member!.Address}, and not at {request.PeerUrl}. If this is a removed "
+                + "node whose ID has been reused, stop it. To move a member, remove it and add it again."
+            : null;
     }
 
-    // A wildcard listening address is useless to clients, so the node's address in NODES is advertised instead.
+    private Handshake CreateHandshake(RemoteNode peer)
+    {
+        var status = loop.Status;
+        return new Handshake
+        {
+            From = options.NodeId,
+            To = peer.Id,
+            Nodes = _nodeIds,
+            ProcessId = _processId,
+            Sequence = Interlocked.Increment(ref _sequence),
+            ClusterId = status.ClusterId,
+            CommitIndex = status.CommitIndex,
+            PublicUrl = GetPublicUrl(),
+            RedisUrl = RedisUrl,
+            PeerUrl = GetOwnAddress(),
+            ConfiguredUrl = options.Url is { } url ? new Uri(url) : null,
+            Format = options.Format,
+            WrittenFormat = loop.Visible.Format,
+            KnownIps = ips.DescribeConnected(),
+        };
+    }
+
+    private void ApplyHandshake(RemoteNode peer, Handshake handshake, IPAddress? ip)
+    {
+        var configuredUrl = handshake.ConfiguredUrl?.GetLeftPart(UriPartial.Authority);
+        peer.ApplyHandshake(handshake.PublicUrl, handshake.RedisUrl, configuredUrl, handshake.Format);
+        if (handshake.ClusterId == loop.Status.ClusterId)
+        {
+            ips.Learn(handshake.KnownIps);
+        }
+
+        peer.LastKnownIp = ip is { IsIPv4MappedToIPv6: true } ? ip.MapToIPv4() : ip;
+    }
+
+    // The address at which the other members dial this node, by the rule of PeerDirectory.
+    private Uri GetOwnAddress()
+    {
+        var self = loop.Status.Members.FirstOrDefault(member => member.NodeId == options.NodeId);
+        var isLogDecisive = self is { WasAdded: true } || options.Url is null;
+        return isLogDecisive && NodeAddress.ParseUrl(self?.Url) is { } url ? url : options.PeerUrl;
+    }
+
+    // A wildcard listening address is useless to clients, so the node's address for peers is advertised instead.
     private string GetPublicUrl()
     {
         if (options.PublicUrl is { } publicUrl)
@@ -209,11 +229,14 @@ internal sealed partial class PeerConnectionManager
         if (!Uri.TryCreate(listening, UriKind.Absolute, out var address)
             || address.Host is "0.0.0.0" or "[::]" or "+" or "*")
         {
-            address = options.GetAddress(options.NodeId);
+            address = GetOwnAddress();
         }
 
         return address.GetLeftPart(UriPartial.Authority);
     }
 
-    private sealed class HandshakeRefusedException(string message) : Exception(message);
+    /// <summary>Why an upgrade request is refused.</summary>
+    /// <param name="Reason">A message for the operator.</param>
+    /// <param name="IsTransient">Whether the same request can succeed later without any change of settings.</param>
+    public sealed record Refusal(string Reason, bool IsTransient = false);
 }

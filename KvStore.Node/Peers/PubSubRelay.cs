@@ -6,7 +6,7 @@ using KvStore.Storage;
 
 namespace KvStore.Node.Peers;
 
-/// <summary>Relays pub/sub messages to and from all other nodes, over the connections that Raft uses.</summary>
+/// <summary>Relays pub/sub messages to and from the other members, over the connections that Raft uses.</summary>
 /// <remarks>
 /// The messages bypass the Raft log and the leader. Delivery is at most once: when a buffer is full they are
 /// dropped, so that they cannot hold up replication (the Bounded Resources invariant).

@@ -1,9 +1,12 @@
 namespace KvStore.Node.Replication;
 
 /// <summary>The sending side of a connection to a peer.</summary>
-/// <remarks>Except for <see cref="Abort"/>, members must be called on the replication loop.</remarks>
+/// <remarks>Members must be called on the replication loop unless documented as thread-safe.</remarks>
 internal interface IPeerConnection
 {
+    /// <summary>The timestamp at which the peer last sent anything, including a keep-alive. Thread-safe.</summary>
+    long LastReceivedAt { get; }
+
     /// <summary>Buffers a Raft message. If the buffer is full the message is dropped, and Raft retransmits.</summary>
     void Send(Message message);
 

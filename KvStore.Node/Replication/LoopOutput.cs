@@ -1,5 +1,4 @@
 using KvStore.Node.Transport;
-using KvStore.ServiceDefaults.Configuration;
 
 namespace KvStore.Node.Replication;
 
@@ -7,7 +6,7 @@ namespace KvStore.Node.Replication;
 /// The production <see cref="IReplicaOutput"/>: sends messages over peer connections, dispatches completions to the
 /// socket threads, and runs work on a bounded number of worker threads.
 /// </summary>
-internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal signal, SocketThreads threads)
+internal sealed class LoopOutput(PeerDirectory peers, LoopSignal signal, SocketThreads threads)
     : IReplicaOutput, IDisposable
 {
     // Disk reads block thread-pool threads, and the pool must stay available for sending replies.
@@ -17,19 +16,13 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
     private readonly SemaphoreSlim _diskReads = new(MaxConcurrentDiskReads);
     private readonly SemaphoreSlim _dedicatedThreads = new(MaxDedicatedThreads);
 
-    /// <summary>The other nodes of the cluster, by node ID.</summary>
-    public Dictionary<string, RemoteNode> Peers { get; } =
-        peers.ToDictionary(node => node.Id, node => new RemoteNode(node));
+    public void SetPeers(IReadOnlyList<Member> members) => peers.SetMembers(members);
 
-    public void SetPeers(IReadOnlyList<Member> peers)
-    {
-    }
-
-    public void Send(string to, Message message) => Peers[to].Connection?.Send(message);
+    public void Send(string to, Message message) => peers.Find(to)?.Connection?.Send(message);
 
     public void Flush()
     {
-        foreach (var peer in Peers.Values)
+        foreach (var peer in peers.All)
         {
             peer.Connection?.Flush();
         }
@@ -37,14 +30,14 @@ internal sealed class LoopOutput(IEnumerable<NodeAddress> peers, LoopSignal sign
 
     public void DisconnectPeers()
     {
-        foreach (var peer in Peers.Values)
+        foreach (var peer in peers.All)
         {
             peer.Connection?.Abort();
         }
     }
 
     public string? GetHandshakeError(string peer) =>
-        Peers[peer] is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
+        peers.Find(peer) is { IsRefused: true, Connection: null } refused ? refused.ConnectionError : null;
 
     public void DispatchCompletions(CompletionBatch completions)
     {

@@ -21,7 +21,7 @@ internal sealed partial class LoopThread : IDisposable
     private readonly string _nodeId;
     private readonly Replica _replica;
     private readonly LoopSignal _signal;
-    private readonly IReadOnlyCollection<RemoteNode> _peers;
+    private readonly PeerDirectory _peers;
     private readonly TimeProvider _time;
     private readonly ITimer _watchdog;
     private readonly Thread _thread;
@@ -32,8 +32,7 @@ internal sealed partial class LoopThread : IDisposable
     private volatile bool _isStopping;
 
     /// <summary>Starts the thread and the watchdog.</summary>
-    public LoopThread(
-        string nodeId, Replica replica, LoopSignal signal, IReadOnlyCollection<RemoteNode> peers, TimeProvider time)
+    public LoopThread(string nodeId, Replica replica, LoopSignal signal, PeerDirectory peers, TimeProvider time)
     {
         _nodeId = nodeId;
         _replica = replica;
@@ -90,7 +89,7 @@ internal sealed partial class LoopThread : IDisposable
                 var wasProcessPaused = _time.GetElapsedTime(waitStartedAt) > timeout + ProcessPauseThreshold;
 
                 _iterationSeconds = -1; // The first tick comes after less than a full second, so it does not count.
-                foreach (var peer in _peers)
+                foreach (var peer in _peers.All)
                 {
                     peer.Connection?.CheckKeepAlive(wasProcessPaused);
                 }

@@ -1,48 +1,94 @@
-using KvStore.ServiceDefaults.Configuration;
+using System.Net;
 
 namespace KvStore.Node.Replication;
 
-/// <summary>A peer's addresses and the state of this node's connection to it.</summary>
-internal sealed class RemoteNode(NodeAddress node)
+/// <summary>Another node's addresses and the state of this node's connection to it.</summary>
+/// <param name="ownId">The ID of this node.</param>
+internal sealed class RemoteNode(string id, string ownId, TimeProvider time)
 {
+    // A node that is refused tries again several times a second, for as long as it runs.
+    private static readonly TimeSpan RefusalRetention = TimeSpan.FromSeconds(5);
+
     private volatile string? _publicUrl;
+    private volatile Failure? _dialFailure;
+    private volatile Failure? _refusal;
 
-    public string Id => node.Id;
+    public string Id => id;
 
-    /// <summary>The address to connect to: the one in <c>NODES</c>, as resolved by service discovery.</summary>
-    public Uri Address { get; set; } = node.Address;
+    /// <summary>Whether the node is in this node's configuration. Only members are dialed.</summary>
+    public bool IsMember { get; set; }
 
-    /// <summary>The URL for HTTP clients that the peer advertised, or its <see cref="Address"/> until then.</summary>
-    public string Url => _publicUrl ?? Address.GetLeftPart(UriPartial.Authority);
+    /// <inheritdoc cref="Member.WasAdded"/>
+    public bool WasAdded { get; set; }
 
-    /// <summary>The URL for Redis clients that the peer advertised; null if it advertised none.</summary>
+    /// <summary>The address to dial, which can be a service discovery name; null if none is known.</summary>
+    public Uri? Address { get; set; }
+
+    /// <summary><see cref="Address"/> as resolved by service discovery; null until it has been dialed.</summary>
+    public Uri? ResolvedAddress { get; set; }
+
+    /// <summary>The IP address at which the node was last seen, by this node or another; null if unknown.</summary>
+    public IPAddress? LastKnownIp { get; set; }
+
+    /// <summary>The URL for HTTP clients that the node advertised, or its address until then.</summary>
+    public string Url => _publicUrl ?? (ResolvedAddress ?? Address)?.GetLeftPart(UriPartial.Authority) ?? "";
+
+    /// <summary>The URL for Redis clients that the node advertised; null if it advertised none.</summary>
     public Uri? RedisUrl { get; private set; }
 
-    /// <summary>The newest format version that the peer can read; 0 for release 1.0, which does not send it.</summary>
+    /// <summary>The newest format version that the node can read; 0 for release 1.0, which does not send it.</summary>
     public int Format { get; private set; }
 
-    /// <summary>Why the last connection attempt failed; null if it succeeded or none has been made.</summary>
-    public string? ConnectionError { get; set; }
+    /// <summary>The address that the node's own settings give it; null if they give none.</summary>
+    public string? ConfiguredUrl { get; private set; }
+
+    /// <summary>Why the last attempt to connect failed, in either direction; null if none has failed.</summary>
+    public string? ConnectionError => CurrentFailure?.Message;
 
     /// <summary>
-    /// Whether <see cref="ConnectionError"/> is a configuration error, which starting the peer does not resolve.
+    /// Whether <see cref="ConnectionError"/> is a configuration error, which starting the node does not resolve.
     /// </summary>
-    public bool IsRefused { get; set; }
+    public bool IsRefused => CurrentFailure is { IsRefusal: true };
 
-    /// <summary>Whether the peer has been connected at any time since this node started.</summary>
+    /// <summary>Whether the node has been connected at any time since this node started.</summary>
     public bool WasConnected { get; set; }
 
-    /// <summary>The random ID of the process that connected. It detects two processes with one node ID.</summary>
-    public string? ProcessId { get; set; }
+    /// <summary>Selects one connection among the attempts of both nodes.</summary>
+    public ConnectionSlot Slot { get; } = new(hasPriority: string.CompareOrdinal(ownId, id) < 0, time);
 
     /// <summary>The current connection, or null. Only the replication loop sets it and sends on it.</summary>
     public IPeerConnection? Connection { get; set; }
 
-    /// <summary>Stores what the peer advertised in the connection handshake.</summary>
-    public void ApplyHandshake(string? publicUrl, string? redisUrl, int format)
+    // Both directions fail over and over, so a fixed precedence keeps the message from alternating.
+    private Failure? CurrentFailure => (_dialFailure, _refusal) switch
+    {
+        ({ IsRefusal: true } dialFailure, _) => dialFailure,
+        (_, { } refusal) when time.GetElapsedTime(refusal.Timestamp) < RefusalRetention => refusal,
+        var (dialFailure, _) => dialFailure,
+    };
+
+    /// <summary>Stores what the node advertised in a successful handshake, and clears the errors.</summary>
+    public void ApplyHandshake(string? publicUrl, string? redisUrl, string? configuredUrl, int format)
     {
         Format = format;
         _publicUrl = publicUrl ?? _publicUrl;
         RedisUrl = Uri.TryCreate(redisUrl, UriKind.Absolute, out var url) ? url : null;
+        ConfiguredUrl = configuredUrl;
+        _dialFailure = null;
+        _refusal = null;
     }
+
+    /// <summary>Records why this node failed to dial the node.</summary>
+    /// <returns>Whether the previous attempt ended differently.</returns>
+    public bool RecordDialFailure(string message, bool isRefusal)
+    {
+        var isNew = _dialFailure?.Message != message;
+        _dialFailure = new Failure(message, isRefusal, time.GetTimestamp());
+        return isNew;
+    }
+
+    /// <summary>Records why this node refused the node's request to connect.</summary>
+    public void RecordRefusal(string message) => _refusal = new Failure(message, IsRefusal: true, time.GetTimestamp());
+
+    private sealed record Failure(string Message, bool IsRefusal, long Timestamp);
 }

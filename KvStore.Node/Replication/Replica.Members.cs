@@ -5,10 +5,14 @@ internal sealed partial class Replica
 {
     private IReadOnlyList<Member>? _peerMembers; // The list that the output was last given.
     private volatile MemberStatus _memberStatus;
+    private volatile string? _joinProblem;
     private bool _hasRejoined;
 
     /// <summary>Whether this node is part of its cluster. Thread-safe.</summary>
     public MemberStatus MemberStatus => _memberStatus;
+
+    /// <summary>What <c>JOIN</c> is waiting for, for the status of a node without a cluster. Thread-safe.</summary>
+    public string? JoinProblem { set => _joinProblem = value; }
 
     private string? DescribeMemberStatus() => _memberStatus switch
     {

@@ -95,7 +95,7 @@ internal sealed partial class Replica
         }
 
         _loggedExclusion = exclusion;
-        exclusion ??= DescribeMemberStatus();
+        exclusion ??= (_raft.ClusterId.Length == 0 ? _joinProblem : null) ?? DescribeMemberStatus();
         return new ReplicaStatus(
             NodeId: _options.NodeId,
             Role: RoleNames[(int)_raft.Role],

@@ -38,12 +38,13 @@ internal sealed partial class ReplicationLoop : IDisposable
         var signal = new LoopSignal(Poller);
         _time = time;
         Alarms = new Alarms(time, logger);
-        _output = new LoopOutput(options.Addresses.Where(node => node.Id != options.NodeId), signal, threads);
+        PeerDirectory = new PeerDirectory(options.NodeId, options.Addresses, time);
+        _output = new LoopOutput(PeerDirectory, signal, threads);
         (_store, _replica) = supervisor.Open(options, Random.Shared, logger, CreateReplica);
         _replica.OnFsync = metrics.RecordFsync;
         using (ExecutionContext.SuppressFlow())
         {
-            _thread = new LoopThread(options.NodeId, _replica, signal, Peers, time);
+            _thread = new LoopThread(options.NodeId, _replica, signal, PeerDirectory, time);
             _maintenance = Task.Run(RunMaintenanceAsync);
         }
 
@@ -73,8 +74,11 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <summary>The replica, for code that also runs in the simulation. Use only its thread-safe members.</summary>
     public Replica Replica => _replica;
 
-    /// <summary>The other nodes of the cluster, in the order of <c>NODES</c>.</summary>
-    public IReadOnlyCollection<RemoteNode> Peers => _output.Peers.Values;
+    /// <summary>The other nodes that this node knows, members or not.</summary>
+    public PeerDirectory PeerDirectory { get; }
+
+    /// <inheritdoc cref="PeerDirectory.Members"/>
+    public IReadOnlyList<RemoteNode> Peers => PeerDirectory.Members;
 
     /// <summary>The poller on which the loop reads peer sockets; null when the runtime's sockets are used.</summary>
     public Poller? Poller { get; }
@@ -141,8 +145,8 @@ internal sealed partial class ReplicationLoop : IDisposable
     /// <summary>Gets an up-to-date status from the loop, for a caller that must observe its own change.</summary>
     public Task<ReplicaStatus> ReadStatusAsync() => QueryAsync(static replica => replica.RefreshStatus());
 
-    /// <summary>Returns the peer with a node ID; null for this node's own ID and for an unknown one.</summary>
-    public RemoteNode? FindPeer(string? id) => id is null ? null : _output.Peers.GetValueOrDefault(id);
+    /// <inheritdoc cref="PeerDirectory.Find"/>
+    public RemoteNode? FindPeer(string? id) => PeerDirectory.Find(id);
 
     /// <summary>Returns the time that has passed since a <see cref="Timestamp"/>.</summary>
     public TimeSpan ElapsedSince(long timestamp) => _time.GetElapsedTime(timestamp);
@@ -229,23 +233,9 @@ internal sealed partial class ReplicationLoop : IDisposable
     }
 
     /// <summary>Registers a new connection to a peer, and aborts the one that it replaces.</summary>
-    public void OnPeerConnected(RemoteNode peer, IPeerConnection connection) => Post(replica =>
-    {
-        if (replica.Failure is not null)
-        {
-            connection.Abort(); // The handshake began before the replica halted.
-        }
-
-        if (peer.Connection is { } previous)
-        {
-            previous.Abort();
-            replica.SetConnected(peer.Id, false);
-        }
-
-        peer.Connection = connection;
-        peer.WasConnected = true;
-        replica.SetConnected(peer.Id, true, peer.Format);
-    });
+    /// <param name="replaced">Canceled once a newer connection has won, which might be registered already.</param>
+    public void OnPeerConnected(RemoteNode peer, IPeerConnection connection, CancellationToken replaced) =>
+        Post(replica => Register(replica, peer, connection, replaced));
 
     /// <summary>Unregisters a closed connection, unless a newer one has already replaced it.</summary>
     public void OnPeerDisconnected(RemoteNode peer, IPeerConnection connection) => Post(replica =>
@@ -287,6 +277,30 @@ internal sealed partial class ReplicationLoop : IDisposable
         _output.Dispose();
         _replica.CloseSnapshots();
         _store.Dispose();
+    }
+
+    private static void Register(
+        Replica replica, RemoteNode peer, IPeerConnection connection, CancellationToken replaced)
+    {
+        if (replaced.IsCancellationRequested)
+        {
+            return;
+        }
+
+        if (replica.Failure is not null)
+        {
+            connection.Abort(); // The handshake began before the replica halted.
+        }
+
+        if (peer.Connection is { } previous)
+        {
+            previous.Abort();
+            replica.SetConnected(peer.Id, false);
+        }
+
+        peer.Connection = connection;
+        peer.WasConnected = true;
+        replica.SetConnected(peer.Id, true, peer.Format, peer.ConfiguredUrl);
     }
 
     /// <summary>Starts an operation on the loop that can complete in a later iteration.</summary>

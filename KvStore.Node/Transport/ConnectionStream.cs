@@ -29,6 +29,8 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
         set => throw new NotSupportedException();
     }
 
+    private EndPoint? RemoteEndPoint => connection.RemoteEndPoint;
+
     /// <summary>Opens a TCP connection to a peer.</summary>
     /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
     public static async ValueTask<Stream> ConnectAsync(
@@ -59,6 +61,13 @@ internal sealed class ConnectionStream(ConnectionContext connection) : Stream
             cancellationToken.ThrowIfCancellationRequested();
             throw;
         }
+    }
+
+    /// <summary>Returns the IP address at the other end of a stream from <see cref="ConnectAsync"/>.</summary>
+    public static IPAddress? GetRemoteIp(Stream stream)
+    {
+        var endpoint = (stream as NetworkStream)?.Socket.RemoteEndPoint ?? (stream as ConnectionStream)?.RemoteEndPoint;
+        return (endpoint as IPEndPoint)?.Address;
     }
 
     /// <summary>Makes the pending read and write complete. Unlike disposing, this is thread-safe.</summary>

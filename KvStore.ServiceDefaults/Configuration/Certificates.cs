@@ -48,6 +48,9 @@ public sealed class Certificates
     /// <summary>The certificate that this service presents, or null if it has none.</summary>
     public SslStreamCertificateContext? LocalCertificate => GetCurrent().LocalCertificate;
 
+    /// <summary>Whether only the CAs in a configured file are trusted, instead of the system's trust store.</summary>
+    public bool HasOwnCa => _caFile is not null;
+
     /// <summary>
     /// Loads the files named by <c>TLS_CERT_FILE</c>, <c>TLS_KEY_FILE</c> and <c>TLS_CA_CERT_FILE</c>.
     /// </summary>

@@ -14,4 +14,8 @@ public sealed record NodeAddress(string Id, Uri Address)
     /// <summary>Returns whether a text can be a node ID, which appears unescaped in HTTP headers and URLs.</summary>
     public static bool IsValidId(string id) => id is { Length: > 0 and <= MaxIdLength } and not ("." or "..")
         && id.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
+
+    /// <summary>Parses a node's address. Returns null unless the text is an absolute http or https URL.</summary>
+    public static Uri? ParseUrl(string? text) =>
+        Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https" ? url : null;
 }

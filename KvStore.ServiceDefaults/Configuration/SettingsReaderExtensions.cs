@@ -5,7 +5,7 @@ namespace KvStore.ServiceDefaults.Configuration;
 /// <summary>Reads the settings that describe the cluster to every service: its nodes and its secret.</summary>
 public static class SettingsReaderExtensions
 {
-    private const int MinNodes = 2;
+    private const int MinNodes = 1;
     private const int MaxNodes = 9;
 
     /// <summary>Reads <c>NODES</c>, a comma-separated list of <c>id=url</c> entries.</summary>
@@ -77,15 +77,10 @@ public static class SettingsReaderExtensions
             : null;
     }
 
-    private static NodeAddress? ParseNode(string entry)
-    {
-        if (entry.Split('=', 2, StringSplitOptions.TrimEntries) is not [var id, var url] || !NodeAddress.IsValidId(id))
-        {
-            return null;
-        }
-
-        return Uri.TryCreate(url, UriKind.Absolute, out var address) && address.Scheme is "http" or "https"
+    private static NodeAddress? ParseNode(string entry) =>
+        entry.Split('=', 2, StringSplitOptions.TrimEntries) is [var id, var url]
+        && NodeAddress.IsValidId(id)
+        && NodeAddress.ParseUrl(url) is { } address
             ? new NodeAddress(id, address)
             : null;
-    }
 }

@@ -63,19 +63,28 @@ public sealed class MembershipTests
     }
 
     [Fact]
-    public async Task A_node_with_a_different_node_list_or_secret_is_refused_and_both_sides_report_why()
+    public async Task A_node_with_a_different_secret_is_refused_and_both_sides_report_why()
     {
-        await using var cluster = await TestCluster.StartAsync(new TestCluster { Secret = "right" });
-        await Task.WhenAll(cluster.StopNodeAsync("follower4"), cluster.StopNodeAsync("follower5"));
+        await using var cluster = await TestCluster.StartAsync(new TestCluster { Size = 3, Secret = "right" });
+        await cluster.StopNodeAsync("follower2");
 
-        var otherNodeList = $"leader={cluster.Leader.Url},follower5={cluster.FollowerUrls[4]}";
-        var wrongSecret = await cluster.StartNodeAsync("follower4", new() { ["CLUSTER_SECRET"] = "wrong" });
-        var wrongList = await cluster.StartNodeAsync("follower5", new() { ["NODES"] = otherNodeList }, wipeData: true);
+        var wrongSecret = await cluster.StartNodeAsync("follower2", new() { ["CLUSTER_SECRET"] = "wrong" });
 
         await cluster.WaitForFollowerCauseAsync(wrongSecret.Id, "CLUSTER_SECRET");
         await WaitUntilUnhealthyAsync(wrongSecret, "CLUSTER_SECRET");
-        await cluster.WaitForFollowerCauseAsync(wrongList.Id, "NODES names");
-        await WaitUntilUnhealthyAsync(wrongList, "NODES names");
+    }
+
+    [Fact]
+    public async Task Nodes_with_different_node_lists_do_not_bootstrap_and_both_report_why()
+    {
+        await using var cluster = new TestCluster { Size = 2 };
+        var reversed = string.Join(',', cluster.NodesSetting.Split(',').Reverse());
+
+        var first = await cluster.StartNodeAsync("leader");
+        var second = await cluster.StartNodeAsync("follower1", new() { ["NODES"] = reversed });
+
+        await WaitUntilUnhealthyAsync(first, "NODES names");
+        await WaitUntilUnhealthyAsync(second, "NODES names");
     }
 
     [Fact]
@@ -93,10 +102,6 @@ public sealed class MembershipTests
     private static Task<TestCluster> StartThreeNodesAsync() =>
         TestCluster.StartAsync(new TestCluster { Size = 3, Settings = new() { ["WRITE_QUORUM"] = "1" } });
 
-    private static Task<ApiResponse> WaitUntilUnhealthyAsync(TestNode node, string reason) => Eventually.WaitForAsync(
-        () => node.Client.FetchAsync("/health"),
-        health => health.Status == HttpStatusCode.ServiceUnavailable
-            && health.Text.Contains(reason, StringComparison.Ordinal),
-        health => health.Text,
-        $"{node.Id} to be unhealthy because of '{reason}'");
+    private static Task WaitUntilUnhealthyAsync(TestNode node, string reason) =>
+        node.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, reason);
 }

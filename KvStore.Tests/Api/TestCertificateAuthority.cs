@@ -39,20 +39,27 @@ internal sealed class TestCertificateAuthority : IDisposable
     /// <summary>Issues a certificate, and returns the environment variables that make a node use it.</summary>
     /// <param name="address">The IP address that the certificate is valid for.</param>
     /// <param name="notAfter">The expiry time; 30 days from now by default.</param>
-    public Dictionary<string, string> IssueNodeSettings(string address, DateTimeOffset? notAfter = null)
+    /// <param name="hostName">A host name for which the certificate is valid as well.</param>
+    public Dictionary<string, string> IssueNodeSettings(
+        string address, DateTimeOffset? notAfter = null, string? hostName = null)
     {
         var file = Path.Combine(_directory.FullName, $"{Guid.NewGuid():N}.pem");
-        WriteCertificate(file, address, notAfter);
+        WriteCertificate(file, address, notAfter, hostName);
         return new() { ["TLS_CERT_FILE"] = file, ["TLS_CA_CERT_FILE"] = CaCertificateFile };
     }
 
     /// <summary>Issues a certificate, and writes it to one file together with its chain and private key.</summary>
-    public void WriteCertificate(string file, string address, DateTimeOffset? notAfter = null)
+    public void WriteCertificate(string file, string address, DateTimeOffset? notAfter = null, string? hostName = null)
     {
         using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         var request = new CertificateRequest("CN=node", key, HashAlgorithmName.SHA256);
         var names = new SubjectAlternativeNameBuilder();
         names.AddIpAddress(IPAddress.Parse(address));
+        if (hostName is not null)
+        {
+            names.AddDnsName(hostName);
+        }
+
         request.CertificateExtensions.Add(names.Build());
 
         var now = DateTimeOffset.UtcNow;

@@ -10,7 +10,7 @@ namespace KvStore.Tests.Api;
 /// nodes are named <c>leader</c>, <c>follower1</c>, <c>follower2</c> and so on. By default there are six, with a write
 /// quorum of 3 and no cluster secret.
 /// </summary>
-public sealed class TestCluster : IAsyncLifetime
+public sealed partial class TestCluster : IAsyncLifetime
 {
     private const string LeaderId = "leader";
 
@@ -18,10 +18,11 @@ public sealed class TestCluster : IAsyncLifetime
     private readonly ConcurrentDictionary<string, int> _httpPorts = [];
     private readonly ConcurrentDictionary<string, int> _redisPorts = [];
     private readonly ConcurrentDictionary<string, TestNode> _running = [];
+    private readonly ConcurrentDictionary<string, string> _joinUrls = [];
 
     /// <summary>
-    /// The number of nodes. Two suffice for most tests. Commit and failover tests need at least three, because the
-    /// leader of two nodes commits without its follower.
+    /// The number of initial nodes. Two suffice for most tests. Commit and failover tests need at least three, because
+    /// the leader of two nodes commits without its follower.
     /// </summary>
     public int Size { get; init; } = 6;
 
@@ -53,9 +54,12 @@ public sealed class TestCluster : IAsyncLifetime
     public IReadOnlyList<string> FollowerUrls => [.. NodeIds.Skip(1).Select(GetUrl)];
 
     /// <summary>The value of <c>NODES</c>.</summary>
-    public string NodesSetting => string.Join(',', NodeIds.Select(id => $"{id}={GetUrl(id)}"));
+    public string NodesSetting => string.Join(',', InitialIds.Select(id => $"{id}={GetUrl(id)}"));
 
-    private IEnumerable<string> NodeIds => Enumerable.Range(1, Size - 1).Select(i => $"follower{i}").Prepend(LeaderId);
+    private IEnumerable<string> NodeIds => InitialIds.Concat(_joinedIds);
+
+    private IEnumerable<string> InitialIds =>
+        Enumerable.Range(1, Size - 1).Select(i => $"follower{i}").Prepend(LeaderId);
 
     /// <summary>Initializes a cluster that is not an xunit fixture, and disposes it if that fails.</summary>
     public static async Task<TestCluster> StartAsync(TestCluster cluster)
@@ -97,8 +101,14 @@ public sealed class TestCluster : IAsyncLifetime
             Directory.Delete(GetDataDirectory(id), recursive: true);
         }
 
-        KeyValuePair<string, string>[] settings =
-            [new("REDIS_PORT", $"{GetRedisPort(id)}"), .. GetSettings(GetDataDirectory(id)), .. overrides ?? []];
+        List<KeyValuePair<string, string>> settings =
+            [new("REDIS_PORT", $"{GetRedisPort(id)}"), .. GetSettings(GetDataDirectory(id))];
+        if (_joinUrls.TryGetValue(id, out var joinUrl))
+        {
+            settings.AddRange([new("NODES", ""), new("JOIN", joinUrl)]);
+        }
+
+        settings.AddRange(overrides ?? []);
         var node = await TestNode.StartAsync(id, GetUrl(id), settings, id == LeaderId ? ConfigureLeaderServices : null);
         _running[id] = node;
         return node;
@@ -236,11 +246,19 @@ public sealed class TestCluster : IAsyncLifetime
     /// <summary>Returns a node's data directory, which may not exist yet.</summary>
     public string GetDataDirectory(string id) => Path.Combine(_directory.FullName, id);
 
+    /// <summary>Returns the URL of a node, whether or not it is running.</summary>
+    public string GetUrl(string id) => $"{Scheme}://127.0.0.1:{_httpPorts.GetOrAdd(id, _ => FreePort.Next())}";
+
     public int GetRedisPort(string id) => _redisPorts.GetOrAdd(id, _ => FreePort.Next());
 
     /// <summary>Posts to <see cref="Leader"/> with the cluster secret, if there is one.</summary>
-    internal Task<ApiResponse> PostAdminAsync(string path, object? body = null) => Client.RequestAsync(
-        HttpMethod.Post, path, body is null ? null : JsonContent.Create(body), Secret.Length > 0 ? Secret : null);
+    internal Task<ApiResponse> PostAdminAsync(string path, object? body = null) =>
+        SendAdminAsync(Leader, HttpMethod.Post, path, body);
+
+    /// <summary>Sends a request to a node with the cluster secret, if there is one.</summary>
+    internal Task<ApiResponse> SendAdminAsync(TestNode node, HttpMethod method, string path, object? body = null) =>
+        node.Client.RequestAsync(
+            method, path, body is null ? null : JsonContent.Create(body), Secret.Length > 0 ? Secret : null);
 
     private static Task<JsonElement> WaitForReplicationStatusAsync(
         TestNode node, Func<JsonElement, bool> isExpected, string description) =>
@@ -258,8 +276,6 @@ public sealed class TestCluster : IAsyncLifetime
 
     private IEnumerable<JsonElement> GetRunningPeers(JsonElement status, string property) =>
         status.GetArray(property).Where(peer => _running.ContainsKey(peer.GetString("id")));
-
-    private string GetUrl(string id) => $"{Scheme}://127.0.0.1:{_httpPorts.GetOrAdd(id, _ => FreePort.Next())}";
 
     private KeyValuePair<string, string>[] GetSettings(string dataDirectory) =>
     [

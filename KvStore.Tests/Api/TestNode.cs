@@ -1,3 +1,4 @@
+using System.Net;
 using KvStore.Node;
 using KvStore.Node.Replication;
 using Microsoft.AspNetCore.Builder;
@@ -20,6 +21,10 @@ public sealed class TestNode : IAsyncDisposable
     {
         ["environment"] = "Production",
         ["Logging:LogLevel:Default"] = "None",
+        ["NODES"] = "",
+        ["JOIN"] = "",
+        ["PEER_URL"] = "",
+        ["PREFERRED_LEADER"] = "",
         ["PUBLIC_URL"] = "",
         ["WRITE_QUORUM"] = "",
         ["MIN_DELAY_MS"] = "0",
@@ -114,6 +119,13 @@ public sealed class TestNode : IAsyncDisposable
             throw;
         }
     }
+
+    /// <summary>Waits until <c>/health</c> has a status code, and its body contains some text.</summary>
+    public Task WaitForHealthAsync(HttpStatusCode status, string text = "") => Eventually.WaitForAsync(
+        () => Client.FetchAsync("/health"),
+        health => health.Status == status && health.Text.Contains(text, StringComparison.Ordinal),
+        health => health.Text,
+        $"the health of {Id} to be {(int)status} with '{text}'");
 
     /// <summary>Raises <c>ApplicationStopping</c>, as SIGTERM does, but leaves the node listening.</summary>
     public void BeginShutdown() => Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();

@@ -53,8 +53,9 @@ public sealed class TlsTests : IDisposable
         using var intermediate = new TestCertificateAuthority("intermediate authority", root: _authority);
         await using var cluster = CreateCluster(size: 2);
 
-        // The node that is listed first in NODES opens the connection, so it is the TLS client.
-        await cluster.StartNodeAsync("follower1");
+        // follower1 cannot dial the leader, which is therefore the TLS client.
+        var nodes = $"leader=https://{Host}:{FreePort.Next()},follower1={cluster.GetUrl("follower1")}";
+        await cluster.StartNodeAsync("follower1", new() { ["NODES"] = nodes });
         await cluster.StartNodeAsync("leader", intermediate.IssueNodeSettings(Host));
 
         await cluster.WaitUntilHealthyAsync();

@@ -17,7 +17,6 @@ public sealed class NodeOptionsTests
 
         Assert.Equal(["leader", "follower1", "follower2"], options.Nodes);
         Assert.Equal(new Uri("http://follower1:8001"), options.Addresses[1].Address);
-        Assert.Equal(2, options.FollowerCount);
         Assert.Equal(2, options.WriteQuorum); // The default of 3 is capped at the number of followers.
         Assert.Equal(0, options.MinDelayMs);
         Assert.Equal(1000, options.MaxDelayMs);
@@ -49,7 +48,6 @@ public sealed class NodeOptionsTests
 
     [Theory]
     [InlineData("")]
-    [InlineData("leader=http://leader")]
     [InlineData("leader=http://a,leader=http://b")]
     [InlineData("leader=http://a,follower1=http://a")]
     [InlineData("leader=http://a,follower1")]
@@ -60,7 +58,7 @@ public sealed class NodeOptionsTests
         "leader=http://a,b=http://b,c=http://c,d=http://d,e=http://e,"
         + "f=http://f,g=http://g,h=http://h,i=http://i,j=http://j")]
     public void An_invalid_node_list_is_rejected(string nodes) => Assert.StartsWith(
-        $"NODES is '{nodes}', but must be a list of 2 to 9 distinct nodes, such as leader=",
+        $"NODES is '{nodes}', but must be a list of 1 to 9 distinct nodes, such as leader=",
         Assert.Single(ReadErrors(("NODE_ID", "leader"), ("NODES", nodes))), StringComparison.Ordinal);
 
     [Theory]
@@ -74,6 +72,8 @@ public sealed class NodeOptionsTests
     [InlineData("CACHE_SIZE_MB", "15")]
     [InlineData("CACHE_SIZE_MB", "1G")]
     [InlineData("SOCKETS", "epoll")]
+    [InlineData("PREFERRED_LEADER", "follower9")]
+    [InlineData("WRITE_QUORUM", "0")]
     [InlineData("DATA_DIR", "\"/data\"")]
     [InlineData("urls", "\"http://localhost:8000\"")]
     public void An_invalid_value_is_rejected(string name, string value) => Assert.StartsWith(
@@ -88,6 +88,51 @@ public sealed class NodeOptionsTests
         "CLUSTER_SECRET is '***', but must be ",
         Assert.Single(ReadErrors(("NODE_ID", "leader"), ("NODES", ThreeNodes), ("CLUSTER_SECRET", secret))),
         StringComparison.Ordinal);
+
+    [Fact]
+    public void A_single_node_has_a_write_quorum_of_zero()
+    {
+        (string, string)[] single = [("NODE_ID", "dev"), ("NODES", "dev=http://localhost:8000")];
+
+        Assert.Equal(0, Read(single).WriteQuorum);
+        var error = Assert.Single(ReadErrors([.. single, ("WRITE_QUORUM", "1")]));
+        Assert.StartsWith("WRITE_QUORUM is '1'", error, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("http://peer:1/", "http://public:2", "http://10.0.0.7:3", "http://peer:1")]
+    [InlineData("", "http://public:2", "http://10.0.0.7:3", "http://public:2")]
+    [InlineData("", "", "https://10.0.0.7:4;http://10.0.0.7:3", "http://10.0.0.7:3")]
+    [InlineData("", "", "http://+:3", "http://HOST:3")]
+    [InlineData("", "", "", "http://localhost:8000")]
+    public void A_joining_node_derives_its_address(string peerUrl, string publicUrl, string urls, string expected)
+    {
+        var options = Read(
+            ("NODE_ID", "new"), ("JOIN", "http://a:8000, http://b:8000"),
+            ("PEER_URL", peerUrl), ("PUBLIC_URL", publicUrl), ("urls", urls));
+
+        Assert.Empty(options.Nodes);
+        Assert.Equal([new Uri("http://a:8000"), new Uri("http://b:8000")], options.JoinUrls);
+        Assert.Equal(
+            new Uri(expected.Replace("HOST", System.Net.Dns.GetHostName(), StringComparison.Ordinal)), options.PeerUrl);
+    }
+
+    [Theory]
+    [InlineData("JOIN", "leader:8000", "JOIN")]
+    [InlineData("JOIN", "leader=http://leader", "JOIN")]
+    [InlineData("NODES", ThreeNodes, "JOIN")]
+    [InlineData("NODE_ID", "", "NODE_ID")]
+    [InlineData("PEER_URL", "node7", "PEER_URL")]
+    [InlineData("PEER_URL", "https://node7", "TLS_CERT_FILE")]
+    [InlineData("urls", "http://127.0.0.1:0", "PEER_URL")]
+    public void An_invalid_setting_of_a_joining_node_is_rejected(string name, string value, string reported)
+    {
+        var variables = new Dictionary<string, string> { ["NODE_ID"] = "new", ["JOIN"] = "http://a", [name] = value };
+
+        var error = Assert.Single(ReadErrors([.. variables.Select(variable => (variable.Key, variable.Value))]));
+
+        Assert.StartsWith($"{reported} is '", error, StringComparison.Ordinal);
+    }
 
     private static IEnumerable<string> ReadErrors(params (string Name, string Value)[] variables) =>
         Assert.Throws<OptionsValidationException>(() => Read(variables)).Failures;

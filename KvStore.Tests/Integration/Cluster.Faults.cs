@@ -38,9 +38,9 @@ public sealed partial class Cluster
     /// <summary>Breaks every link between a node and its peers.</summary>
     internal void Isolate(string node, LinkFault fault)
     {
-        foreach (var link in _links.Where(link => link.Key.From == node || link.Key.To == node))
+        foreach (var link in _links.Where(link => link.Connects(node)))
         {
-            link.Value.Break(fault);
+            link.Break(fault);
         }
     }
 
@@ -48,8 +48,8 @@ public sealed partial class Cluster
     internal IReadOnlyCollection<string> BreakRandomLinks(Random random)
     {
         var broken = _links.Where(_ => random.Next(3) == 0).ToList();
-        broken.ForEach(link => link.Value.Break(random.GetItems(Enum.GetValues<LinkFault>(), 1)[0]));
-        return [.. broken.Select(link => $"{link.Key.From}-{link.Key.To}")];
+        broken.ForEach(link => link.Break(random.GetItems(Enum.GetValues<LinkFault>(), 1)[0]));
+        return [.. broken.Select(link => $"{link}")];
     }
 
     /// <summary>Restarts every node with its own <see cref="FakeWallClock"/>, unless it already has one.</summary>

@@ -13,6 +13,8 @@ public sealed partial class Cluster : IClusterEndpoints
     private readonly TestCertificateAuthority? _certificates; // Null when TLS is off.
     private readonly Dictionary<string, Uri> _tlsAddresses = [];
 
+    private string Scheme => _certificates is null ? Uri.UriSchemeHttp : Uri.UriSchemeHttps;
+
     /// <inheritdoc />
     public HttpClient CreateClient(TimeSpan timeout) =>
         new(new SocketsHttpHandler { UseProxy = false, SslOptions = CreateTlsOptions() }) { Timeout = timeout };
@@ -69,19 +71,12 @@ public sealed partial class Cluster : IClusterEndpoints
         var id = node.Resource.Id;
         var address = $"https://{TlsHost}:{FreePort.Next()}";
         _tlsAddresses[id] = new Uri(address);
-        foreach (var (name, value) in _certificates.IssueNodeSettings(TlsHost))
+        foreach (var (name, value) in _certificates.IssueNodeSettings(TlsHost, hostName: GetLinkedHost(id)))
         {
             node.WithEnvironment(name, value);
         }
 
         node.WithEnvironment("PUBLIC_URL", address)
-            .WithEnvironment("ASPNETCORE_URLS", $"{node.Resource.HttpEndpoint};{address}")
-            .WithEnvironment("NODES", () => string.Join(',', Nodes.Select(FormatPeer)));
-
-        string FormatPeer(string peer)
-        {
-            var target = _links.TryGetValue((id, peer), out var link) ? new Uri(link.Address) : _tlsAddresses[peer];
-            return $"{peer}=https://{target.Authority}";
-        }
+            .WithEnvironment("ASPNETCORE_URLS", $"{node.Resource.HttpEndpoint};{address}");
     }
 }

@@ -28,7 +28,7 @@ public sealed partial class Cluster : IAsyncDisposable
         ["leader", "follower1", "follower2", "follower3", "follower4", "follower5"];
 
     private readonly string _dataPath = Directory.CreateTempSubdirectory("kvstore-integration-").FullName;
-    private readonly Dictionary<(string From, string To), TcpLink> _links = [];
+    private readonly List<PairLink> _links;
     private readonly HashSet<string> _down = [];
     private DistributedApplication? _app;
     private OtlpReceiver? _telemetry;
@@ -37,6 +37,8 @@ public sealed partial class Cluster : IAsyncDisposable
     {
         _certificates = useTls ? new TestCertificateAuthority("crash rounds") : null;
         _client = CreateClient(TimeSpan.FromSeconds(60));
+        _links = [.. Nodes.SelectMany(
+            (first, index) => Nodes.Skip(index + 1).Select(second => new PairLink(first, second, GetHttpAddress)))];
     }
 
     /// <summary>The leader as of the last <see cref="WaitForStableLeaderAsync"/>.</summary>
@@ -101,7 +103,7 @@ public sealed partial class Cluster : IAsyncDisposable
 
         // Reset the clocks before starting nodes: after a full outage, cluster time resumes from most nodes' clocks.
         ResetClocks();
-        foreach (var link in _links.Values)
+        foreach (var link in _links)
         {
             link.Heal();
         }
@@ -155,6 +157,12 @@ public sealed partial class Cluster : IAsyncDisposable
     public string GetNodesConnectionString() =>
         string.Join(',', Nodes.Select(node => GetRedisAddress(node).Authority));
 
+    /// <summary>
+    /// Returns the URL with which to add a removed node back, so that link faults still affect it. <c>NODES</c> does
+    /// not apply to an added member, so this is a service discovery name that each node resolves to its own link.
+    /// </summary>
+    public string GetLinkedUrl(string node) => $"{Scheme}://{GetLinkedHost(node)}";
+
     /// <summary>Returns the directory of a node's database.</summary>
     public string GetDataDirectory(string node) => Path.Combine(_dataPath, node);
 
@@ -187,7 +195,7 @@ public sealed partial class Cluster : IAsyncDisposable
             await _app.DisposeAsync();
         }
 
-        foreach (var link in _links.Values)
+        foreach (var link in _links)
         {
             await link.DisposeAsync();
         }
@@ -224,7 +232,7 @@ public sealed partial class Cluster : IAsyncDisposable
         var nodes = Nodes.Select(builder.CreateResourceBuilder<KvStoreNodeResource>).ToList();
         foreach (var node in nodes)
         {
-            RouteThroughLinks(node, nodes);
+            RouteThroughLinks(node);
             ConfigureTls(node);
             foreach (var (name, value) in settings)
             {
@@ -232,7 +240,12 @@ public sealed partial class Cluster : IAsyncDisposable
             }
         }
 
-        ConfigureTls(builder.CreateResourceBuilder<KvStorePrimaryResource>(Primary));
+        var primary = builder.CreateResourceBuilder<KvStorePrimaryResource>(Primary);
+        ConfigureTls(primary);
+        foreach (var node in Nodes)
+        {
+            primary.WithEnvironment(GetDiscoveryVariable(node), () => $"{Scheme}://{GetAuthority(node)}");
+        }
 
         _app = await builder.BuildAsync();
         await _app.StartAsync().WaitAsync(Deadline);
@@ -241,27 +254,32 @@ public sealed partial class Cluster : IAsyncDisposable
             .WaitAsync(Deadline);
     }
 
-    // A node dials the peers that come after it in NODES. Each of those connections gets a link that a test can break.
-    private void RouteThroughLinks(
-        IResourceBuilder<KvStoreNodeResource> node, List<IResourceBuilder<KvStoreNodeResource>> nodes)
+    private static string GetLinkedHost(string node) => $"linked{node}";
+
+    private string GetDiscoveryVariable(string node) => $"services__{GetLinkedHost(node)}__{Scheme}__0";
+
+    // A node reaches each of its peers through a link that a test can break.
+    private void RouteThroughLinks(IResourceBuilder<KvStoreNodeResource> node)
     {
-        var addresses = new ReferenceExpressionBuilder();
-        foreach (var (index, peer) in Nodes.Index())
+        var id = node.Resource.Id;
+        node.WithEnvironment("NODES", () => string.Join(',', Nodes.Select(peer => $"{peer}={GetUrl(peer)}")));
+        foreach (var peer in Nodes)
         {
-            addresses.AppendLiteral(index == 0 ? $"{peer}=" : $",{peer}=");
-            if (index > nodes.IndexOf(node))
-            {
-                var link = new TcpLink(() => GetHttpAddress(peer));
-                _links[(node.Resource.Id, peer)] = link;
-                addresses.AppendLiteral(link.Address);
-            }
-            else
-            {
-                addresses.Append($"{nodes[index].Resource.HttpEndpoint}");
-            }
+            node.WithEnvironment(GetDiscoveryVariable(peer), () => GetUrl(peer));
         }
 
-        node.WithEnvironment("NODES", addresses.Build());
+        string GetUrl(string peer) => peer == id
+            ? $"{Scheme}://{GetAuthority(id)}"
+            : $"{Scheme}://{_links.Single(link => link.Connects(id) && link.Connects(peer)).GetAuthority(peer)}";
+    }
+
+    // Unlike GetHttpAddress, this works while the application is starting, once the ports have been allocated.
+    private string GetAuthority(string node)
+    {
+        var resource = App.Services.GetRequiredService<DistributedApplicationModel>().Resources
+            .OfType<KvStoreNodeResource>()
+            .Single(resource => resource.Id == node);
+        return (_tlsAddresses.GetValueOrDefault(node) ?? new Uri(resource.HttpEndpoint.Url)).Authority;
     }
 
     // The process that Aspire tracks may be a launcher, so each node is asked for its own process ID.

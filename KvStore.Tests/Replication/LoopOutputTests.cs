@@ -10,7 +10,8 @@ public sealed class LoopOutputTests
     public async Task Disk_read_permits_are_limited_and_granted_only_to_thread_pool_threads()
     {
         using var threads = new SocketThreads(isEnabled: false);
-        using var output = new LoopOutput([], new LoopSignal(poller: null), threads);
+        var peers = new PeerDirectory("leader", [], TimeProvider.System);
+        using var output = new LoopOutput(peers, new LoopSignal(poller: null), threads);
 
         using var onDedicatedThread = await Task.Factory.StartNew(
             output.TryAcquireDiskReadPermit, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);

@@ -21,11 +21,12 @@ public sealed class WatchdogTests
         var signal = new LoopSignal();
         using var store = NodeStore.Open(new MemoryEngine(disk), "leader", new Random(1));
         using var threads = new SocketThreads(isEnabled: false);
-        using var output = new LoopOutput([], signal, threads);
+        var peers = new PeerDirectory("leader", [], time);
+        using var output = new LoopOutput(peers, signal, threads);
         var options = new ReplicaOptions { NodeId = "leader", Nodes = ["leader"] };
         var replica = new Replica(options, store, output, time, new Random(1), NullLogger.Instance);
         using var diskRecovered = new ManualResetEventSlim();
-        using var loop = new LoopThread("leader", replica, signal, [], time);
+        using var loop = new LoopThread("leader", replica, signal, peers, time);
 
         // The rest of the test must not run on the loop, because disposing the loop joins its thread.
         var readStarted = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -1,0 +1,71 @@
+using KvStore.Node.Peers;
+using KvStore.Node.Replication;
+using Microsoft.Net.Http.Headers;
+
+namespace KvStore.Node.Http;
+
+/// <summary>
+/// Passes an operator's request on to the leader. A redirect would not do: a node that joins may be unable to reach the
+/// leader's public URL, and HTTP clients drop their credentials when they follow one.
+/// </summary>
+internal static class LeaderForwarding
+{
+    // A request is forwarded only once, because two nodes can briefly take each other for the leader.
+    private const string ForwardedHeader = "KvStore-Forwarded-By";
+
+    // Longer than the leader waits for a membership change.
+    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(25);
+
+    /// <summary>
+    /// Makes a follower forward the request, with the caller's credentials, and relay the response. The request must be
+    /// safe to repeat. While there is no leader, the endpoint's own handler responds.
+    /// </summary>
+    public static RouteHandlerBuilder ForwardToLeader(this RouteHandlerBuilder endpoint) =>
+        endpoint.AddEndpointFilter(async (invocation, next) =>
+        {
+            var context = invocation.HttpContext;
+            var loop = context.RequestServices.GetRequiredService<ReplicationLoop>();
+            var status = loop.Status;
+            return loop.FindPeer(status.LeaderId) is { Address: { } address } leader
+                && !context.Request.Headers.ContainsKey(ForwardedHeader)
+                    ? await ForwardAsync(context, status.NodeId, leader.Id, address)
+                    : await next(invocation);
+        });
+
+    private static async Task<IResult> ForwardAsync(HttpContext context, string nodeId, string leaderId, Uri address)
+    {
+        var http = context.RequestServices.GetRequiredService<NodeHttpClient>();
+        using var request = CreateRequest(context.Request, nodeId);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
+        timeout.CancelAfter(Timeout);
+        try
+        {
+            using var response = await http.SendAsync(request, leaderId, address, timeout.Token);
+            var body = await response.Content.ReadAsByteArrayAsync(timeout.Token);
+            context.Response.StatusCode = (int)response.StatusCode;
+            context.Response.Headers.RetryAfter = response.Headers.RetryAfter?.ToString();
+            return Results.Bytes(body, response.Content.Headers.ContentType?.ToString());
+        }
+        catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e) || e is OperationCanceledException)
+        {
+            var reason = e is OperationCanceledException ? "It did not respond" : e.Message.TrimEnd('.');
+            return ApiProblem.Unavailable(
+                $"{nodeId} could not forward the request to the leader, {leaderId}: {reason}. The request may or may "
+                + "not have taken effect, and repeating it is safe.");
+        }
+    }
+
+    private static HttpRequestMessage CreateRequest(HttpRequest original, string nodeId)
+    {
+        var request = new HttpRequestMessage(new HttpMethod(original.Method), original.Path.ToUriComponent());
+        request.Headers.Add(ForwardedHeader, nodeId);
+        request.Headers.TryAddWithoutValidation(HeaderNames.Authorization, original.Headers.Authorization.ToArray());
+        if (HttpMethods.IsPost(original.Method))
+        {
+            request.Content = new StreamContent(original.Body);
+            request.Content.Headers.TryAddWithoutValidation(HeaderNames.ContentType, original.ContentType);
+        }
+
+        return request;
+    }
+}

@@ -1,0 +1,108 @@
+using System.Net;
+using System.Net.Mime;
+using System.Text.Json.Nodes;
+using KvStore.Node.Configuration;
+using KvStore.Node.Replication;
+
+namespace KvStore.Node.Peers;
+
+/// <summary>
+/// Asks the cluster that <c>JOIN</c> names to add this node, and retries until the leader has made contact.
+/// </summary>
+/// <remarks>
+/// A node that has data never asks, and a node that has been added does not ask again. Otherwise a node that the
+/// operator has removed would add itself back.
+/// </remarks>
+internal sealed partial class JoinService(
+    NodeOptions options,
+    ReplicationLoop loop,
+    NodeHttpClient http,
+    IHostApplicationLifetime lifetime,
+    TimeProvider time,
+    ILogger<JoinService> logger) : BackgroundService
+{
+    private static readonly TimeSpan RetryInterval = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(15);
+
+    private string OwnUrl => options.PeerUrl.GetLeftPart(UriPartial.Authority);
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        // A store that is being rebuilt is empty too, but its node is a member already, or has been removed.
+        if (options.JoinUrls.Count == 0 || loop.Replica.StoreState != StoreState.Normal)
+        {
+            return;
+        }
+
+        // The leader dials this node as soon as it has been added.
+        var listening = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        await using var registration = lifetime.ApplicationStarted.Register(listening.SetResult);
+        await listening.Task.WaitAsync(stoppingToken);
+
+        HashSet<string> logged = [];
+        while (loop.Status.ClusterId is null)
+        {
+            List<string> errors = [];
+            foreach (var url in options.JoinUrls)
+            {
+                if (await RequestAsync(url, stoppingToken) is not { } error)
+                {
+                    LogAdded(logger, options.NodeId, OwnUrl);
+                    loop.Replica.JoinProblem = $"{options.NodeId} has been added to the cluster, and waits for the "
+                        + $"leader to connect to {OwnUrl}. If that address is wrong, remove the member, and start "
+                        + "this node with the right one in PEER_URL.";
+                    return;
+                }
+
+                errors.Add(error);
+                if (loop.Status.ClusterId is null && logged.Add(error))
+                {
+                    LogCannotJoin(logger, options.NodeId, error);
+                }
+            }
+
+            loop.Replica.JoinProblem = $"{options.NodeId} cannot join the cluster yet. {string.Join(' ', errors)}";
+            await Task.Delay(RetryInterval, time, stoppingToken);
+        }
+    }
+
+    [LoggerMessage(4801, LogLevel.Information, "{NodeId} has been added to the cluster with the address {Url}")]
+    private static partial void LogAdded(ILogger logger, string nodeId, string url);
+
+    [LoggerMessage(4802, LogLevel.Warning, "{NodeId} cannot join the cluster yet, and keeps trying. {Reason}")]
+    private static partial void LogCannotJoin(ILogger logger, string nodeId, string reason);
+
+    // Returns null if this node is a member now, and otherwise a message for the operator.
+    private async Task<string?> RequestAsync(Uri url, CancellationToken stoppingToken)
+    {
+        var name = url.GetLeftPart(UriPartial.Authority);
+        var body = new JsonObject { ["id"] = options.NodeId, ["url"] = OwnUrl };
+        using var request = new HttpRequestMessage(HttpMethod.Post, "/admin/members");
+        request.Headers.Authorization = options.AdminCredentials;
+        request.Content = new StringContent(body.ToJsonString(), Encoding.UTF8, MediaTypeNames.Application.Json);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stoppingToken);
+        timeout.CancelAfter(RequestTimeout);
+        try
+        {
+            using var response = await http.SendAsync(request, name, url, timeout.Token);
+            return response.StatusCode switch
+            {
+                HttpStatusCode.OK => null,
+                HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden =>
+                    $"{name} refused this node's credentials: give it the cluster's CLUSTER_SECRET or, if the cluster "
+                    + "has none, its REDIS_PASSWORD.",
+                HttpStatusCode.NotFound =>
+                    $"{name} cannot add members: check the address in JOIN, and upgrade every node of the cluster.",
+                _ => $"{name} answered: {await NodeHttpClient.ReadErrorAsync(response, timeout.Token)}",
+            };
+        }
+        catch (Exception e) when (NodeHttpClient.IsNetworkFailure(e))
+        {
+            return $"{name} cannot be reached: {e.Message.TrimEnd('.')}.";
+        }
+        catch (OperationCanceledException) when (!stoppingToken.IsCancellationRequested)
+        {
+            return $"{name} did not respond within {RequestTimeout.TotalSeconds:0} s.";
+        }
+    }
+}

@@ -1,0 +1,116 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using System.Text.Json;
+using KvStore.Node.Configuration;
+using KvStore.Node.Transport;
+using Microsoft.Extensions.ServiceDiscovery;
+
+namespace KvStore.Node.Peers;
+
+/// <summary>Sends HTTP requests to other nodes, each on a connection of its own. This class is thread-safe.</summary>
+/// <remarks>
+/// Connections are not pooled: these requests are rare, and a pooled connection would outlive a change of address or
+/// of certificate.
+/// </remarks>
+internal sealed class NodeHttpClient(NodeOptions options, ServiceEndpointResolver resolver)
+{
+    /// <summary>How long to wait for a TCP connection.</summary>
+    public static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(3);
+
+    /// <summary>Returns whether an exception means that a node could not be reached, or did not answer.</summary>
+    public static bool IsNetworkFailure(Exception e) =>
+        e is HttpRequestException or IOException or SocketException or AuthenticationException;
+
+    /// <summary>Returns the explanation in an error response, for the operator.</summary>
+    public static async Task<string> ReadErrorAsync(HttpResponseMessage response, CancellationToken cancellationToken)
+    {
+        if (response.Content.Headers.ContentType?.MediaType == "application/problem+json")
+        {
+            try
+            {
+                using var problem = JsonDocument.Parse(await response.Content.ReadAsByteArrayAsync(cancellationToken));
+                if (problem.RootElement is { ValueKind: JsonValueKind.Object } root
+                    && root.TryGetProperty("detail", out var detail))
+                {
+                    return $"{detail}";
+                }
+            }
+            catch (JsonException)
+            {
+                // Another kind of server has answered.
+            }
+        }
+
+        return $"{(int)response.StatusCode} {response.ReasonPhrase}. Check that the address is a KvStore node.";
+    }
+
+    /// <summary>Opens a TCP connection.</summary>
+    /// <param name="poller">The poller that serves the socket; null to use the .NET runtime's sockets.</param>
+    /// <exception cref="SocketException">The connection failed or timed out.</exception>
+    public static async Task<Stream> ConnectAsync(
+        EndPoint endpoint, Poller? poller, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        deadline.CancelAfter(timeout);
+        try
+        {
+            return await ConnectionStream.ConnectAsync(endpoint, poller, deadline.Token);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new SocketException((int)SocketError.TimedOut);
+        }
+    }
+
+    /// <summary>Sends a request over an open connection, which is closed with the response or on failure.</summary>
+    public static async Task<HttpResponseMessage> SendAsync(
+        HttpRequestMessage request, Stream connection, CancellationToken cancellationToken)
+    {
+        // These requests bypass any proxy in the environment, and do not belong to the trace of a client's request.
+        using var http = new HttpMessageInvoker(new SocketsHttpHandler
+        {
+            ActivityHeadersPropagator = null,
+            UseProxy = false,
+            AllowAutoRedirect = false,
+            ConnectCallback = CreateCallback(connection),
+        });
+        try
+        {
+            return await http.SendAsync(request, cancellationToken);
+        }
+        catch
+        {
+            await connection.DisposeAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Resolves an address that may be a service discovery name.</summary>
+    public Task<Uri> ResolveAsync(Uri address, CancellationToken cancellationToken) =>
+        resolver.ResolveAsync(address, cancellationToken);
+
+    /// <summary>Sends a request to a node. See <see cref="IsNetworkFailure"/> for the exceptions.</summary>
+    /// <param name="request">The request, whose URI is relative to <paramref name="address"/>.</param>
+    /// <param name="name">The node's name, for error messages.</param>
+    /// <param name="address">The node's address. With TLS, its certificate must be valid for this host.</param>
+    public async Task<HttpResponseMessage> SendAsync(
+        HttpRequestMessage request, string name, Uri address, CancellationToken cancellationToken)
+    {
+        var resolved = await ResolveAsync(address, cancellationToken);
+        request.RequestUri = new Uri(resolved, request.RequestUri!);
+        var endpoint = new DnsEndPoint(resolved.IdnHost, resolved.Port);
+        var connection = await ConnectAsync(endpoint, poller: null, ConnectTimeout, cancellationToken);
+        if (resolved.Scheme == Uri.UriSchemeHttps && options.Certificates is { } certificates)
+        {
+            connection = await certificates.ConnectAsync(connection, name, address.Host, null, cancellationToken);
+        }
+
+        return await SendAsync(request, connection, cancellationToken);
+    }
+
+    // The handler asks for another connection if the first is closed before the response begins.
+    private static Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> CreateCallback(
+        Stream? connection) =>
+        (_, _) => new(Interlocked.Exchange(ref connection, null) ?? throw new IOException("The node disconnected."));
+}

@@ -1,0 +1,219 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using KvStore.Node.Replication;
+using KvStore.Node.Telemetry;
+using KvStore.Node.Transport;
+
+namespace KvStore.Node.Peers;
+
+/// <content>Dials every member to which there is no connection.</content>
+internal sealed partial class PeerConnectionManager
+{
+    private static readonly TimeSpan ReconnectInterval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan HintConnectTimeout = TimeSpan.FromSeconds(1);
+
+    // A node that is starting on a busy machine can take several seconds to respond.
+    private static readonly TimeSpan HandshakeTimeout = TimeSpan.FromSeconds(10);
+
+    // How long an older release gets to dial this node. It keeps dialing until its own attempt succeeds, and would
+    // then replace the connection that this node has dialed.
+    private static readonly TimeSpan OlderReleaseHeadStart = TimeSpan.FromSeconds(1);
+
+    private async Task KeepConnectedAsync()
+    {
+        List<Task> dials = [];
+        while (!_stopping.IsCancellationRequested)
+        {
+            var changed = loop.PeerDirectory.Changed;
+            dials.RemoveAll(static dial => dial.IsCompleted);
+            foreach (var peer in loop.Peers)
+            {
+                if (peer.Slot.TryBeginDial() is { } claim)
+                {
+                    dials.Add(Task.Run(() => DialAsync(peer, claim)));
+                }
+            }
+
+            ips.SaveIfChanged();
+            await changed.WaitAsync(ReconnectInterval, time, _stopping.Token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        }
+
+        await Task.WhenAll(dials);
+    }
+
+    // Connects to a peer, and runs the connection until it closes.
+    private async Task DialAsync(RemoteNode peer, ConnectionSlot.Claim claim)
+    {
+        using var abandoned = CancellationTokenSource.CreateLinkedTokenSource(_stopping.Token, claim.Replaced);
+        try
+        {
+            if (MightBeDialedByOlderRelease(peer))
+            {
+                await Task.Delay(OlderReleaseHeadStart, time, abandoned.Token);
+            }
+
+            await using var stream = await ConnectAsync(peer, claim, abandoned.Token);
+            await RunConnectionAsync(peer, claim, new StreamPipe(stream));
+        }
+        catch (Exception e)
+        {
+            if (!abandoned.IsCancellationRequested)
+            {
+                RecordDialFailure(peer, e);
+            }
+        }
+        finally
+        {
+            peer.Slot.Release(claim);
+        }
+    }
+
+    // Before format 5, of any two nodes only the one that came first in NODES dialed.
+    private bool MightBeDialedByOlderRelease(RemoteNode peer) =>
+        Math.Max(loop.Visible.Format, peer.Format) < ClusterConfig.MinFormatForMemberChanges
+        && options.Nodes.Take(options.NodeIndex).Contains(peer.Id);
+
+    /// <summary>Connects to a peer and performs the handshake.</summary>
+    /// <returns>The upgraded connection.</returns>
+    /// <exception cref="HandshakeRefusedException">The two nodes are misconfigured or incompatible.</exception>
+    private async Task<Stream> ConnectAsync(RemoteNode peer, ConnectionSlot.Claim claim, CancellationToken abandoned)
+    {
+        if (IsolationReason is { } reason)
+        {
+            throw new IOException(reason);
+        }
+
+        var address = peer.Address ?? throw new HandshakeRefusedException(
+            $"The address of {peer.Id} is unknown: list it in NODES until every node has been upgraded.");
+        var resolved = await http.ResolveAsync(address, abandoned);
+        peer.ResolvedAddress = resolved;
+        if (ips.GetHint(peer) is { } hint)
+        {
+            try
+            {
+                return await AttemptAsync(new IPEndPoint(hint, resolved.Port));
+            }
+            catch (Exception e) when (IsExpectedFailure(e) && !abandoned.IsCancellationRequested)
+            {
+                // The host name decides, and its error is the one to report.
+            }
+        }
+
+        return await AttemptAsync(new DnsEndPoint(resolved.IdnHost, resolved.Port));
+
+        async Task<Stream> AttemptAsync(EndPoint endpoint)
+        {
+            var isHint = endpoint is IPEndPoint;
+            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(abandoned);
+            timeout.CancelAfter(HandshakeTimeout);
+            var connectTimeout = isHint ? HintConnectTimeout : NodeHttpClient.ConnectTimeout;
+            var stream = await NodeHttpClient.ConnectAsync(endpoint, loop.Poller, connectTimeout, timeout.Token);
+            var ip = ConnectionStream.GetRemoteIp(stream);
+            if (resolved.Scheme == Uri.UriSchemeHttps && options.Certificates is { } certificates)
+            {
+                stream = await certificates.ConnectAsync(stream, peer.Id, address.Host, Protocol, timeout.Token);
+            }
+
+            using var request = CreateUpgradeRequest(peer, resolved);
+            if (!peer.Slot.TryBeginRequest(claim))
+            {
+                await stream.DisposeAsync();
+                throw new OperationCanceledException(claim.Replaced);
+            }
+
+            var response = await NodeHttpClient.SendAsync(request, stream, timeout.Token);
+            try
+            {
+                var handshake = await ReadResponseAsync(peer, response, timeout.Token);
+                if (isHint && handshake.ClusterId != loop.Status.ClusterId)
+                {
+                    throw new IOException($"{endpoint} belongs to another cluster now.");
+                }
+
+                peer.Slot.CompleteDial(claim, handshake.ProcessId, handshake.Sequence);
+                ApplyHandshake(peer, handshake, ip);
+                return await response.Content.ReadAsStreamAsync(timeout.Token);
+            }
+            catch
+            {
+                response.Dispose();
+                throw;
+            }
+        }
+    }
+
+    private HttpRequestMessage CreateUpgradeRequest(RemoteNode peer, Uri address)
+    {
+        var request = new HttpRequestMessage(HttpMethod.Get, new Uri(address, Path));
+        if (options.PeerToken is { } token)
+        {
+            request.Headers.Authorization = new AuthenticationHeaderValue("Bearer", token);
+        }
+
+        request.Headers.Connection.Add("Upgrade");
+        request.Headers.Upgrade.Add(ProductHeaderValue.Parse(Protocol));
+        foreach (var (name, value) in CreateHandshake(peer).ToHeaders())
+        {
+            request.Headers.Add(name, value);
+        }
+
+        return request;
+    }
+
+    private async Task<Handshake> ReadResponseAsync(
+        RemoteNode peer, HttpResponseMessage response, CancellationToken cancellationToken)
+    {
+        if (response.StatusCode != HttpStatusCode.SwitchingProtocols)
+        {
+            var detail = await NodeHttpClient.ReadErrorAsync(response, cancellationToken);
+            var error = $"{peer.ResolvedAddress} refused the connection: {detail}";
+            var isTransient = response.StatusCode >= HttpStatusCode.InternalServerError;
+            throw isTransient ? new IOException(error) : new HandshakeRefusedException(error);
+        }
+
+        var handshake = Handshake.Read(name => response.Headers.TryGetValues(name, out var all) ? all.First() : null);
+
+        // A release that predates format versions does not refuse the connection itself.
+        return handshake.Format < loop.Visible.Format
+            ? throw new HandshakeRefusedException(DescribeOutdatedNode(peer.Id))
+            : handshake;
+    }
+
+    private static bool IsExpectedFailure(Exception e) =>
+        e is HandshakeRefusedException or OperationCanceledException || NodeHttpClient.IsNetworkFailure(e);
+
+    private void RecordDialFailure(RemoteNode peer, Exception e)
+    {
+        var address = peer.ResolvedAddress ?? peer.Address;
+        var (error, isRefusal) = e switch
+        {
+            // A container's host name disappears while it is stopped. Only a name that never resolved is misconfigured.
+            SocketException
+            {
+                SocketErrorCode: SocketError.HostNotFound or SocketError.TryAgain or SocketError.NoData,
+            } =>
+                ($"The address of {peer.Id}, {address?.Authority}, cannot be resolved: correct it, or start that node.",
+                !peer.WasConnected),
+            SocketException socketError =>
+                ($"{new SocketException((int)socketError.SocketErrorCode).Message} ({address?.Authority})", false),
+            HttpRequestException { InnerException: AuthenticationException tlsError } => (tlsError.Message, true),
+            OperationCanceledException =>
+                ($"{address} did not respond within {HandshakeTimeout.TotalSeconds:0} s.", false),
+            _ => (e.Message, e is HandshakeRefusedException or AuthenticationException),
+        };
+        if (peer.RecordDialFailure(error, isRefusal) && isRefusal)
+        {
+            logger.PeerConnectionRefused(peer.Id, error);
+        }
+
+        if (!IsExpectedFailure(e))
+        {
+            logger.PeerConnectFailed(peer.Id, e);
+        }
+    }
+
+    private sealed class HandshakeRefusedException(string message) : Exception(message);
+}

@@ -1,0 +1,220 @@
+using System.Net;
+using System.Text.Json;
+
+namespace KvStore.Tests.Api;
+
+/// <summary>Adding and removing members through the HTTP API and <c>JOIN</c>.</summary>
+public sealed class MemberChangeTests
+{
+    private const string Removed = "has been removed from the cluster";
+
+    [Fact]
+    public async Task A_single_node_grows_to_three_and_shrinks_back()
+    {
+        await using var cluster = await StartAsync(size: 1);
+        Assert.Equal(0, (await cluster.Client.PutKeyAsync("alone", "1")).AssertOk().GetInt64("write_quorum"));
+
+        var second = await cluster.AddNodeAsync("second");
+        var third = await cluster.AddNodeAsync("third", via: second); // A follower forwards the request.
+
+        Assert.Equal("1", await third.Client.GetValueAsync("alone"));
+        var write = (await cluster.Client.PutKeyAsync("together", "3")).AssertOk();
+        Assert.Equal((1, 2), (write.GetInt64("write_quorum"), write.GetInt64("total_followers")));
+
+        Assert.Equal(["leader", "third"], GetIds((await cluster.RemoveMemberAsync(third, "second")).AssertOk()));
+        Assert.Equal(["leader"], GetIds((await cluster.RemoveMemberAsync(third, "third")).AssertOk()));
+
+        await second.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, Removed);
+        await third.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, Removed);
+        (await third.Client.GetKeyAsync("alone")).AssertProblem(HttpStatusCode.ServiceUnavailable);
+        Assert.Equal(0, (await cluster.Client.PutKeyAsync("alone", "2")).AssertOk().GetInt64("total_followers"));
+    }
+
+    [Fact]
+    public async Task A_follower_relays_the_refusals_of_the_leader()
+    {
+        await using var cluster = await StartAsync(size: 3, writeQuorum: 2);
+        var follower = cluster.Followers[0];
+
+        AssertRefused(await cluster.RemoveMemberAsync(follower, "follower2"), "write quorum");
+        AssertRefused(await cluster.AddMemberAsync(follower, "follower2", "http://elsewhere"), "already a member");
+        AssertRefused(await cluster.AddMemberAsync(follower, "new", follower.Url), "is the address of follower1");
+        (await cluster.RemoveMemberAsync(follower, "stranger")).AssertProblem(HttpStatusCode.NotFound);
+        (await cluster.AddMemberAsync(follower, "two words", "nowhere")).AssertValidationProblem("id", "url");
+        (await follower.Client.RequestAsync(HttpMethod.Delete, "/admin/members/follower2"))
+            .AssertProblem(HttpStatusCode.Unauthorized);
+
+        (await cluster.PostAdminAsync("/config/quorum", new { quorum = 1 })).AssertOk();
+        await cluster.StopNodeAsync("follower2");
+        await cluster.WaitForFollowerAsync("follower2", peer => peer.GetString("state") == "unreachable", "a stop");
+        AssertRefused(await cluster.RemoveMemberAsync(follower, "follower1"), "follower2");
+
+        static void AssertRefused(ApiResponse response, string reason) => Assert.Contains(
+            reason, response.AssertProblem(HttpStatusCode.Conflict).GetString("detail"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Every_initial_node_is_replaced_and_the_new_ones_restart_without_them()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+
+        // The leader is removed first, so it has to transfer leadership.
+        foreach (var (old, replacement) in new[] { ("leader", "a"), ("follower1", "b") })
+        {
+            await cluster.AddNodeAsync(replacement);
+            (await cluster.RemoveMemberAsync(cluster[old], old)).AssertOk();
+            await cluster[old].WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, Removed);
+            await cluster.StopNodeAsync(old);
+        }
+
+        await cluster.StopAllAsync();
+        await Task.WhenAll(cluster.StartNodeAsync("a"), cluster.StartNodeAsync("b"));
+
+        var leader = await cluster.WaitForLeaderAsync();
+        Assert.Equal("v", await leader.Client.GetValueAsync("k"));
+        (await leader.Client.PutKeyAsync("k", "w")).AssertOk();
+    }
+
+    [Fact]
+    public async Task A_node_that_was_removed_while_down_learns_it_and_can_be_added_back()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        await cluster.AddNodeAsync("added");
+        await cluster.StopNodeAsync("added");
+        (await cluster.RemoveMemberAsync(cluster.Leader, "added")).AssertOk();
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+
+        var node = await cluster.StartNodeAsync("added"); // With JOIN, which a node with data ignores.
+        await node.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, Removed);
+        Assert.Equal(["leader", "follower1"], GetIds(await cluster.Client.GetJsonAsync("/")));
+
+        (await cluster.AddMemberAsync(cluster.Leader, "added", node.Url)).AssertOk();
+        await cluster.WaitUntilVoterAsync(node);
+        Assert.Equal("v", await node.Client.GetValueAsync("k"));
+    }
+
+    [Fact]
+    public async Task The_previous_owner_of_a_reused_ID_is_refused_and_told_why()
+    {
+        await using var cluster = await StartAsync(size: 3);
+        await cluster.StopNodeAsync("follower2");
+        (await cluster.RemoveMemberAsync(cluster.Leader, "follower2")).AssertOk();
+        (await cluster.AddMemberAsync(cluster.Leader, "follower2", $"http://127.0.0.1:{FreePort.Next()}")).AssertOk();
+        await cluster.WaitForConvergenceAsync();
+
+        var previous = await cluster.StartNodeAsync("follower2");
+
+        await previous.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "whose ID has been reused");
+    }
+
+    [Fact]
+    public async Task An_initial_node_restarts_with_its_outdated_node_list_even_if_it_is_wiped()
+    {
+        await using var cluster = await StartAsync(size: 1);
+        await cluster.AddNodeAsync("second");
+        await cluster.AddNodeAsync("third");
+        (await cluster.Client.PutKeyAsync("k", "v")).AssertOk();
+        var clusterId = (await cluster.Client.GetJsonAsync("/")).GetString("cluster_id");
+
+        foreach (var wipeData in new[] { false, true })
+        {
+            await cluster.StopNodeAsync("leader");
+            await cluster.WaitUntilVoterAsync(await cluster.StartNodeAsync("leader", wipeData: wipeData));
+
+            Assert.Equal(clusterId, (await cluster.Client.GetJsonAsync("/")).GetString("cluster_id"));
+            Assert.Equal("v", await cluster.Client.GetValueAsync("k"));
+            await cluster.WaitUntilHealthyAsync();
+        }
+    }
+
+    [Fact]
+    public async Task An_empty_node_with_a_longer_node_list_waits_to_be_added()
+    {
+        await using var cluster = await StartAsync(size: 2);
+        var nodes = $"new={cluster.GetUrl("new")},{cluster.NodesSetting}"; // As the first, it would bootstrap.
+        var node = await cluster.StartJoiningNodeAsync(
+            "new", cluster.Leader, new() { ["JOIN"] = "", ["NODES"] = nodes });
+        await node.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "is not a voting member");
+
+        (await cluster.AddMemberAsync(cluster.Leader, "new", node.Url)).AssertOk();
+
+        await cluster.WaitUntilVoterAsync(node);
+    }
+
+    [Fact]
+    public async Task A_node_that_cannot_join_says_why_and_keeps_trying()
+    {
+        await using var cluster = await StartAsync(size: 1);
+        var wrong = await cluster.StartJoiningNodeAsync("new", cluster.Leader, new() { ["CLUSTER_SECRET"] = "wrong" });
+        await wrong.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "CLUSTER_SECRET");
+        await cluster.StopAllAsync();
+
+        var node = await cluster.StartNodeAsync("new");
+        await node.WaitForHealthAsync(HttpStatusCode.ServiceUnavailable, "cannot be reached");
+        await cluster.StartNodeAsync("leader");
+
+        await cluster.WaitUntilVoterAsync(node);
+    }
+
+    [Fact]
+    public async Task A_node_joins_a_cluster_that_has_only_a_password()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 1, Settings = new() { ["REDIS_PASSWORD"] = "pässword" } });
+
+        var second = await cluster.StartJoiningNodeAsync("second", cluster.Leader);
+        await second.WaitForHealthAsync(HttpStatusCode.OK);
+        var third = await cluster.StartJoiningNodeAsync("third", via: second);
+
+        await third.WaitForHealthAsync(HttpStatusCode.OK);
+    }
+
+    [Fact]
+    public async Task Nodes_join_over_TLS_only_with_a_certificate_for_their_address()
+    {
+        using var authority = new TestCertificateAuthority("trusted authority");
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 1, Scheme = "https", Settings = authority.IssueNodeSettings("127.0.0.1") });
+
+        var second = await cluster.AddNodeAsync("second");
+        var settings = authority.IssueNodeSettings("127.0.0.2");
+        var third = await cluster.StartJoiningNodeAsync("third", via: second, settings);
+        await Eventually.IsTrueAsync(
+            "the leader to refuse the certificate",
+            async () => (await cluster.Client.FetchAsync("/replication")).Text
+                .Contains("is not valid for 127.0.0.1", StringComparison.Ordinal));
+        authority.WriteCertificate(settings["TLS_CERT_FILE"], "127.0.0.1");
+
+        await cluster.WaitUntilVoterAsync(third);
+    }
+
+    [Fact]
+    public async Task The_preferred_leader_can_be_unset_at_bootstrap_and_cleared_later()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new TestCluster { Size = 2, Settings = new() { ["PREFERRED_LEADER"] = "none" } });
+        Assert.Equal("", await GetPreferredLeaderAsync());
+
+        (await cluster.PostAdminAsync("/admin/handover/leader")).AssertOk();
+        Assert.Equal("leader", await GetPreferredLeaderAsync());
+
+        (await cluster.SendAdminAsync(cluster.Followers[0], HttpMethod.Delete, "/admin/handover")).AssertOk();
+        Assert.Equal("", await GetPreferredLeaderAsync());
+
+        async Task<string> GetPreferredLeaderAsync() =>
+            (await cluster.Client.GetJsonAsync("/replication")).TryGetProperty("preferred_leader", out var id)
+                ? id.GetString() ?? ""
+                : "";
+    }
+
+    private static Task<TestCluster> StartAsync(int size, int writeQuorum = 1) => TestCluster.StartAsync(new TestCluster
+    {
+        Size = size,
+        Secret = "secret",
+        Settings = new() { ["WRITE_QUORUM"] = size == 1 ? "" : $"{writeQuorum}" },
+    });
+
+    private static IEnumerable<string> GetIds(JsonElement body) =>
+        body.GetArray("members").Select(member => member.GetString("id"));
+}

@@ -19,7 +19,7 @@ const string Usage = """
       NODES     The 1 to 9 nodes of a new cluster: leader=http://localhost:8000,follower1=http://localhost:8001,...
       JOIN      The URL of any member of an existing cluster, to which this node adds itself.
     A single node for development is --NODE_ID=dev --NODES=dev=http://localhost:8000.
-    A proxy requires only NODES. See docs/operations.md for the other settings.
+    A proxy requires only NODES or JOIN. See docs/operations.md for the other settings.
 
     To restore a backup or a snapshot, import data from Redis, or show the cluster's status, use the kvstore tool
     (kvstore --help).

@@ -26,8 +26,9 @@ internal sealed class HttpRelay(
     // A leader that has been replaced still answers the writes that it had accepted, unless it is unreachable.
     private static readonly TimeSpan RetiredWriteTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly HttpMessageInvoker _http = new(CreateHandler(options));
     private readonly RequestBodyBudget _budget = new();
+    private readonly Lock _gate = new();
+    private volatile ConnectionPool? _pool;
 
     /// <summary>Creates the response to a health probe while the proxy knows of no leader.</summary>
     public static IResult Unhealthy()
@@ -66,7 +67,7 @@ internal sealed class HttpRelay(
         await (isProbe ? Unhealthy() : NoLeader()).ExecuteAsync(context);
     }
 
-    public void Dispose() => _http.Dispose();
+    public void Dispose() => _pool?.Client.Dispose();
 
     private static SocketsHttpHandler CreateHandler(ProxyOptions options)
     {
@@ -79,7 +80,8 @@ internal sealed class HttpRelay(
 
     // HttpClient throws a bare SocketException if a connection is reset just after it was accepted.
     private static bool IsConnectionFailure(Exception e) =>
-        e is HttpRequestException or IOException or SocketException or OperationCanceledException;
+        e is HttpRequestException or IOException or SocketException or OperationCanceledException
+            or ObjectDisposedException;
 
     private static ApiProblem UnknownOutcome(Leader leader)
     {
@@ -93,6 +95,28 @@ internal sealed class HttpRelay(
         $"No leader was reachable for {options.LeaderTimeout.TotalSeconds:0.###} s. "
         + "Retry in a moment, and check GET /replication on a node if this persists.");
 
+    // Each leader gets new connections. The idle ones to a machine that has vanished never close, and would swallow
+    // requests when its node comes back under the same name and leads again. Requests in flight survive the disposal.
+    private HttpMessageInvoker GetClient(Leader leader)
+    {
+        if (_pool is { } pool && pool.Leader == leader)
+        {
+            return pool.Client;
+        }
+
+        lock (_gate)
+        {
+            if (_pool?.Leader != leader)
+            {
+                leader.Retired.ThrowIfCancellationRequested();
+                _pool?.Client.Dispose();
+                _pool = new ConnectionPool(leader, new HttpMessageInvoker(CreateHandler(options)));
+            }
+
+            return _pool.Client;
+        }
+    }
+
     // Returns false if the client has not been answered, and the request can safely go to the next leader.
     private async Task<bool> TryRelayAsync(HttpContext context, RelayedRequest request, Leader leader)
     {
@@ -101,9 +125,9 @@ internal sealed class HttpRelay(
         try
         {
             using var abandon = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted);
-            await using var retirement = leader.Retired.Register(
-                () => abandon.CancelAfter(RelayedRequest.MayHaveWritten(message) ? RetiredWriteTimeout : default));
-            response = await _http.SendAsync(message, abandon.Token);
+            await using var retirement = leader.Retired.Register(() => abandon.CancelAfter(
+                RelayedRequest.MayHaveWritten(message) && !leader.HasVanished ? RetiredWriteTimeout : default));
+            response = await GetClient(leader).SendAsync(message, abandon.Token);
         }
         catch (Exception e) when (IsConnectionFailure(e) && !context.RequestAborted.IsCancellationRequested)
         {
@@ -174,4 +198,6 @@ internal sealed class HttpRelay(
             return await body.ReadAsync(buffer, stalled.Token);
         }
     }
+
+    private sealed record ConnectionPool(Leader Leader, HttpMessageInvoker Client);
 }

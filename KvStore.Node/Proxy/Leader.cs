@@ -3,12 +3,42 @@ using System.Net;
 namespace KvStore.Node.Proxy;
 
 /// <summary>A node that has reported itself as the leader of a term, with the addresses at which to reach it.</summary>
-/// <param name="Address">The node's HTTP address: the one in <c>NODES</c>, as resolved by service discovery.</param>
+internal sealed class Leader(LeaderClaim claim, CancellationToken retired)
+{
+    private volatile bool _hasVanished;
+
+    public LeaderClaim Claim => claim;
+
+    public string NodeId => claim.NodeId;
+
+    public long Term => claim.Term;
+
+    public Uri Address => claim.Address;
+
+    public DnsEndPoint? RedisEndPoint => claim.RedisEndPoint;
+
+    public bool RedisUsesTls => claim.RedisUsesTls;
+
+    /// <summary>
+    /// Canceled when another leader is known, or when this one has not been confirmed for longer than
+    /// <see cref="ProxyOptions.LeaderTimeout"/>. A request that is in flight then may never get a response.
+    /// </summary>
+    public CancellationToken Retired => retired;
+
+    /// <summary>
+    /// Whether the node had stopped answering by the time its successor became known, so that waiting for its
+    /// responses is pointless. It is set before <see cref="Retired"/> is canceled.
+    /// </summary>
+    public bool HasVanished
+    {
+        get => _hasVanished;
+        set => _hasVanished = value;
+    }
+}
+
+/// <summary>What a node that claims to lead has said about itself in one poll.</summary>
+/// <param name="Address">The node's HTTP address, as resolved by service discovery.</param>
 /// <param name="RedisEndPoint">Null if the node has no Redis listener, or its release predates the proxy.</param>
 /// <param name="RedisUsesTls">Whether the Redis listener requires TLS.</param>
-/// <param name="Retired">
-/// Canceled when another leader is known, or when this one has not been confirmed for longer than
-/// <see cref="ProxyOptions.LeaderTimeout"/>. A request that is in flight then may never get a response.
-/// </param>
-internal sealed record Leader(
-    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls, CancellationToken Retired);
+internal sealed record LeaderClaim(
+    string NodeId, long Term, Uri Address, DnsEndPoint? RedisEndPoint, bool RedisUsesTls);

@@ -1,17 +1,16 @@
 using System.Net;
 using System.Security.Authentication;
-using System.Text.Json;
 using KvStore.Node.Configuration;
 using KvStore.Node.Http;
 using KvStore.Node.Telemetry;
-using KvStore.ServiceDefaults.Configuration;
 using Microsoft.Extensions.ServiceDiscovery;
 
 namespace KvStore.Node.Proxy;
 
 /// <summary>
-/// Finds the leader by polling <c>GET /</c> on every node. Of the nodes that claim to lead, the one with the highest
-/// term wins, so a partitioned leader is dropped as soon as its successor answers. This class is thread-safe.
+/// Finds the leader by polling <c>GET /</c> on every member that <see cref="ClusterDiscovery"/> knows. Of the nodes
+/// that claim to lead, the one with the highest term wins, so a partitioned leader is dropped as soon as its successor
+/// answers. This class is thread-safe.
 /// </summary>
 /// <remarks>
 /// The result is only a hint, and safety never depends on it: a node that no longer leads refuses the request.
@@ -23,6 +22,9 @@ internal sealed class LeaderTracker(
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan SearchInterval = TimeSpan.FromMilliseconds(25); // While there is no leader.
     private static readonly TimeSpan PollTimeout = TimeSpan.FromSeconds(3);
+
+    // Longer than the time between two answers of a busy node, and shorter than any election after a failure.
+    private static readonly TimeSpan VanishedAfter = TimeSpan.FromMilliseconds(900);
 
     private readonly HttpClient _http = new(CreateHandler(options))
     {
@@ -36,11 +38,13 @@ internal sealed class LeaderTracker(
     };
 
     private readonly Lock _gate = new();
-    private readonly Dictionary<string, Leader> _claims = []; // By node ID, from each node's latest response.
-    private readonly Dictionary<string, string?> _errors = []; // By node ID, so that each is logged once.
+    private readonly ClusterDiscovery _discovery = new(options.Seeds);
+    private readonly Dictionary<Uri, LeaderClaim> _claims = []; // By polled address, from the latest response there.
     private TaskCompletionSource _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private CancellationTokenSource _retirement = new();
     private Leader? _latest; // Outlives Current, so that a leader that is confirmed again keeps its token.
+    private Uri? _latestPolledAt; // The address of _latest, before service discovery.
+    private long _latestAnsweredAt;
     private volatile Leader? _current;
 
     /// <summary>The leader, or null while none is known.</summary>
@@ -99,7 +103,7 @@ internal sealed class LeaderTracker(
         {
             if (_current == leader)
             {
-                _claims.Remove(leader.NodeId);
+                _claims.Remove(_latestPolledAt!);
                 SetCurrent(null);
             }
         }
@@ -112,25 +116,27 @@ internal sealed class LeaderTracker(
         _retirement.Dispose();
     }
 
-    // Each node has its own loop, so that a silent node does not delay the news from the others.
     protected override Task ExecuteAsync(CancellationToken stoppingToken) =>
-        Task.WhenAll(options.Nodes.Select(node => PollAsync(node, stoppingToken)));
+        _discovery.RunAsync(PollAsync, stoppingToken);
 
-    private async Task PollAsync(NodeAddress node, CancellationToken stopping)
+    private async Task PollAsync(Uri address, CancellationToken stopping)
     {
-        while (!stopping.IsCancellationRequested)
+        string? loggedError = null;
+        while (true)
         {
-            try
+            var nodeId = _discovery.FindNodeId(address);
+            var error = await TryQueryAsync(address, isJoinUrl: nodeId is null, stopping);
+            if (error is null)
             {
-                Record(node.Id, await QueryAsync(node, stopping), error: null);
+                loggedError = null;
             }
-            catch (Exception e) when (!stopping.IsCancellationRequested)
+            else if (error != loggedError && _discovery.IsNeeded(address))
             {
-                var cause = e.InnerException as AuthenticationException ?? e;
-                Record(node.Id, claim: null, cause.Message);
+                loggedError = error;
+                logger.NodeUnreachable(nodeId ?? "the cluster", address, error);
             }
 
-            await Task.Delay(SearchInterval, time, stopping);
+            await Task.Delay(nodeId is null ? PollInterval : SearchInterval, time, stopping);
             var changed = Volatile.Read(ref _changed).Task;
             if (_current is not null)
             {
@@ -140,63 +146,85 @@ internal sealed class LeaderTracker(
         }
     }
 
-    // Returns the node's claim to lead, or null if it is a follower.
-    private async Task<Leader?> QueryAsync(NodeAddress node, CancellationToken stopping)
+    // Records the result of one poll. Returns why it failed, or null.
+    private async Task<string?> TryQueryAsync(Uri address, bool isJoinUrl, CancellationToken stopping)
     {
-        var address = await resolver.ResolveAsync(node.Address, stopping);
-        using var response = await _http.GetAsync(address, stopping);
-        response.EnsureSuccessStatusCode();
-        using var body = JsonDocument.Parse(await response.Content.ReadAsByteArrayAsync(stopping));
-        if (!body.RootElement.GetProperty("role").ValueEquals("leader"))
+        try
         {
-            return null;
-        }
+            var resolved = await resolver.ResolveAsync(address, stopping);
+            using var request = new HttpRequestMessage(HttpMethod.Get, resolved);
 
-        var term = body.RootElement.GetProperty("term").GetInt64();
-        var (port, usesTls) = RedisListenerHeader.Parse(response.Headers);
-        var redis = port is null ? null : new DnsEndPoint(address.IdnHost, port.Value);
-        return new Leader(node.Id, term, address, redis, usesTls, Retired: default);
+            // A load balancer would keep one connection on one node, which may be the one that knows nothing.
+            request.Headers.ConnectionClose = isJoinUrl;
+            using var response = await _http.SendAsync(request, stopping);
+            response.EnsureSuccessStatusCode();
+            var body = await response.Content.ReadFromJsonAsync(PollJsonContext.Default.PollResponse, stopping);
+            var report = body is { Id: not null }
+                ? body.ToReport()
+                : throw new InvalidDataException("The server is not a KvStore node.");
+            var (port, usesTls) = RedisListenerHeader.Parse(response.Headers);
+            var redis = port is null ? null : new DnsEndPoint(resolved.IdnHost, port.Value);
+            var claim = report.IsLeader ? new LeaderClaim(report.Id, report.Term, resolved, redis, usesTls) : null;
+            Record(address, report, claim);
+            return isJoinUrl && report.Members is null
+                ? "The node's release does not report the members. Set NODES instead of JOIN."
+                : null;
+        }
+        catch (Exception e) when (!stopping.IsCancellationRequested)
+        {
+            Record(address, report: null, claim: null);
+            return (e.InnerException as AuthenticationException ?? e).Message;
+        }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            throw new OperationCanceledException(stopping); // The poll failed while its loop was being stopped.
+        }
     }
 
-    private void Record(string nodeId, Leader? claim, string? error)
+    private void Record(Uri address, NodeReport? report, LeaderClaim? claim)
     {
         lock (_gate)
         {
-            if (error is not null && error != _errors.GetValueOrDefault(nodeId))
-            {
-                logger.NodeUnreachable(nodeId, error);
-            }
-
-            _errors[nodeId] = error;
-            _claims.Remove(nodeId);
+            _discovery.Record(address, report);
+            _claims.Remove(address);
             if (claim is not null)
             {
-                _claims[nodeId] = claim;
+                _claims[address] = claim;
             }
 
-            var best = _claims.Values.MaxBy(leader => leader.Term);
-            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(best));
+            if (report is not null && address == _latestPolledAt)
+            {
+                _latestAnsweredAt = time.GetTimestamp();
+            }
+
+            var leaderAddress = _discovery.LeaderAddress;
+            var best = leaderAddress is null ? null : _claims.GetValueOrDefault(leaderAddress);
+            SetCurrent(best is null || IsSuperseded(best) ? null : Confirm(leaderAddress!, best));
         }
     }
 
     // A partitioned leader keeps claiming its term, even while its successor is briefly unreachable. Terms start over
     // only in a cluster that was wiped, whose previous leader then reports a lower term itself, or retires.
-    private bool IsSuperseded(Leader claim) =>
+    private bool IsSuperseded(LeaderClaim claim) =>
         _latest is { Retired.IsCancellationRequested: false } latest
         && claim.Term < latest.Term
         && claim.NodeId != latest.NodeId;
 
-    private Leader Confirm(Leader claim)
+    private Leader Confirm(Uri polledAt, LeaderClaim claim)
     {
-        if (_latest is null || _latest.Retired.IsCancellationRequested || _latest with { Retired = default } != claim)
+        if (_latest is null || _latest.Retired.IsCancellationRequested || _latest.Claim != claim)
         {
+            _latest?.HasVanished = time.GetElapsedTime(_latestAnsweredAt) > VanishedAfter;
+
             // The callbacks run on the thread pool, outside the lock.
             _retirement.CancelAfter(TimeSpan.Zero);
             _retirement = new CancellationTokenSource();
-            _latest = claim with { Retired = _retirement.Token };
+            _latest = new Leader(claim, _retirement.Token);
+            _latestAnsweredAt = time.GetTimestamp();
             logger.LeaderFound(claim.NodeId, claim.Term);
         }
 
+        _latestPolledAt = polledAt;
         _retirement.CancelAfter(options.LeaderTimeout + PollTimeout);
         return _latest;
     }

@@ -13,8 +13,8 @@ internal sealed record ProxyOptions
     private const int DefaultLeaderTimeoutMs = 10_000;
     private const int MaxLeaderTimeoutMs = 600_000;
 
-    /// <summary><c>NODES</c>: the ID and HTTP address of every node of the cluster.</summary>
-    public required IReadOnlyList<NodeAddress> Nodes { get; init; }
+    /// <summary><c>NODES</c> and <c>JOIN</c>: where the proxy starts to look for the cluster's members.</summary>
+    public required ClusterSeeds Seeds { get; init; }
 
     /// <summary><c>REDIS_PORT</c>: the port for Redis clients; 0 for any free port.</summary>
     public int RedisPort { get; init; }
@@ -43,7 +43,7 @@ internal sealed record ProxyOptions
         var settings = new SettingsReader(configuration);
         var options = new ProxyOptions
         {
-            Nodes = settings.GetNodes(),
+            Seeds = ClusterSeeds.Read(settings),
             RedisPort = settings.GetInteger(
                 "REDIS_PORT", 0, ushort.MaxValue, DefaultRedisPort, "the port for Redis clients, or 0 for any port"),
             LeaderTimeout = TimeSpan.FromMilliseconds(settings.GetInteger(

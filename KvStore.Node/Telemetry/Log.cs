@@ -59,8 +59,8 @@ internal static partial class Log
     [LoggerMessage(400, LogLevel.Information, "Relaying to {NodeId}, the leader of term {Term}")]
     public static partial void LeaderFound(this ILogger logger, string nodeId, long term);
 
-    [LoggerMessage(401, LogLevel.Warning, "Cannot reach {NodeId}: {Reason}")]
-    public static partial void NodeUnreachable(this ILogger logger, string nodeId, string reason);
+    [LoggerMessage(401, LogLevel.Warning, "Cannot reach {NodeId} at {Address}: {Reason}")]
+    public static partial void NodeUnreachable(this ILogger logger, string nodeId, Uri address, string reason);
 
     [LoggerMessage(402, LogLevel.Warning, "Cannot connect to the Redis listener of {NodeId}: {Reason}")]
     public static partial void RedisListenerUnreachable(this ILogger logger, string nodeId, string reason);

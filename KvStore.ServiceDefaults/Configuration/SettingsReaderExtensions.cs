@@ -32,6 +32,26 @@ public static class SettingsReaderExtensions
         return [];
     }
 
+    /// <summary>Reads <c>JOIN</c>, a comma-separated list of URLs.</summary>
+    /// <returns>An empty list if the setting is unset or invalid.</returns>
+    public static IReadOnlyList<Uri> GetJoinUrls(this SettingsReader settings)
+    {
+        if (settings.GetString("JOIN") is not { } text)
+        {
+            return [];
+        }
+
+        var entries = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        var urls = entries.Select(NodeAddress.ParseUrl).OfType<Uri>().ToList();
+        if (urls.Count > 0 && urls.Count == entries.Length)
+        {
+            return urls;
+        }
+
+        settings.AddError("JOIN", "the URL of a member, or several separated by commas, such as http://leader:8000");
+        return [];
+    }
+
     /// <summary>
     /// Reads <c>CLUSTER_SECRET</c> or, if that is unset, the file named by <c>CLUSTER_SECRET_FILE</c>, which is created
     /// if it does not exist.

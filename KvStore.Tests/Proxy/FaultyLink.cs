@@ -9,11 +9,16 @@ namespace KvStore.Tests.Proxy;
 /// The network between a proxy and the node named <c>leader</c>. It forwards the node's HTTP and Redis ports, and fails
 /// on request. To the proxy, a broken link looks like a killed node.
 /// </summary>
+/// <remarks>
+/// It also hides the member list in every node's responses, which would show the proxy a way around the link.
+/// </remarks>
 internal sealed class FaultyLink : IAsyncDisposable
 {
     private readonly TcpListener _http = new(IPAddress.Loopback, 0);
     private readonly TcpListener _redis = new(IPAddress.Loopback, 0);
     private readonly CancellationTokenSource _broken = new();
+    private readonly CancellationTokenSource _disposed = new();
+    private readonly List<(TcpListener Listener, Task Running)> _followers = [];
     private readonly (string Actual, string Forwarded) _redisHeader;
     private readonly Task _running;
     private volatile bool _isSilent;
@@ -24,12 +29,19 @@ internal sealed class FaultyLink : IAsyncDisposable
         _redis.Start();
         var redisPort = cluster.GetRedisPort("leader");
         _redisHeader = ($"{RedisListenerHeader.Name}: {redisPort}", $"{RedisListenerHeader.Name}: {GetPort(_redis)}");
-        Settings = new()
+        List<string> nodes = [$"leader=http://127.0.0.1:{GetPort(_http)}"];
+        foreach (var follower in cluster.Followers)
         {
-            ["NODES"] = cluster.NodesSetting.Replace(
-                cluster.Leader.Url, $"http://127.0.0.1:{GetPort(_http)}", StringComparison.Ordinal),
-        };
-        _running = Task.WhenAll(AcceptAsync(_http, cluster.Leader.Address.Port), AcceptAsync(_redis, redisPort));
+            var listener = new TcpListener(IPAddress.Loopback, 0);
+            listener.Start();
+            nodes.Add($"{follower.Id}=http://127.0.0.1:{GetPort(listener)}");
+            _followers.Add((listener, AcceptAsync(listener, follower.Address.Port, isLeader: false)));
+        }
+
+        Settings = new() { ["NODES"] = string.Join(',', nodes) };
+        _running = Task.WhenAll(
+            AcceptAsync(_http, cluster.Leader.Address.Port, isLeader: true),
+            AcceptAsync(_redis, redisPort, isLeader: true));
     }
 
     /// <summary>The settings that make a proxy use this link.</summary>
@@ -56,47 +68,61 @@ internal sealed class FaultyLink : IAsyncDisposable
         _http.Dispose();
         _redis.Dispose();
         _broken.Dispose();
+        await _disposed.CancelAsync();
+        foreach (var (listener, running) in _followers)
+        {
+            await running;
+            listener.Dispose();
+        }
+
+        _disposed.Dispose();
     }
 
     private static int GetPort(TcpListener listener) => ((IPEndPoint)listener.LocalEndpoint).Port;
 
-    private async Task AcceptAsync(TcpListener listener, int nodePort)
+    private CancellationToken GetEnd(bool isLeader) => isLeader ? _broken.Token : _disposed.Token;
+
+    private async Task AcceptAsync(TcpListener listener, int nodePort, bool isLeader)
     {
         List<Task> connections = [];
-        while (!_broken.IsCancellationRequested)
+        while (!GetEnd(isLeader).IsCancellationRequested)
         {
-            var accepting = listener.AcceptTcpClientAsync(_broken.Token).AsTask();
+            var accepting = listener.AcceptTcpClientAsync(GetEnd(isLeader)).AsTask();
             await Task.WhenAny(accepting);
             if (accepting.IsCompletedSuccessfully)
             {
-                connections.Add(ForwardAsync(await accepting, nodePort));
+                connections.Add(ForwardAsync(await accepting, nodePort, isLeader));
             }
         }
 
         await Task.WhenAny(Task.WhenAll(connections));
     }
 
-    private async Task ForwardAsync(TcpClient accepted, int nodePort)
+    private async Task ForwardAsync(TcpClient accepted, int nodePort, bool isLeader)
     {
         using var proxy = accepted;
         using var node = new TcpClient { NoDelay = true };
         await node.ConnectAsync(IPAddress.Loopback, nodePort);
         await Task.WhenAny(
-            proxy.GetStream().CopyToAsync(node.GetStream(), _broken.Token),
-            CopyResponsesAsync(node.GetStream(), proxy.GetStream()));
+            proxy.GetStream().CopyToAsync(node.GetStream(), GetEnd(isLeader)),
+            CopyResponsesAsync(node.GetStream(), proxy.GetStream(), isLeader));
     }
 
-    private async Task CopyResponsesAsync(Stream node, Stream proxy)
+    private async Task CopyResponsesAsync(Stream node, Stream proxy, bool isLeader)
     {
         var buffer = new byte[16 << 10];
-        while (await node.ReadAsync(buffer, _broken.Token) is > 0 and var count)
+        while (await node.ReadAsync(buffer, GetEnd(isLeader)) is > 0 and var count)
         {
             var header = HidesRedisListener ? "Other: header" : _redisHeader.Forwarded;
             var text = Encoding.Latin1.GetString(buffer, 0, count)
-                .Replace(_redisHeader.Actual, header, StringComparison.Ordinal);
-            await proxy.WriteAsync(_isSilent ? default : Encoding.Latin1.GetBytes(text), _broken.Token);
+                .Replace(_redisHeader.Actual, header, StringComparison.Ordinal)
+                .Replace("\"members\":", "\"ignored\":", StringComparison.Ordinal);
+            if (!(isLeader && _isSilent))
+            {
+                await proxy.WriteAsync(Encoding.Latin1.GetBytes(text), GetEnd(isLeader));
+            }
         }
 
-        await Task.Delay(_isSilent ? Timeout.Infinite : 0, _broken.Token);
+        await Task.Delay(isLeader && _isSilent ? Timeout.Infinite : 0, GetEnd(isLeader));
     }
 }

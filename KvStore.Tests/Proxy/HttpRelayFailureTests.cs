@@ -16,7 +16,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     private WebApplication _node = null!;
     private TestProxy _proxy = null!;
     private RequestDelegate _handleFirst = _ => Task.CompletedTask;
-    private volatile string _status = """{"role":"leader","term":1}""";
+    private volatile string _status = """{"id":"leader","role":"leader","term":1}""";
     private int _requestCount;
 
     public async Task InitializeAsync()
@@ -55,6 +55,39 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
         _handleFirst = HangUntilReplacedAsync;
 
         AssertUnknownOutcome(await _proxy.Client.PutKeyAsync("city", "Soroca"));
+    }
+
+    [Fact]
+    public async Task A_node_that_leads_again_is_not_sent_requests_over_the_connections_of_its_earlier_term()
+    {
+        _handleFirst = context => context.Response.WriteAsync(context.Connection.Id);
+        var firstConnection = await _proxy.Client.GetStringAsync("/keys/city");
+
+        _status = """{"id":"leader","role":"leader","term":2}""";
+        await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
+        _requestCount = 0;
+
+        Assert.NotEqual(firstConnection, await _proxy.Client.GetStringAsync("/keys/city"));
+    }
+
+    [Fact]
+    public async Task A_response_in_flight_survives_the_change_to_the_connections_of_the_next_leader()
+    {
+        var release = new TaskCompletionSource();
+        _handleFirst = async context =>
+        {
+            await context.Response.WriteAsync("first, ");
+            await release.Task;
+            await context.Response.WriteAsync("second");
+        };
+        using var download = await _proxy.Client.GetAsync("/state", HttpCompletionOption.ResponseHeadersRead);
+
+        _status = """{"id":"leader","role":"leader","term":2}""";
+        await Eventually.IsTrueAsync("the new term", () => Task.FromResult(_proxy.Tracker.Current?.Term == 2));
+        await _proxy.Client.GetStringAsync("/keys/city");
+        release.SetResult();
+
+        Assert.Equal("first, second", await download.Content.ReadAsStringAsync());
     }
 
     [Fact]
@@ -120,7 +153,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
     public async Task Without_a_leader_a_write_is_rejected_and_the_proxy_is_alive_but_not_ready()
     {
         await Eventually.SucceedsAsync(() => _proxy.Client.GetJsonAsync("/ready"));
-        _status = """{"role":"follower","term":1}""";
+        _status = """{"id":"leader","role":"follower","term":1}""";
         await using var proxy = await StartProxyAsync(leaderTimeoutMs: 50);
 
         var (health, readiness) = (proxy.Client.FetchAsync("/health"), proxy.Client.FetchAsync("/ready"));
@@ -144,7 +177,7 @@ public sealed class HttpRelayFailureTests : IAsyncLifetime
 
     private async Task HangUntilReplacedAsync(HttpContext context)
     {
-        _status = """{"role":"leader","term":2}""";
+        _status = """{"id":"leader","role":"leader","term":2}""";
         await Task.Delay(Timeout.Infinite, context.RequestAborted);
     }
 

@@ -1,4 +1,6 @@
+using System.Net;
 using KvStore.Tests.Api;
+using KvStore.Tests.Redis;
 
 namespace KvStore.Tests.Proxy;
 
@@ -22,5 +24,48 @@ public sealed class LeaderTrackerTests
         await Assert.ThrowsAsync<TaskCanceledException>(() => Task.Delay(Timeout, first.Retired));
         var second = await proxy.Tracker.WaitForLeaderAsync(Timeout, default);
         Assert.True(second!.Term > first.Term);
+    }
+
+    [Fact]
+    public async Task One_url_in_JOIN_is_enough_and_may_go_away()
+    {
+        await using var cluster = await TestCluster.StartAsync(
+            new() { Size = 3, Settings = { ["WRITE_QUORUM"] = "1" } });
+        await using var proxy = await TestProxy.StartAsync([new("JOIN", cluster.Leader.Url)]);
+        (await proxy.Client.PutKeyAsync("city", "Soroca")).AssertOk();
+
+        await cluster.StopNodeAsync("leader");
+
+        await Eventually.IsTrueAsync(
+            "a write", async () => (await proxy.Client.PutKeyAsync("city", "Orhei")).Status == HttpStatusCode.OK);
+    }
+
+    [Fact]
+    public async Task A_client_stays_connected_while_the_only_seed_is_replaced()
+    {
+        await using var cluster = await TestCluster.StartAsync(new() { Size = 1 });
+        await using var proxy = await TestProxy.StartAsync(cluster);
+        using var client = await RedisClient.ConnectAsync(proxy.RedisPort);
+        Assert.Equal(":1", await client.ExecuteAsync("INCR n"));
+
+        var successor = await cluster.AddNodeAsync("new");
+        (await cluster.RemoveMemberAsync(successor, "leader")).AssertOk();
+        await cluster.StopNodeAsync("leader");
+
+        Assert.Equal(":2", await client.ExecuteAsync("INCR n"));
+        Assert.Equal("2", await proxy.Client.GetValueAsync("n"));
+    }
+
+    [Fact]
+    public async Task A_leader_that_was_silent_when_its_successor_appeared_has_vanished()
+    {
+        await using var test = await RelayedCluster.StartAsync();
+        var first = await test.Proxy.Tracker.WaitForLeaderAsync(Timeout, default);
+
+        test.Link.Silence();
+        await Eventually.IsTrueAsync("a poll to time out", () => Task.FromResult(test.Proxy.Tracker.Current is null));
+        await test.TransferLeadershipAsync("follower1");
+
+        await Eventually.IsTrueAsync("the leader to be given up", () => Task.FromResult(first!.HasVanished));
     }
 }

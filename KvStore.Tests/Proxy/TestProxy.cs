@@ -44,7 +44,7 @@ public sealed class TestProxy : IAsyncDisposable
             .. overrides ?? [],
         ]);
 
-    /// <summary>Starts a proxy with environment variables, which must include <c>NODES</c>.</summary>
+    /// <summary>Starts a proxy with environment variables, which must include <c>NODES</c> or <c>JOIN</c>.</summary>
     public static async Task<TestProxy> StartAsync(IEnumerable<KeyValuePair<string, string>> variables)
     {
         var redisPort = FreePort.Next();

@@ -214,10 +214,12 @@ internal sealed partial class ClientSession(ConnectionContext client, long id, R
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing;
         using var retired = CancellationTokenSource.CreateLinkedTokenSource(connection.Leader.Retired, finished);
         await Task.Delay(Timeout.InfiniteTimeSpan, retired.Token).ConfigureAwait(Quietly);
+        var timeout = connection.Leader.HasVanished ? TimeSpan.Zero : RetirementTimeout;
         while (!finished.IsCancellationRequested)
         {
             _isLeaderSilent = true;
-            await Task.Delay(RetirementTimeout, finished).ConfigureAwait(Quietly);
+            await Task.Delay(timeout, finished).ConfigureAwait(Quietly);
+            timeout = RetirementTimeout;
             var isClientHeldUp = sending.IsCompleted && !_state.Requests.HasUnanswered;
             if (!_isWaitingForClient && (_isLeaderSilent || isClientHeldUp))
             {
